@@ -1,4 +1,4 @@
-//! Puts what a report must say about its own origin into the binary: commit, profile, flags.
+//! Compiles the commit, the build profile and the compiler flags into the binary, so that reports can name them.
 
 #[path = "../packaging/source_commit.rs"]
 mod source_commit;

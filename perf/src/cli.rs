@@ -1,4 +1,4 @@
-//! The command line: the list of subcommands, and the flags of the small ones.
+//! The command line: the list of subcommands, and the flags of the simple subcommands.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flag_of_a_run_stands_in_a_group_of_its_help() {
+    fn every_run_flag_has_a_help_heading() {
         use clap::CommandFactory;
         let command = Cli::command();
         let run = command.find_subcommand("run").expect("there is a run");
@@ -202,7 +202,7 @@ mod tests {
         for flag in ["--replication-factor", "--replication", "--copies"] {
             let (run, size) = (parse(&["run", flag, "2"]), parse(&["size", flag, "2"]));
             assert!(matches!(run, Command::Run(run) if run.replication == Some(2)));
-            assert!(matches!(size, Command::Size(size) if size.demand.copies == Some(2)));
+            assert!(matches!(size, Command::Size(size) if size.demand.replication_factor == Some(2)));
         }
         for flag in ["--reference", "--walkthrough"] {
             assert!(matches!(parse(&["size", flag]), Command::Size(size) if size.walkthrough));

@@ -1,4 +1,4 @@
-//! `corelog-perf`: puts load on a Kafka-protocol broker and measures it against what the machine can do.
+//! `corelog-perf`: generates load on a Kafka-protocol broker and compares the results with the machine's own limits.
 
 #![deny(unsafe_code)]
 
@@ -40,11 +40,11 @@ use crate::results::report::provenance::WithTool;
 use crate::results::report::{self, AuditOutcome, BaselineLines};
 use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
-/// It was measured, and is not as it must be: records are lost, doubled, reordered or changed, or a bound was exceeded.
+/// The run was measured but failed a check: records were lost, duplicated, reordered or changed, or a bound was exceeded.
 const EXIT_NOT_GOOD: u8 = 3;
-/// What was asked for cannot be run.
+/// The arguments or input files are invalid.
 const EXIT_USAGE: u8 = 2;
-/// It could not be measured, or not to the end; no broker answers.
+/// The measurement failed or did not finish, or no broker is reachable.
 const EXIT_FAILED: u8 = 1;
 
 fn main() -> ExitCode {
@@ -104,7 +104,7 @@ fn print_last(output: &[u8]) -> ExitCode {
     }
 }
 
-/// Made from the same definitions as `--help`.
+/// Writes the man pages, from the same definitions as `--help`.
 fn man_pages(directory: &Path) -> ExitCode {
     let written = std::fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(Cli::command(), directory));
@@ -127,7 +127,7 @@ fn run(arguments: &RunArgs) -> ExitCode {
     };
     if arguments.runs != 1 {
         return match Series::of_runs(arguments) {
-            Ok(series) => take_turns(&series, &interrupt),
+            Ok(series) => run_series(&series, &interrupt),
             Err(error) => fail(EXIT_USAGE, &error),
         };
     }
@@ -215,12 +215,12 @@ fn versus(arguments: VersusArgs) -> ExitCode {
         Err(error) => return fail(EXIT_FAILED, &error),
     };
     match Series::versus(arguments) {
-        Ok(series) => take_turns(&series, &interrupt),
+        Ok(series) => run_series(&series, &interrupt),
         Err(error) => fail(EXIT_USAGE, &error),
     }
 }
 
-fn take_turns(series: &Series, interrupt: &Interrupt) -> ExitCode {
+fn run_series(series: &Series, interrupt: &Interrupt) -> ExitCode {
     match series.make_ready() {
         Ok(()) => {}
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
@@ -461,7 +461,7 @@ fn compare(arguments: &CompareArgs) -> ExitCode {
             "corelog-perf: {}: {} ({}) is {:.1} % worse",
             failure.side,
             failure.row.metric,
-            failure.row.stretch,
+            failure.row.phase,
             failure.worse_by * 100.0
         );
         exit = ExitCode::from(EXIT_NOT_GOOD);

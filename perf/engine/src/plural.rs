@@ -1,4 +1,4 @@
-//! Counts with a noun in the right number.
+//! Formats a count with a singular or plural noun.
 
 use std::fmt::Display;
 

@@ -1,4 +1,4 @@
-//! What one broker gives, and what the load costs it.
+//! One broker's resources, and the unit costs of the load.
 
 use serde::Serialize;
 
@@ -22,15 +22,15 @@ pub struct BrokerCapacity {
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
     /// The thousandths of a core that it used then, if its CPU was the limit.
     pub saturated_millicores: Option<u64>,
-    /// One way; a network card does it both ways at once.
+    /// The bandwidth in each direction. The link is full duplex.
     pub nic_bytes_per_s: Sourced<u64>,
     pub cores: Sourced<u64>,
     /// A container's CPU limit, in thousandths of a core.
     pub cpu_quota_millicores: Option<Sourced<u64>>,
     pub memory_bytes: Sourced<u64>,
-    /// Copies of partitions, led and followed.
+    /// The limit of replicas per broker, counting leaders and followers.
     pub partitions_max: Sourced<u64>,
-    /// What one copy of a partition holds in memory.
+    /// The memory per replica.
     pub partition_memory_bytes: Sourced<u64>,
     /// `log.ack.buffer.bytes`, of each shard. None: the broker's default.
     pub ack_buffer_bytes: Option<Sourced<u64>>,
@@ -39,7 +39,7 @@ pub struct BrokerCapacity {
     /// A measured factor holds only for partitions that gather this much in the ack buffer, or enough to bypass the journal.
     #[serde(skip)]
     pub measured_gather_bytes: u64,
-    /// What goes to a follower for each.
+    /// The bytes sent to a follower per MB.
     pub wire_bytes_per_mb: Sourced<u64>,
     pub cost: UnitCosts,
 }
@@ -59,7 +59,7 @@ impl BrokerCapacity {
     }
 
     /// The most that a broker can copy from others, if its disks are fast enough.
-    pub(crate) fn copy_bytes_per_s_max(&self) -> u64 {
+    pub(crate) fn rebuild_bytes_per_s_max(&self) -> u64 {
         let (nic, stored) = (self.nic_bytes_per_s.value, &self.stored_bytes_per_s_max);
         stored.as_ref().map_or(nic, |stored| stored.value.min(nic))
     }
@@ -76,7 +76,7 @@ impl BrokerCapacity {
             Resource::DiskReads => self.disk_read_bytes_per_s.as_ref()?,
             Resource::DiskIops => self.disk_iops.as_ref()?,
             Resource::BrokerThroughput => self.stored_bytes_per_s_max.as_ref()?,
-            Resource::Copies => return None,
+            Resource::ReplicationFactor => return None,
         };
         Some(&amount.source)
     }

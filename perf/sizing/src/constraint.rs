@@ -34,7 +34,7 @@ impl Constraint {
         [leader_needs, follower_needs]: [u128; 2],
         broker_has: impl Into<u128>,
     ) -> Self {
-        let following = follower_needs.saturating_mul(u128::from(demand.copies.value - 1));
+        let following = follower_needs.saturating_mul(u128::from(demand.replication_factor.value - 1));
         Self {
             resource,
             leader_needs,
@@ -95,7 +95,7 @@ impl Constraint {
         let shared_read = broker.disk_read_bytes_per_s.as_ref().map_or(read, |_| 0);
         let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
         let sent = (demand.reader_groups.value + demand.upload_count()).times(log)
-            + replicated * (wide(&demand.copies) - 1);
+            + replicated * (wide(&demand.replication_factor) - 1);
         let cpu = [
             broker.cost.leader_cpu(demand),
             broker.cost.follower_cpu(demand),
@@ -190,7 +190,7 @@ impl Constraint {
         }
     }
 
-    /// Without rounding up, to tell which of two binds.
+    /// The broker count without rounding up, to decide which of two constraints is tighter.
     pub fn brokers_exact(&self) -> f64 {
         self.cluster_needs as f64 / self.broker_has as f64
     }
@@ -204,7 +204,7 @@ fn throughput_needs(broker: &BrokerCapacity, cpu: [u128; 2]) -> Option<[u128; 2]
     Some(cpu.map(|units| (units as f64 / used * reached).round() as u128))
 }
 
-/// A constraint at a number of brokers.
+/// A constraint, evaluated for a given broker count.
 #[derive(Clone, Debug, Serialize)]
 pub struct ConstraintReport {
     pub resource: Resource,
@@ -226,7 +226,7 @@ pub struct ConstraintReport {
     pub shown: Shown,
 }
 
-/// The amounts as people write them.
+/// The amounts, formatted for display.
 #[derive(Clone, Debug)]
 pub struct Shown {
     pub cluster_needs: String,
@@ -275,7 +275,7 @@ impl ConstraintReport {
     }
 }
 
-/// How many brokers, by how careful one is.
+/// The broker counts for different safety margins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct BrokerCounts {
     pub at_full: u64,
@@ -286,7 +286,7 @@ pub struct BrokerCounts {
 
 impl BrokerCounts {
     /// The arithmetic of the reference estimate, for an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
-    pub(crate) fn even(constraints: &[Constraint], copies: u64, headroom: Percent) -> Self {
+    pub(crate) fn even(constraints: &[Constraint], replication_factor: u64, headroom: Percent) -> Self {
         let most = |used: Percent| {
             let brokers = constraints
                 .iter()
@@ -295,10 +295,10 @@ impl BrokerCounts {
         };
         let (full, roomy) = (most(Percent::ALL), most(headroom));
         Self {
-            at_full: full.max(copies),
-            one_lost: full.saturating_add(1).max(copies),
-            at_headroom: roomy.max(copies),
-            at_headroom_one_lost: roomy.saturating_add(1).max(copies),
+            at_full: full.max(replication_factor),
+            one_lost: full.saturating_add(1).max(replication_factor),
+            at_headroom: roomy.max(replication_factor),
+            at_headroom_one_lost: roomy.saturating_add(1).max(replication_factor),
         }
     }
 }

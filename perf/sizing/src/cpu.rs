@@ -12,22 +12,22 @@ pub struct UnitCosts {
     /// A leader takes it from a producer and writes it. This cost is per GB before compression, because the leader decompresses each
     /// batch to validate it. All others are per GB after compression.
     pub lead_ns_per_gb: Sourced<u64>,
-    /// A leader sends it to a consumer that keeps up.
+    /// The leader's cost to serve a consumer that keeps up.
     pub fetch_ns_per_gb: Sourced<u64>,
-    /// A leader sends it to one follower.
+    /// The leader's cost to send data to one follower.
     pub send_ns_per_gb: Sourced<u64>,
-    /// A follower takes it and writes it.
+    /// A follower's cost to receive and write data.
     pub follow_ns_per_gb: Sourced<u64>,
-    /// A leader sends it to a consumer that does not keep up, from the disk.
+    /// The leader's cost to serve a lagging consumer from disk.
     pub cold_ns_per_gb: Sourced<u64>,
     /// Added for each GB that a broker receives or sends, on client and peer connections. None: no TLS, or it is in the other costs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_ns_per_gb: Option<Sourced<u64>>,
-    /// For each Produce request, beside its bytes.
+    /// The cost per Produce request, in addition to its bytes.
     pub request_ns: Sourced<u64>,
-    /// For each Produce request that a consumer that keeps up reads, beside its bytes.
+    /// The cost to deliver one Produce request's data to a consumer that keeps up, in addition to its bytes.
     pub fetch_request_ns: Sourced<u64>,
-    /// For each copy of a partition and second, whether it is used or not.
+    /// The cost per replica and second, even if the replica is idle.
     pub partition_ns_per_s: Sourced<u64>,
     /// None: CPU use is proportional to the load.
     pub curve: Option<Sourced<CpuCurve>>,
@@ -47,14 +47,14 @@ impl UnitCosts {
 
     /// CPU of all brokers together.
     pub fn cluster_cpu(&self, demand: &Demand) -> u128 {
-        let followers = u128::from(demand.copies.value - 1);
+        let followers = u128::from(demand.replication_factor.value - 1);
         let following = self.follower_cpu(demand).saturating_mul(followers);
         self.leader_cpu(demand).saturating_add(following)
     }
 
     /// CPU for leading all partitions. A consumer that keeps up gets new data once per Produce request.
     pub fn leader_cpu(&self, demand: &Demand) -> u128 {
-        let followers = u128::from(demand.copies.value - 1);
+        let followers = u128::from(demand.replication_factor.value - 1);
         let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
         // An upload is assumed to cost as much as a consumer that reads from disk.
         let cold = demand.cold_reader_groups.value + demand.upload_count();

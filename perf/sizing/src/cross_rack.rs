@@ -7,7 +7,7 @@ use crate::demand::Demand;
 /// Average rates after compression. Brokers, producers and consumers are assumed to be spread evenly over the racks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CrossRack {
-    /// `--racks`, but no more than there are brokers.
+    /// `--racks`, capped at the broker count.
     pub racks: u64,
     pub produce_bytes_per_s: f64,
     pub replication_bytes_per_s: f64,
@@ -18,7 +18,7 @@ pub struct CrossRack {
 
 impl CrossRack {
     pub fn of(demand: &Demand, brokers: u64) -> Self {
-        let (racks, replicas) = (demand.racks.value.min(brokers), demand.copies.value);
+        let (racks, replicas) = (demand.racks.value.min(brokers), demand.replication_factor.value);
         let ingest = demand.average_log_bytes_per_s() as f64;
         let consumed = ingest * demand.reader_groups.value.count();
         let outside =

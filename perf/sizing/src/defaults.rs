@@ -9,18 +9,18 @@ pub const NIC_BYTES_PER_S: u64 = 1_000_000_000;
 pub const CORES: u64 = 16;
 pub const MEMORY_BYTES: u64 = 64_000_000_000;
 pub const PARTITIONS_PER_BROKER: u64 = 4_000;
-/// One chunk of half of it that fills, and one on its way to the disk.
+/// Two chunks of half this size: one being filled and one being written.
 pub const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
 /// Of the order that brokers without replication were measured at with large batches. A follower writes as a leader does, and a leader
 /// sends to it as to a consumer.
 pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
 pub const FETCH_NS_PER_GB: u64 = 500_000_000;
-/// What is not measured apart is in the costs of bytes.
+/// The default for a cost that is not measured separately, because the per-byte costs include it.
 pub const IN_THE_BYTES: u64 = 0;
 
 pub const MESSAGE_BYTES: u64 = 1_000;
 pub const REQUEST_BYTES: u64 = 1_000_000;
-pub const COPIES: u64 = 3;
+pub const REPLICATION_FACTOR: u64 = 3;
 pub const RACKS: u64 = 3;
 pub const RETENTION_S: u64 = 7 * 86_400;
 pub const CONSUMER_BYTES_PER_S: u64 = 50_000_000;

@@ -1,4 +1,4 @@
-//! What is asked of the cluster.
+//! The load that the cluster must carry.
 
 use serde::Serialize;
 
@@ -46,29 +46,30 @@ pub enum LostBroker {
     Heal,
 }
 
-/// The load and how long it is kept. Brokers store batches as producers send them, so compression makes everything
-/// that a broker writes, keeps and sends smaller; only producers and consumers see the payload itself.
+/// The load and its retention. Brokers store batches as producers send them, so compression shrinks everything that a broker writes,
+/// stores and sends. Only producers and consumers see the uncompressed payload.
 #[derive(Clone, Debug, Serialize)]
 pub struct Demand {
     /// Payload before compression, on average.
     pub ingest_bytes_per_s: Sourced<u64>,
     pub message_bytes: Sourced<u64>,
-    /// The busiest time against the average.
+    /// The peak rate divided by the average rate.
     pub peak_factor: Sourced<f64>,
-    /// Bytes before compression for each byte after it.
+    /// The uncompressed size divided by the compressed size.
     pub compression_ratio: Sourced<f64>,
     /// Bytes of record batches for each byte of compressed payload.
     pub framing_factor: Sourced<f64>,
     pub write_path: Sourced<WritePath>,
     pub lost_broker: Sourced<LostBroker>,
-    /// Of each partition, the leader's included.
-    pub copies: Sourced<u64>,
+    /// The replication factor.
+    #[serde(rename = "copies")]
+    pub replication_factor: Sourced<u64>,
     /// Racks or availability zones.
     pub racks: Sourced<u64>,
     pub retention_s: Sourced<u64>,
     /// Consumer groups that each read everything.
     pub reader_groups: Sourced<Groups>,
-    /// Of those, how many do not keep up and read from the disk.
+    /// How many of `reader_groups` lag behind and read from disk.
     pub cold_reader_groups: Sourced<Groups>,
     /// Payload that a producer puts into one request.
     pub request_bytes: Sourced<u64>,
@@ -76,12 +77,12 @@ pub struct Demand {
     pub batch_bytes: Option<Sourced<u64>>,
     /// Payload of the busiest topic, on average.
     pub topic_ingest_bytes_per_s: Sourced<u64>,
-    /// Payload that one consumer server processes.
+    /// The payload rate that one consumer can process.
     pub consumer_bytes_per_s: Sourced<u64>,
-    /// Of all topics together, copies not counted.
+    /// The partitions of all topics, not counting replicas.
     pub partitions: Sourced<u64>,
     pub segment_bytes: Sourced<u64>,
-    /// How much of the newest is to be in memory, for readers and followers that keep up.
+    /// How many seconds of the newest data must stay in memory, for consumers and followers that keep up.
     pub cached_s: Sourced<u64>,
     /// None: all that is retained is on the brokers' disks.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -114,10 +115,10 @@ impl Demand {
         self.compressed(self.ingest_bytes_per_s.value as f64 * self.peak_factor.value)
     }
 
-    /// All copies of everything that is kept.
+    /// The retained bytes of all replicas.
     pub fn kept_bytes(&self) -> u128 {
         u128::from(self.average_log_bytes_per_s())
-            * u128::from(self.copies.value)
+            * u128::from(self.replication_factor.value)
             * u128::from(self.retention_s.value)
     }
 
@@ -206,13 +207,13 @@ impl Demand {
         self.ingest_bytes_per_s.value as f64 / self.message_bytes.value as f64
     }
 
-    /// Produce requests a second at the busiest time.
+    /// Produce requests per second at the peak.
     pub fn peak_requests_per_s(&self) -> u64 {
         let peak = self.ingest_bytes_per_s.value as f64 * self.peak_factor.value;
         (peak / self.sized_request_bytes() as f64).ceil() as u64
     }
 
-    /// Payload of a request; a message is never cut.
+    /// The payload of a request, which holds at least one whole message.
     pub fn sized_request_bytes(&self) -> u64 {
         self.request_bytes.value.max(self.message_bytes.value)
     }
@@ -225,7 +226,7 @@ impl Demand {
         share.max(self.consumer_group_partitions()).min(all)
     }
 
-    /// Partitions that the busiest topic needs, so that a group's servers, one partition each, keep up at its peak.
+    /// The partitions that the busiest topic needs, so that a group with one consumer per partition keeps up at the peak.
     pub fn consumer_group_partitions(&self) -> u64 {
         partitions_for(
             self.topic_ingest_bytes_per_s.value,
@@ -241,7 +242,7 @@ impl Demand {
             / self.topic_partitions() as f64
     }
 
-    /// The same load of another size: its topics and partitions grow with it.
+    /// Scales the load, including its topics and partitions, to another ingest rate.
     pub fn at_ingest(&self, ingest_bytes_per_s: u64) -> Self {
         let scaled = |value: u64| {
             let scaled = u128::from(value) * u128::from(ingest_bytes_per_s);
@@ -275,7 +276,7 @@ impl Demand {
     }
 }
 
-/// One server of a group reads a partition, so a topic needs as many partitions as the group needs servers.
+/// Only one consumer of a group reads each partition, so a topic needs as many partitions as the group needs consumers.
 pub fn partitions_for(topic_bytes_per_s: u64, peak_factor: f64, consumer_bytes_per_s: u64) -> u64 {
     let peak_bytes_per_s = (topic_bytes_per_s as f64 * peak_factor).round() as u64;
     peak_bytes_per_s.div_ceil(consumer_bytes_per_s)

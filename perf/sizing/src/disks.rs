@@ -17,7 +17,7 @@ pub struct Disks {
     pub count: u64,
     /// On the fullest disk of the cluster.
     pub replicas_max: u64,
-    /// What a replacement of that disk copies, and how long that takes in an idle cluster.
+    /// The bytes that a replacement of that disk must replicate, and how long that takes in an idle cluster.
     pub rebuild_bytes: f64,
     pub rebuild_seconds: f64,
     pub one_removed: OneRemoved,
@@ -57,7 +57,7 @@ impl Disks {
             replicas_max,
             rebuild_bytes,
             rebuild_seconds: rebuild_bytes
-                / disk_bytes_per_s.min(broker.copy_bytes_per_s_max() as f64),
+                / disk_bytes_per_s.min(broker.rebuild_bytes_per_s_max() as f64),
             one_removed,
         })
     }

@@ -1,4 +1,4 @@
-//! The size of a cluster: how many brokers, what binds, and what follows for refilling, partitions and segments.
+//! The size of a cluster: the broker count, the limiting resource, and the consequences for broker rebuilds, partitions and segments.
 
 use std::rc::Rc;
 
@@ -26,10 +26,10 @@ use crate::warnings;
 pub const SCHEMA: &str = "corelog-perf-sizing";
 pub const SCHEMA_VERSION: u32 = 1;
 
-/// What a database on one server is often assumed to write, row by row.
+/// A common assumption for the rows per second that a single database server writes.
 pub const DATABASE_WRITES_PER_S: u64 = 5_000;
 
-/// Why counting copies as database writes gives a wrong number.
+/// Explains why counting replica writes as database writes gives a wrong result.
 pub const DATABASE_MODEL_WRONG: &str = "misleading, because a log writes many records in one sequential write; its limit is bytes per second, not records per second";
 
 /// Everything that the text, the JSON and the page show.
@@ -46,9 +46,10 @@ pub struct Estimate {
     pub constraints: Vec<ConstraintReport>,
     pub binding: Resource,
     pub brokers: BrokerCounts,
-    /// The number that all figures for each broker are for.
+    /// The broker count on which all per-broker values are based.
     pub chosen_brokers: Sourced<u64>,
-    pub refill: Refill,
+    #[serde(rename = "refill")]
+    pub rebuild: Rebuild,
     /// Only for a broker with several disks.
     pub disks: Option<Disks>,
     /// Only with `--local-retention`.
@@ -117,20 +118,20 @@ impl Healed {
     }
 }
 
-/// Copying everything that a lost broker held to an empty one.
+/// Rebuilding a lost broker: replicating all its data to an empty broker.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Refill {
+pub struct Rebuild {
     pub broker_bytes: f64,
     /// The lowest of its disk rate, its network rate and its measured throughput.
     pub bytes_per_s: u64,
     pub seconds: f64,
-    /// If it takes its share of the new writes meanwhile; None if those leave nothing.
+    /// The rebuild time if the broker also takes its share of new writes. None if those writes leave no bandwidth.
     pub seconds_beside_new_writes: Option<f64>,
-    /// What is copied last would already have to be deleted.
+    /// The rebuild takes so long that retention would delete the last data before it is replicated.
     pub longer_than_retention: bool,
 }
 
-impl Refill {
+impl Rebuild {
     pub fn of(
         broker_bytes: f64,
         bytes_per_s: u64,
@@ -181,14 +182,14 @@ impl Cache {
 /// The busiest topic, read by a group of consumer servers.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ConsumerGroup {
-    /// One for each server that the group needs to keep up.
+    /// One partition for each consumer that the group needs to keep up.
     pub partitions_needed: u64,
     pub partitions: u64,
     pub leaders_per_broker_least: u64,
     pub leaders_per_broker_most: u64,
     pub partition_bytes_per_s: f64,
     pub segment_seconds: f64,
-    /// What moving one partition to another broker copies.
+    /// The bytes that are copied when one partition moves to another broker.
     pub partition_bytes: f64,
 }
 
@@ -207,7 +208,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// As people say it: `1 or 2`.
+    /// Formats the range, such as `1 or 2`.
     pub fn leaders_per_broker(&self) -> String {
         let (least, most) = (self.leaders_per_broker_least, self.leaders_per_broker_most);
         if least == most {
@@ -218,7 +219,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The estimate that takes a broker for a database.
+/// The misleading estimate that treats a broker as a database.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct DatabaseModel {
     pub writes_per_s: f64,
@@ -229,7 +230,7 @@ pub struct DatabaseModel {
 
 impl DatabaseModel {
     pub fn of(demand: &Demand) -> Self {
-        let writes_per_s = demand.messages_per_s() * demand.copies.value as f64;
+        let writes_per_s = demand.messages_per_s() * demand.replication_factor.value as f64;
         Self {
             writes_per_s,
             server_writes_per_s: DATABASE_WRITES_PER_S,
@@ -294,7 +295,7 @@ impl Estimate {
         {
             broker.written_bytes_per_mb = derived;
         }
-        let refill = refill(&demand, &broker, &spread);
+        let rebuild = rebuild(&demand, &broker, &spread);
         let mut estimate = Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
@@ -313,8 +314,8 @@ impl Estimate {
             headroom_percent: utilisation_max,
             binding,
             brokers: counts,
-            disks: Disks::of(&broker, &constraints, &spread, refill.broker_bytes),
-            refill,
+            disks: Disks::of(&broker, &constraints, &spread, rebuild.broker_bytes),
+            rebuild,
             bucket: Bucket::of(&demand),
             cache: Cache::of(&demand, broker.memory_bytes.value, &spread),
             cross_rack: CrossRack::of(&demand, shape.brokers),
@@ -336,7 +337,7 @@ impl Estimate {
     }
 
     pub fn survives_rack_loss(&self) -> bool {
-        self.cross_rack.racks > 1 && self.demand.copies.value > 1
+        self.cross_rack.racks > 1 && self.demand.replication_factor.value > 1
     }
 
     fn add_remarks(&mut self, spread: &Spread, measured: &Measured) {
@@ -461,13 +462,13 @@ fn binding(
     match capacity {
         Some(capacity) if capacity.retention_s.is_none() => capacity.planned.limited_by,
         None if spread.shape.brokers == replicas && constraints.iter().all(is_idle) => {
-            Resource::Copies
+            Resource::ReplicationFactor
         }
         _ => target.tightest(constraints, spread).0.resource,
     }
 }
 
-fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
+fn rebuild(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Rebuild {
     let new_writes = (demand.average_log_bytes_per_s() as f64 * spread.held_max()).round();
     let retained_bytes = new_writes * demand.retention_s.value as f64;
     // A new replica does not copy what is in the bucket.
@@ -479,12 +480,12 @@ fn refill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Refill {
     let disks = broker.disk_count.value;
     let busy_share = spread.replicas_max(1) as f64 / (spread.replicas_max(disks) * disks) as f64;
     let disk_rate = (broker.disk_bytes_per_s.value as f64 * busy_share).ceil() as u64;
-    let rate = disk_rate.min(broker.copy_bytes_per_s_max());
+    let rate = disk_rate.min(broker.rebuild_bytes_per_s_max());
     let gain =
         crate::catch_up::bytes_per_s(rate as f64, new_writes, broker.cores.value) - new_writes;
-    Refill {
+    Rebuild {
         seconds_beside_new_writes: (gain > 0.0).then_some(copied_bytes / gain),
-        ..Refill::of(copied_bytes, rate, new_writes, demand.retention_s.value)
+        ..Rebuild::of(copied_bytes, rate, new_writes, demand.retention_s.value)
     }
 }
 

@@ -1,10 +1,8 @@
 //! The sizing model: how many brokers a load needs, and what a given cluster can carry. Start at [`estimate::Estimate::of`].
 //!
-//! Owns: every broker count that `corelog-perf` shows. Each is computed from inputs that carry their source, and from the controller's
-//! own placement and repair.
-//! Must never know: flags, the format of reports, or how a result is shown.
-//! Runs on: the calling thread. The crate is plain data and pure functions.
-//! After a crash: nothing here survives.
+//! Every broker count that `corelog-perf` shows comes from this crate. It is computed with the controller's own placement and repair code,
+//! from inputs that carry their source. The crate has only plain data and pure functions, and knows nothing about flags, report formats or
+//! presentation.
 
 #![forbid(unsafe_code)]
 

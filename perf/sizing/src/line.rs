@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::notation::{bytes, bytes_per_s, number, seconds};
 
-/// One number, how it comes about, and what it means.
+/// One value of the estimate, with its formula and explanation.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Line {
     /// The line's key in JSON. Programs look lines up by it, so it never changes.
@@ -14,9 +14,9 @@ pub struct Line {
     pub formula: String,
     pub value: f64,
     pub unit: &'static str,
-    /// The value as people write it.
+    /// The value, formatted for display.
     pub shown: String,
-    /// With days of 86,400 s, where the text rounds them.
+    /// The value with days of 86,400 s, if the reference estimate rounds a day to 100,000 s.
     pub exact: Option<f64>,
     pub remark: Option<String>,
 }

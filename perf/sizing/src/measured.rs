@@ -6,7 +6,7 @@ use crate::cpu_curve::CpuCurve;
 use crate::notation::count;
 use crate::source::Sourced;
 
-/// What was found. Each value is the median of the reports that have it.
+/// The inputs taken from reports. Each value is the median of the reports that have it.
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
@@ -51,7 +51,7 @@ pub struct Measured {
     pub is_other_product: bool,
     /// Doubts that can change the count.
     pub warnings: Vec<String>,
-    /// What the reports do not tell, and why.
+    /// Explains which values the reports lack, and why.
     pub remarks: Vec<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Figures as people write them: 2,100 TB, 500 MB/s, 8.1 days.
+//! Formats values for display: 2,100 TB, 500 MB/s, 8.1 days.
 
 const DAY_S: f64 = 86_400.0;
 
-/// At most two decimals below 10, one below 1,000; thousands apart.
+/// Uses at most two decimals below 10 and one below 1,000, and separates thousands with commas.
 pub fn number(value: f64) -> String {
     let decimals = match value.abs() {
         v if v < 10.0 => 2,
@@ -79,7 +79,7 @@ pub fn cost(ns_per_gb: u64) -> String {
     format!("{} CPU-s/GB", number(ns_per_gb as f64 / 1e9))
 }
 
-/// A short CPU time.
+/// Formats a CPU time in microseconds.
 pub fn cpu_us(ns: u64) -> String {
     format!("{} us", number(ns as f64 / 1e3))
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_are_written_as_in_the_text() {
+    fn values_are_formatted_as_in_the_reference_estimate() {
         assert_eq!(bytes(2_100e12), "2,100 TB");
         assert_eq!(bytes(86.4e12), "86.4 TB");
         assert_eq!(bytes_per_s(500e6), "500 MB/s");

@@ -96,7 +96,7 @@ impl<'a> Planner<'a> {
             brokers,
             racks: self.demand.racks.value.min(brokers),
             partitions,
-            replication_factor: self.demand.copies.value,
+            replication_factor: self.demand.replication_factor.value,
             lost_broker: self.demand.lost_broker.value,
         }
     }
@@ -146,7 +146,7 @@ impl<'a> Planner<'a> {
         let is_enough = |spread: Rc<Spread>| {
             spread.shape.is_possible() && target.is_met(&self.constraints(spread.shape), &spread)
         };
-        (self.demand.copies.value..=BROKERS_MAX)
+        (self.demand.replication_factor.value..=BROKERS_MAX)
             .filter(|n| self.is_met_evenly(*n, target))
             .find(|n| self.layouts(*n).any(is_enough))
     }
@@ -160,21 +160,21 @@ impl<'a> Planner<'a> {
     /// The step in which a cluster grows if its racks must be equally large.
     pub fn step(&self) -> u64 {
         match self.demand.racks.value {
-            racks if racks <= self.demand.copies.value => racks,
+            racks if racks <= self.demand.replication_factor.value => racks,
             _ => 1,
         }
     }
 
     /// The largest cluster that can exist and whose racks are equally large.
     pub fn brokers_max(&self) -> u64 {
-        (BROKERS_MAX / self.step() * self.step()).max(self.demand.copies.value)
+        (BROKERS_MAX / self.step() * self.step()).max(self.demand.replication_factor.value)
     }
 
     pub fn even_brokers(&self, target: Target) -> u64 {
         let step = self.step();
         let too_few = highest(RACK_SIZE_MAX, |steps| {
             let brokers = steps * step;
-            brokers < self.demand.copies.value || !self.is_met_evenly(brokers, target)
+            brokers < self.demand.replication_factor.value || !self.is_met_evenly(brokers, target)
         });
         (too_few + 1) * step
     }

@@ -71,7 +71,7 @@ impl Obstacle {
             "it needs {} brokers, and a cluster has at most {BROKERS_MAX}.",
             count(needed)
         );
-        let remedies = if planner.demand.copies.value > BROKERS_MAX {
+        let remedies = if planner.demand.replication_factor.value > BROKERS_MAX {
             vec!["use a lower --replication-factor".to_owned()]
         } else {
             remedies(

@@ -21,8 +21,9 @@ pub enum Resource {
     DiskIops,
     /// The rate that a saturated broker reached, whatever limited it.
     BrokerThroughput,
-    /// Each copy of a partition is on a broker of its own.
-    Copies,
+    /// The replication factor: each replica of a partition needs a different broker.
+    #[serde(rename = "copies")]
+    ReplicationFactor,
 }
 
 impl Resource {
@@ -38,11 +39,12 @@ impl Resource {
             Self::DiskReads => "disk reads",
             Self::DiskIops => "disk IOPS",
             Self::BrokerThroughput => "broker throughput",
-            Self::Copies => "replication factor",
+            Self::ReplicationFactor => "replication factor",
         }
     }
 
-    /// For U ingest, I the same after compression, L its record batches, R copies, F reader groups of which C read from disk, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
+    /// The formula for the whole cluster, which n brokers share. U is the ingest, I the ingest after compression, L its record batches, R the
+    /// replication factor, F the reader groups (of which C read from disk), Q the Produce requests, T the retention and P the partitions.
     pub fn formula(self) -> &'static str {
         match self {
             Self::DiskBandwidth => "I*R*write factor, + L*C unless reads have their own limit",
@@ -57,7 +59,7 @@ impl Resource {
             Self::DiskReads => "L*C",
             Self::DiskIops => "R*(writes + syncs) + L*C/256 KiB",
             Self::BrokerThroughput => "I*R",
-            Self::Copies => "R",
+            Self::ReplicationFactor => "R",
         }
     }
 
@@ -73,7 +75,7 @@ impl Resource {
             Self::DiskReads => "--disk-read-rate",
             Self::DiskIops => "--disk-iops",
             Self::BrokerThroughput => "--broker-rate",
-            Self::Copies => "--replication-factor",
+            Self::ReplicationFactor => "--replication-factor",
         }
     }
 
@@ -94,7 +96,7 @@ impl Resource {
         value.replace("bytes", "B").replace([' ', ','], "")
     }
 
-    /// An amount in this resource's own unit, as people write it.
+    /// Formats an amount in this resource's unit.
     pub fn amount(self, amount: f64) -> String {
         match self {
             Self::DiskBandwidth
@@ -104,7 +106,7 @@ impl Resource {
             | Self::BrokerThroughput => notation::bytes_per_s(amount),
             Self::DiskSpace | Self::Memory => notation::bytes(amount),
             Self::Cpu => counted(notation::number(amount / CPU_UNITS_PER_CORE as f64), "core"),
-            Self::Partitions | Self::DiskIops | Self::Copies => notation::number(amount),
+            Self::Partitions | Self::DiskIops | Self::ReplicationFactor => notation::number(amount),
         }
     }
 
@@ -119,7 +121,7 @@ impl Resource {
             Self::Cpu => "cores",
             Self::Partitions => "partition_copies",
             Self::DiskIops => "operations_per_s",
-            Self::Copies => "brokers",
+            Self::ReplicationFactor => "brokers",
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Where a value comes from: an estimate is worth as much as its weakest input.
+//! Tracks the source of each input, because an estimate is only as good as its weakest input.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -9,16 +9,16 @@ use serde::Serialize;
 #[serde(rename_all = "snake_case", tag = "source")]
 pub enum Source {
     Flag,
-    /// Assumed, because nobody said otherwise.
+    /// Assumed, because no flag or report gives the value.
     Default,
     /// Follows from other inputs.
     Derived,
-    /// Said by the walkthrough.
+    /// Given by the reference estimate.
     Text,
     Report(Reports),
 }
 
-/// What was measured, over one or several runs of the same load.
+/// A value measured in one or more runs of the same load.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Reports {
     pub what: String,
@@ -69,7 +69,7 @@ impl<T> Sourced<T> {
         Self::new(value, Source::Text)
     }
 
-    /// The flag's value, or else what is assumed.
+    /// The flag's value, or else the default.
     pub fn flag_or(flag: Option<T>, default: T) -> Self {
         match flag {
             Some(value) => Self::new(value, Source::Flag),

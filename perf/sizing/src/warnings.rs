@@ -34,14 +34,14 @@ pub fn of_inputs(
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
-        // Inflated costs add brokers, which would hide the extrapolation. So the count that the other resources need is used.
+        // Overestimated CPU costs add brokers, which would hide the extrapolation. So use the count that the other resources need.
         let brokers = Constraint::all(demand, broker, spread.shape.brokers)
             .iter()
             .filter(|constraint| constraint.resource != Resource::Cpu)
             .map(|constraint| constraint.brokers(utilisation_max))
-            .fold(demand.copies.value, u64::max)
+            .fold(demand.replication_factor.value, u64::max)
             .min(spread.shape.brokers);
-        let stored = demand.peak_bytes_per_s() as f64 * demand.copies.value as f64;
+        let stored = demand.peak_bytes_per_s() as f64 * demand.replication_factor.value as f64;
         warnings.extend(extrapolated_rate(measured, stored / brokers as f64));
         warnings.extend(extrapolated_size(measured, demand.sized_request_bytes()));
     }

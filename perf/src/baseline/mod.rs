@@ -1,7 +1,7 @@
-//! What this machine can do without a broker, measured in the same minute as the broker: disk, loopback
-//! network, memory, and the run's own requests against a broker that keeps nothing.
+//! Baselines: the machine's limits without a broker, measured right before and after the load. They cover the disk, loopback network,
+//! memory, and the run's own requests against the null broker.
 //!
-//! Owns: its files and its sockets, all gone afterwards. Must never know: what it is compared with.
+//! This module removes its files and sockets afterwards, and does not know what the results are compared with.
 
 pub mod null_load;
 
@@ -29,7 +29,7 @@ pub struct BaselinePlan<'a> {
     pub each: Duration,
     /// How long the sustained write takes. Zero skips it; None means `SUSTAINED_TIMES_EACH` times `each`.
     pub sustained: Option<Duration>,
-    /// What is sent to the null broker; None leaves it out.
+    /// The load for the null broker. None skips that baseline.
     pub load: Option<NullLoad<'a>>,
 }
 
@@ -40,7 +40,7 @@ pub struct Baseline {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkBaseline>,
     pub memory: MemoryBaseline,
-    /// None where there is no load.
+    /// None if the plan has no load for the null broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub null_broker: Option<NullLoadOutcome>,
 }
@@ -77,7 +77,7 @@ impl DiskOutcome {
     }
 }
 
-/// Takes all baselines, telling which one is under way. A disk that cannot be measured is said, not hidden.
+/// Measures all baselines, and passes the name of each to `now_measuring`. If the disk cannot be measured, the result gives the reason.
 pub fn measure(plan: &BaselinePlan, mut now_measuring: impl FnMut(&str)) -> Baseline {
     let disk = match plan.directories {
         [] => DiskOutcome::NotMeasured {

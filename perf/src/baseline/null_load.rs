@@ -1,4 +1,4 @@
-//! The run's own requests, as fast as a broker takes them that keeps nothing: what client and wire allow and cost without a log.
+//! Sends the run's own requests to the null broker at the maximum rate, to measure the throughput and cost of client and network alone.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::client::error::ClientError;
 use crate::kafka::null_broker::{NullBroker, NullBrokerError};
-use crate::load::crew::{Crew, CrewNews, LoadOrder, ProducerOrder};
+use crate::load::crew::{ThreadGroup, LoadEvent, LoadOrder, ProducerOrder};
 use crate::load::payload::PayloadPool;
 use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
@@ -19,16 +19,16 @@ use crate::probe::clock::Clock;
 use crate::probe::cpu::this_process_cpu_seconds;
 use crate::setup::plan::LoadPlan;
 
-/// From the last connection to the first record.
+/// The delay between the last connection and the first record.
 const START_DELAY: Duration = Duration::from_millis(10);
 
-/// How long the last requests are waited for.
+/// How long to wait for the last responses.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// How long the null broker may take to see that its clients have gone.
+/// How long the null broker may take to notice that its clients have disconnected.
 const SESSIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is sent: the plan's topics, partitions, producers, batches, requests in flight. Not its rates, consumers, idempotence.
+/// The load uses the plan's topics, partitions, producers, batch size and in-flight limit. It ignores rates, consumers and idempotence.
 #[derive(Clone, Copy)]
 pub struct NullLoad<'a> {
     pub plan: &'a LoadPlan,
@@ -39,9 +39,9 @@ pub struct NullLoad<'a> {
 pub struct NullLoadBaseline {
     pub producers: u32,
     pub seconds: f64,
-    /// Payload, acked.
+    /// The rate of acknowledged payload.
     pub mb_per_s: f64,
-    /// Everything in this process but the null broker's threads.
+    /// The CPU cost of this process, excluding the null broker's threads.
     pub client_cpu_s_per_gb: f64,
     pub null_broker_cpu_s_per_gb: f64,
 }
@@ -66,15 +66,15 @@ pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaselin
     let clock = Clock::start();
     let order = order(load, &BrokerAddress(broker.address().to_string()), how_long);
     let producers = order.producers.len() as u32;
-    let crew = Crew::gather(order, clock)?;
+    let thread_group = ThreadGroup::gather(order, clock)?;
     // There are no consumers to wait for.
-    crew.control().release();
+    thread_group.control().release();
     let (cpu_before_s, null_before_s) = (this_process_cpu_seconds(), broker.ended_sessions_cpu_s());
-    // Until the last ack: a window's edge may be seen late, and this is short.
+    // Measure until the last ack. This load is short, so a late sample at the window's end would distort the rate.
     let (mut acked_bytes, mut last_ack_ns) = (0, 0);
     let start_ns = clock.now_ns() + START_DELAY.as_nanos() as u64;
-    crew.work(start_ns, &mut |news| {
-        if let CrewNews::Second(sample) = news {
+    thread_group.work(start_ns, &mut |news| {
+        if let LoadEvent::Second(sample) = news {
             acked_bytes = sample.totals.acked_bytes;
             last_ack_ns = last_ack_ns.max(sample.last_ack_ns.unwrap_or(0));
         }

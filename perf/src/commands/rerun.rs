@@ -22,7 +22,7 @@ pub struct RerunArgs {
     /// The admin endpoints of that cluster, separated by commas
     #[arg(long, value_name = "URL", requires = "bootstrap")]
     pub broker_metrics: Option<String>,
-    // If any is given, they replace the TLS and SASL flags in the report.
+    // If any of these flags is given, they replace the TLS and SASL flags in the report.
     #[command(flatten)]
     pub security: SecurityArguments,
 }
@@ -49,10 +49,10 @@ pub enum RerunError {
     TwoClusters(String),
 }
 
-/// Flags of the old run that say where it wrote. What names a cluster goes only with another cluster.
-/// One run of a series is repeated alone.
-const WHERE_IT_WROTE: [&str; 3] = ["--out", "--json", "--runs"];
-const WHICH_CLUSTER: [&str; 4] = [
+/// Flags that a rerun always drops: the output paths, and `--runs`, because one run of a series is repeated alone. The flags in
+/// `CLUSTER_FLAGS` are dropped only if the rerun names another cluster.
+const OUTPUT_FLAGS: [&str; 3] = ["--out", "--json", "--runs"];
+const CLUSTER_FLAGS: [&str; 4] = [
     "--bootstrap",
     "--broker-pid",
     "--broker-metrics",
@@ -62,10 +62,10 @@ const WHICH_CLUSTER: [&str; 4] = [
 /// A stored report must not choose a program to execute.
 const PROGRAMS: [&str; 3] = ["--switch", "--kill-command", "--restart-command"];
 
-/// `-b`, with its value behind it or in the next argument.
+/// `-b`, whose value is attached or in the next argument.
 pub const SHORT_BOOTSTRAP: &str = "-b";
 
-/// The run that `arguments.report` tells of. It writes where it is told now, and nowhere if it is not.
+/// Rebuilds the arguments of the run in `arguments.report`. The output paths come from `arguments`, never from the old run.
 pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {
     let (path, argv) = command_line(arguments)?;
     let mut run =
@@ -81,7 +81,7 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     let Some(argv) = collection::command_line(&arguments.report) else {
         return Err(RerunError::NoCommandLine { path });
     };
-    let mut argv = without(argv, &WHERE_IT_WROTE);
+    let mut argv = without(argv, &OUTPUT_FLAGS);
     argv = on_cluster(argv, arguments);
     let security = arguments.security.words();
     // `local` makes its own certificates.
@@ -196,7 +196,7 @@ fn output_flag(report: &StoredReport, out: &Path) -> Result<[String; 2], RerunEr
 
 fn on_cluster(mut argv: Vec<String>, arguments: &RerunArgs) -> Vec<String> {
     if let Some(bootstrap) = &arguments.bootstrap {
-        argv = without(argv, &WHICH_CLUSTER);
+        argv = without(argv, &CLUSTER_FLAGS);
         argv.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
         argv.extend(
             arguments
@@ -208,7 +208,7 @@ fn on_cluster(mut argv: Vec<String>, arguments: &RerunArgs) -> Vec<String> {
     argv
 }
 
-/// `argv` without these flags and their values, in either of the forms that a flag has.
+/// Removes these flags and their values from `argv`, in both the `--flag value` and the `--flag=value` form.
 pub fn without(argv: Vec<String>, flags: &[&str]) -> Vec<String> {
     let mut kept = Vec::with_capacity(argv.len());
     let mut argv = argv.into_iter();

@@ -1,16 +1,16 @@
-//! Where the cluster is, as `corelog` is told it: `HOST:PORT`, several with commas, the port 9092 if there is none.
+//! Parses bootstrap servers as `corelog` does: a comma-separated list of `HOST:PORT`, with 9092 as the default port.
 
 use std::convert::Infallible;
 
-/// The address when nothing names one.
+/// The default bootstrap server.
 const DEFAULT: &str = "127.0.0.1:9092";
 
-/// Names one for all commands, as for `corelog`.
+/// The environment variable that overrides the default, as it does for `corelog`.
 const VARIABLE: &str = "CORELOG_BOOTSTRAP";
 
 const PORT: &str = "9092";
 
-/// What no flag and no file says.
+/// The bootstrap servers to use if no flag or file names any.
 pub fn unnamed() -> String {
     match std::env::var(VARIABLE) {
         Ok(named) if !named.is_empty() => named,
@@ -18,15 +18,15 @@ pub fn unnamed() -> String {
     }
 }
 
-/// A flag's value, every address with its port.
+/// Parses a flag's value and adds missing ports.
 pub fn parse(addresses: &str) -> Result<String, Infallible> {
     Ok(with_ports(addresses))
 }
 
-/// Every address with its port.
+/// Adds the default port to each address that has no port.
 pub fn with_ports(addresses: &str) -> String {
     let with_port = |address: &str| match address.trim() {
-        // Of an address of IPv6 only what stands after the bracket is a port.
+        // In an IPv6 address, only a colon after the closing bracket starts a port.
         address
             if address.is_empty()
                 || address
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_without_a_port_is_one_of_9092() {
+    fn an_address_without_a_port_gets_port_9092() {
         assert_eq!(with_ports("a"), "a:9092");
         assert_eq!(with_ports("a:1, b"), "a:1,b:9092");
         assert_eq!(with_ports("[::1],[::1]:7"), "[::1]:9092,[::1]:7");

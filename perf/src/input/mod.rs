@@ -1,4 +1,4 @@
-//! Parsers for what the user supplies: quantities, addresses, text and YAML files, and Ctrl-C.
+//! Handles user input: quantities, addresses, text and YAML files, and Ctrl-C.
 
 pub mod bootstrap;
 pub mod settings_file;

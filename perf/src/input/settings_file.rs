@@ -1,5 +1,4 @@
-//! A YAML file of settings under known names. A key that is not known is an error, never ignored: a misspelt
-//! setting would otherwise measure something else than its author meant.
+//! Reads a YAML file of settings. An unknown key is an error, because an ignored typo would measure something that the author did not intend.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +9,7 @@ use serde_norway::{Mapping, Value};
 use crate::input::spelling::{did_you_mean, nearest};
 use crate::input::text_file;
 
-/// What is wrong with a file; the message names the file and the key.
+/// An error in a settings file. The message names the file and the key.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("{file}: {source}")]
@@ -69,7 +68,7 @@ impl SettingsFile {
             file: file.clone(),
             reason,
         };
-        // A map of the standard library would keep the last of two equal keys and say nothing.
+        // A standard library map would silently keep the last of two equal keys.
         let mapping: Mapping =
             serde_norway::from_str(text).map_err(|error| syntax(error.to_string()))?;
         let entries = mapping
@@ -82,7 +81,7 @@ impl SettingsFile {
         Ok(Self { file, entries })
     }
 
-    /// Refuses every other key.
+    /// Rejects every key that is not in `known`.
     pub fn with_keys(self, known: &[&'static str]) -> Result<Self, FileError> {
         match self
             .entries
@@ -102,7 +101,7 @@ impl SettingsFile {
         &self.file
     }
 
-    /// What `read` makes of a key's value; a key without a value counts as absent.
+    /// Converts a key's value with `read`. A key without a value counts as absent.
     fn get<T>(
         &self,
         key: &str,
@@ -148,7 +147,7 @@ impl SettingsFile {
         self.entries.get(key).is_some_and(|value| !value.is_null())
     }
 
-    /// Zero or more.
+    /// Reads a non-negative number.
     pub fn number(&self, key: &str) -> Result<Option<f64>, FileError> {
         self.get(key, "a number", number)
     }
@@ -190,7 +189,7 @@ fn count(value: &Value) -> Option<u32> {
     u32::try_from(number as u64).ok()
 }
 
-/// Zero or more. The benchmark reads YAML 1.1, which allows `100_000`, and takes a number in quotes.
+/// Parses a non-negative number. The OpenMessaging Benchmark reads YAML 1.1, which allows `100_000`, and it accepts quoted numbers.
 fn number(value: &Value) -> Option<f64> {
     let number = match value {
         Value::String(text) => text.trim().replace('_', "").parse().ok()?,

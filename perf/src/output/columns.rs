@@ -1,6 +1,6 @@
-//! Text in so many columns: tables that are no wider than the terminal, and long lines that continue on the next one.
+//! Fits text to the terminal's width: lays out tables and wraps long lines.
 //!
-//! Owns: how wide the terminal is, and the layout of tables. Must never know: what is shown. Runs on: the main thread.
+//! This module knows nothing about the content. It runs on the main thread.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -8,45 +8,45 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 use terminal_size::{Width, terminal_size_of};
 
-/// Of a file, and of whatever tells no width.
+/// The width for output to a file, or to a terminal of unknown width.
 const OF_A_FILE: u16 = 80;
 
-/// A narrower terminal breaks the lines itself.
+/// The minimum width. A narrower terminal wraps the lines itself.
 const MIN: u16 = 40;
 
-/// What a column of prose is never narrower than, whatever stands beside it.
+/// The minimum width of a `Prose` column.
 const PROSE_MIN: usize = 16;
 
-/// The same of a range: one of its two figures, or both without what stands before them.
+/// The minimum width of a `Range` column. It fits one of the range's two values, or both without their prefix.
 const RANGE_MIN: usize = 12;
 
 const GAP: usize = 2;
 
-/// How wide a text may be.
+/// The width of the output, in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Columns(u16);
 
-/// What stands in a column of a table.
+/// The kind of content in a table column, which decides its alignment and wrapping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Column {
-    /// To the left, on one line.
+    /// Left-aligned, never wrapped.
     Name,
-    /// To the right, on one line.
-    Figure,
-    /// To the left, on as many lines as it takes.
+    /// Right-aligned, never wrapped.
+    Number,
+    /// Left-aligned, wrapped as needed.
     Prose,
-    /// To the right, on as many lines as it takes.
+    /// Right-aligned, wrapped as needed.
     Range,
 }
 
 impl Columns {
     pub const OF_A_FILE: Self = Self(OF_A_FILE);
 
-    /// So wide that nothing is broken.
+    /// Wide enough that no line wraps.
     #[cfg(test)]
     pub const WIDE: Self = Self(10_000);
 
-    /// Of the terminal that shows stdout, and of a file where it is none.
+    /// The width of stdout's terminal, or the file width if stdout is not a terminal.
     pub fn of_stdout() -> Self {
         match terminal_size_of(std::io::stdout()) {
             Some((Width(width), _)) if width > 0 => Self(width.max(MIN)),
@@ -54,7 +54,7 @@ impl Columns {
         }
     }
 
-    /// Rows of cells; missing cells are empty.
+    /// Lays out a table. Missing cells are empty.
     pub fn table(
         self,
         columns: &[Column],
@@ -78,12 +78,12 @@ impl Columns {
         {
             let gap = if number == 0 { 0 } else { GAP };
             laid_out.set_padding((gap as u16, 0));
-            if matches!(column, Column::Figure | Column::Range) {
+            if matches!(column, Column::Number | Column::Range) {
                 laid_out.set_cell_alignment(CellAlignment::Right);
             }
             least += gap
                 + match column {
-                    Column::Name | Column::Figure => {
+                    Column::Name | Column::Number => {
                         laid_out.set_constraint(ColumnConstraint::ContentWidth);
                         width_of(number)
                     }
@@ -96,7 +96,7 @@ impl Columns {
         TableLines(table)
     }
 
-    /// The same text, lines that are longer continued a little to the right.
+    /// Wraps long lines and indents their continuations.
     pub fn fit(self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         for line in text.lines() {
@@ -116,7 +116,7 @@ impl Columns {
     }
 }
 
-/// The lines of a table, each with its end.
+/// A table that displays with a newline after every line.
 pub struct TableLines(Table);
 
 impl Display for TableLines {
@@ -149,9 +149,9 @@ mod tests {
                 ),
                 ("  broker CPU", "4.08 s/GB", ""),
             ]
-            .map(|(name, figure, prose)| vec![name.to_owned(), figure.to_owned(), prose.to_owned()])
+            .map(|(name, value, prose)| vec![name.to_owned(), value.to_owned(), prose.to_owned()])
         };
-        let columns = [Column::Name, Column::Figure, Column::Prose];
+        let columns = [Column::Name, Column::Number, Column::Prose];
         let text = Columns(60).table(&columns, rows()).to_string();
         assert!(widest(&text) <= 60, "{text}");
         assert!(
@@ -161,13 +161,13 @@ mod tests {
         assert!(text.ends_with("\n  broker CPU  4.08 s/GB\n"), "{text}");
         let text = Columns(200).table(&columns, rows()).to_string();
         assert_eq!(text.lines().count(), 2, "{text}");
-        // Too narrow for what stays on one line: prose still has words on its lines.
+        // Even if the unwrapped columns alone exceed the width, a prose column keeps its minimum width.
         let text = Columns(20).table(&columns, rows()).to_string();
         assert!(text.contains("0.085 x null\n"), "{text}");
     }
 
     #[test]
-    fn a_long_line_continues_below_its_begin_and_no_word_is_broken() {
+    fn a_long_line_wraps_with_an_indent_and_no_word_is_broken() {
         let text =
             Columns(20).fit("  a line that is long, and --a-flag-of-one-word-alone\nshort\n");
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Building blocks for what the user sees: text tables, HTML pages, charts and the progress bar.
+//! Building blocks for output: text tables, HTML pages, charts and the progress bar.
 
 pub mod columns;
 pub mod page;

@@ -1,11 +1,11 @@
-//! What the terminal shows while a run goes on: a bar, or plain lines where there is no terminal.
+//! Shows a run's progress: a bar on a terminal, and otherwise plain lines.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// Between two plain lines.
+/// The interval between plain progress lines.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct Progress {
@@ -17,7 +17,7 @@ pub struct Progress {
     last_plain: Instant,
 }
 
-/// How long a phase is, and how far it has come: in time, or in a number of things.
+/// A phase's length or progress, as a time or a count.
 #[derive(Clone, Copy, Debug)]
 pub enum Extent {
     Time(Duration),
@@ -25,7 +25,7 @@ pub enum Extent {
 }
 
 impl Extent {
-    /// As the bar counts it.
+    /// Converts the extent to the progress bar's units.
     fn units(self) -> u64 {
         match self {
             Self::Time(time) => time.as_millis() as u64,
@@ -56,7 +56,7 @@ impl Progress {
         }
     }
 
-    /// Begins a phase of about `length`; without one it is known only that something goes on.
+    /// Begins a phase of about `length`. Without a length, the bar shows only activity.
     pub fn phase(&mut self, name: &str, length: Option<Extent>) {
         self.bar.finish_and_clear();
         self.name = name.to_owned();
@@ -96,7 +96,7 @@ impl Progress {
         }
     }
 
-    /// A phase that only says what it is at.
+    /// Shows the current activity of a phase that has no measurable progress.
     pub fn doing(&mut self, what: &str) {
         if self.is_terminal {
             self.bar.set_message(what.to_owned());
@@ -104,7 +104,7 @@ impl Progress {
         }
     }
 
-    /// Something that stays on the terminal.
+    /// Prints a permanent line above the bar.
     pub fn note(&self, text: &str) {
         self.bar.suspend(|| eprintln!("{text}"));
     }

@@ -1,4 +1,4 @@
-//! What a run found: outages, the report in each format, the rate search and comparisons.
+//! The results of a run: outages, the report in each format, the rate search and comparisons.
 
 pub mod collection;
 pub mod compare;

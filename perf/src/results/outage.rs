@@ -1,4 +1,4 @@
-//! Outages: when acks stopped although the load went on, and when errors came beside them. Retries alone are no outage.
+//! Finds outages: periods in which acks stopped under load, or in which errors occurred. Retries alone are not an outage.
 
 use std::fmt;
 
@@ -8,18 +8,18 @@ use crate::load::live::Failures;
 use crate::load::timeline::Second;
 use crate::output::plural::counted;
 
-/// So long without an ack that was due is an outage; less is latency.
+/// A wait for an ack of at least this length is an outage. A shorter wait is only latency.
 pub const OUTAGE_MIN_S: f64 = 1.0;
 
-/// A stretch of a step. Its errors are those of all seconds that it touches.
+/// An outage within a step. It includes the errors of every second that it overlaps.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Outage {
     /// Since the step's start, warm-up included.
     pub start_s: f64,
     pub seconds: f64,
-    /// False: there were errors, and acks came all the same.
+    /// False if errors occurred but acks continued.
     pub acks_stopped: bool,
-    /// False: the step ended before acks came again.
+    /// False if the step ended before acks resumed.
     pub ended: bool,
     #[serde(flatten)]
     pub failures: Failures,
@@ -85,7 +85,7 @@ pub fn in_all(seconds: &[Second]) -> Failures {
 pub fn outages(seconds: &[Second]) -> Vec<Outage> {
     let mut outages = ack_gaps(seconds);
     let gap_count = outages.len();
-    let mut goes_on = false;
+    let mut continues_outage = false;
     for second in seconds {
         let of_gap = outages[..gap_count]
             .iter_mut()
@@ -93,7 +93,7 @@ pub fn outages(seconds: &[Second]) -> Vec<Outage> {
         match of_gap {
             Some(gap) => gap.failures.add(&second.failures),
             None if !second.failures.has_errors() => {}
-            None if goes_on => {
+            None if continues_outage => {
                 let last = outages.last_mut().expect("it was begun");
                 last.seconds = end_s(second) - last.start_s;
                 last.failures.add(&second.failures);
@@ -103,17 +103,17 @@ pub fn outages(seconds: &[Second]) -> Vec<Outage> {
                 let mut begun = Outage::new(second.at_s, end_s(second), false, true);
                 begun.failures.add(&second.failures);
                 outages.push(begun);
-                goes_on = true;
+                continues_outage = true;
                 continue;
             }
         }
-        goes_on = false;
+        continues_outage = false;
     }
     outages.sort_by(|one, other| one.start_s.total_cmp(&other.start_s));
     outages
 }
 
-/// Stretches without an ack, as far as one was due: a slow load has pauses that are nobody's fault.
+/// Finds the periods without acks in which an ack was due. The pauses between the records of a slow load do not count.
 fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
     let mut gaps = Vec::new();
     let mut last_ack_s = 0.0;
@@ -124,7 +124,7 @@ fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
         let waited_s = match second.offered_mb_per_s {
             // A closed loop always has something to send.
             None => first_s - last_ack_s,
-            // Latencies are told a little after their acks.
+            // A latency is published slightly after its ack, so check the next second too.
             Some(_) => {
                 let latencies_ms = seconds[index..].iter().take(2).filter_map(|it| it.max_ms);
                 let longest_s = latencies_ms.fold(0.0, f64::max) / 1e3;
@@ -142,7 +142,7 @@ fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
                 || second.offered_mb_per_s.is_none_or(|offered| offered > 0.0))
     };
     if let (Some(owed), Some(last)) = (seconds.iter().find(is_owed), seconds.last()) {
-        // If a record was due in the very next second, there was one soon after the last ack too.
+        // If a record was due in the very next second, assume that the outage began at the last ack.
         let start_s = match owed.at_s - last_ack_s {
             pause_s if pause_s < OUTAGE_MIN_S => last_ack_s,
             _ => owed.at_s,
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// A second in which acks came from its begin to its end, none of them late.
+    /// A second with timely acks from its start to its end.
     fn good(at: u32, offered_mb_per_s: Option<f64>) -> Second {
         let at_s = f64::from(at);
         Second {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_beside_acks_are_one_stretch_as_long_as_they_come_every_second() {
+    fn errors_in_consecutive_seconds_are_one_outage_even_if_acks_continue() {
         let mut seconds: Vec<_> = (0..8).map(|at| good(at, Some(1.0))).collect();
         for at in [1, 2, 6] {
             seconds[at].failures.consumer_errors =

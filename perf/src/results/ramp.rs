@@ -1,4 +1,4 @@
-//! Rates that still rise within the measured part: its mean is then neither that of the begin nor that of the rest.
+//! Detects a rate that still rises within the measured window. The window's mean then describes neither its start nor the rest.
 
 use std::fmt;
 
@@ -12,23 +12,23 @@ const RISEN_SHARE: f64 = 0.75;
 /// One slow second alone is noise.
 const RAMP_SECONDS_MIN: usize = 2;
 
-/// Fewer seconds do not tell a ramp from noise.
+/// With fewer seconds, a ramp cannot be distinguished from noise.
 const SECONDS_MIN: usize = 6;
 
-/// Of the seconds after the ramp so many may be as slow as the ramp; more of them, and the rate only varies.
+/// At most this fraction of the seconds after the ramp may be as slow as the ramp. With more, the rate is only noisy.
 const SLOW_LATER_SHARE: f64 = 0.2;
 
-/// What is left of the last second is no second.
+/// A shorter sample, such as the partial last second, is ignored.
 const WHOLE_SECOND_MIN: f64 = 0.95;
 
-/// The begin of the measured part of a step, slower than the rest.
+/// A slow start within a step's measured window.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Ramp {
     pub seconds: f64,
-    /// Confirmed meanwhile, and after that.
+    /// The acknowledged rate during the ramp, and after it.
     pub mb_per_s: f64,
     pub later_mb_per_s: f64,
-    /// A warm-up that would have held the ramp.
+    /// The warm-up time that would have covered the ramp.
     pub warmup_s: f64,
 }
 
@@ -64,7 +64,7 @@ pub fn ramp(timeline: &[Second], warmup_s: f64, end_s: f64) -> Option<Ramp> {
     })
 }
 
-/// Of at least one.
+/// `values` must not be empty.
 fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_begin_of_the_measured_part_is_found_with_the_warm_up_that_would_hold_it() {
+    fn a_slow_start_of_the_window_is_found_with_the_warm_up_that_would_cover_it() {
         let mut rates = vec![280.0; 7];
         rates.extend([900.0; 15]);
         let found = ramp(&seconds(&rates), 2.0, 22.0).expect("a ramp");
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rise_within_the_warm_up_is_none() {
+    fn a_rise_within_the_warm_up_is_not_a_ramp() {
         let mut rates = vec![280.0; 2];
         rates.extend([900.0; 20]);
         assert_eq!(ramp(&seconds(&rates), 2.0, 22.0), None);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_after_the_load_does_not_count() {
+    fn seconds_after_the_load_do_not_count() {
         let mut rates = vec![500.0; 10];
         rates.extend([0.0; 10]);
         assert_eq!(ramp(&seconds(&rates), 0.0, 10.0), None);

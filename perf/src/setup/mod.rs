@@ -1,4 +1,4 @@
-//! What to run: rates, workloads, driver files and flags, merged into one validated plan.
+//! Merges rates, workloads, driver files and flags into one validated plan.
 
 pub mod command_config;
 pub mod driver;

@@ -49,7 +49,7 @@ pub enum GroupProtocolArg {
     Consumer,
 }
 
-/// The groups of `run --help`.
+/// The headings in `run --help`.
 const CLUSTER: &str = "Cluster and topic";
 const OFFERED: &str = "Offered load";
 const RECORDS: &str = "Records";
@@ -294,7 +294,7 @@ pub struct RunArgs {
     pub security: SecurityArguments,
 }
 
-/// Why a stored command line is not one of a run.
+/// Why a stored command line is not a valid `run` command.
 #[derive(Debug, thiserror::Error)]
 pub enum ArgvError {
     #[error("{0}")]

@@ -1,5 +1,5 @@
-//! What a disk and a core do to latency where there is hardly any load: small appends on a fixed schedule, each of
-//! which a thread sleeps until, synced in the background as a broker's log is.
+//! Measures the latency of a disk and a core at almost no load. A thread sleeps until each small append is due, and another thread
+//! syncs the file in the background, as a broker syncs its log.
 
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
@@ -19,33 +19,33 @@ use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 const APPEND_BYTES: usize = 16 * 1024;
 const APPENDS_PER_S: u64 = 1000;
 
-/// How much is written between two fdatasyncs.
+/// The bytes written between two fdatasyncs.
 const SYNCED_EVERY_BYTES: usize = 256 * 1024;
 
-/// A quantile of 0.99 needs some hundred appends, whatever time a single baseline is given.
+/// The minimum duration: a p99 needs a few hundred appends, however short the other baselines are.
 const AT_LEAST: Duration = Duration::from_secs(1);
 
-/// Beside it stand the latencies of a broker: of what it adds to these it is the cause.
+/// The floor for a broker's latencies: the broker itself causes only the latency above these values.
 #[derive(Clone, Debug, Serialize)]
 pub struct PacedAppends {
     pub append_bytes: usize,
     pub appends_per_s: u64,
-    /// One fdatasync at a time, by another thread, while appends go on.
+    /// The bytes between fdatasyncs. Another thread runs them, one at a time, while the appends continue.
     pub synced_every_bytes: usize,
-    /// From when an append was due to its completion.
+    /// The time from an append's scheduled start to its completion.
     pub latency: LatencySummary,
-    /// How late a sleeping thread was woken for an append that nothing else kept waiting: timers, the scheduler, and
-    /// on a virtual machine the host. None if each append kept the next one waiting.
+    /// How late the sleeping thread woke up, because of timers, the scheduler or a VM's host. Counts only appends that did not wait for the
+    /// previous append. None if all of them did.
     pub wake_up: Option<LatencySummary>,
     pub fdatasync: Option<LatencySummary>,
 }
 
 impl PacedAppends {
-    /// For `each`, but at least a second.
+    /// Measures for the duration `each`, but for at least a second.
     pub fn measure(directory: &Path, each: Duration) -> Result<Self, DiskError> {
         let file = ScratchFile::create(directory, "appends")?;
         let count = each.max(AT_LEAST).as_millis() as u64 * APPENDS_PER_S / 1000;
-        // Blocks without data, as in a log's new segment. Where that is refused they come with each append.
+        // Preallocate, as a log does for a new segment. If that fails, each append allocates its own blocks.
         let _ = fallocate(
             file.file(),
             FallocateFlags::KEEP_SIZE,
@@ -56,7 +56,7 @@ impl PacedAppends {
         let (appended, synced) = thread::scope(|scope| {
             let file = &file;
             let syncs = scope.spawn(move || sync_on_demand(file, is_due));
-            // A thread of its own, since its timers are set to be precise. At its end the other one's channel is closed.
+            // The appends get their own thread because they change its timer slack. When it exits, the channel closes and the sync thread exits.
             let appends = scope.spawn(move || append_on_schedule(file, count, written));
             (
                 appends.join().expect("appending does not panic"),
@@ -75,13 +75,13 @@ impl PacedAppends {
     }
 }
 
-/// The latencies of `count` appends, and of the wake-ups for them.
+/// Makes `count` appends. Returns their latencies and the wake-up delays.
 fn append_on_schedule(
     file: &ScratchFile,
     count: u64,
     written: SyncSender<()>,
 ) -> Result<(LatencySummary, Option<LatencySummary>), DiskError> {
-    // The default of 50 us would be most of what is measured. Where it is refused, that shows.
+    // The default timer slack of 50 us would dominate the measurement. If the call fails, the wake-up delays show it.
     let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
     let buffer = AlignedBuffer::filled(APPEND_BYTES);
     let (mut latency, mut wake_up) = (LatencyHistogram::new(), LatencyHistogram::new());
@@ -98,7 +98,7 @@ fn append_on_schedule(
         latency.record_ns(due.elapsed().as_nanos() as u64);
         let end = position as usize + APPEND_BYTES;
         if end.is_multiple_of(SYNCED_EVERY_BYTES) {
-            // Where a sync is asked for already, it covers this too. One that failed tells why itself.
+            // A pending sync request covers this write too. If the sync thread has failed, it reports its own error.
             let _ = written.try_send(());
         }
     }
@@ -106,7 +106,7 @@ fn append_on_schedule(
     Ok((latency, wake_up.summary()))
 }
 
-/// Until the other end is gone.
+/// Runs an fdatasync for each message, until the sender is dropped.
 fn sync_on_demand(
     file: &ScratchFile,
     is_due: Receiver<()>,

@@ -18,7 +18,7 @@ use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 const BLOCK_BYTES: [usize; 3] = [256 * 1024, 512 * 1024, 1024 * 1024];
 const DEPTHS: [usize; 3] = [1, 4, 16];
 
-/// What is overwritten before each measured fdatasync.
+/// The bytes overwritten before each measured fdatasync.
 const SYNCED_WRITE_BYTES: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
@@ -43,16 +43,16 @@ pub enum DiskError {
 #[derive(Clone, Debug, Serialize)]
 pub struct DiskBaseline {
     pub directory: PathBuf,
-    /// False where the file system refuses it: then the page cache was measured.
+    /// False if the file system does not support O_DIRECT. The results then measure the page cache.
     pub o_direct: bool,
     pub file_bytes: u64,
-    /// None if it was switched off.
+    /// None if the sustained write was disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sustained_write: Option<SustainedWrite>,
     /// Short bursts that overwrite prepared blocks.
     pub writes: Vec<TransferRate>,
     pub reads: Vec<TransferRate>,
-    /// Of the fdatasync alone, each after an overwrite of 64 KiB.
+    /// The latency of the fdatasync alone, each after an overwrite of 64 KiB.
     pub fdatasync: Option<LatencySummary>,
     pub appends: PacedAppends,
 }
@@ -94,10 +94,10 @@ pub fn measure(
     let directory = &directories[0];
     let largest = BLOCK_BYTES[BLOCK_BYTES.len() - 1] as u64;
     let file_bytes = file_bytes.0.next_multiple_of(largest);
-    // Before the large file is there: on a mount with `discard` its removal would hold them up.
+    // This runs before the large files exist: on a mount with `discard`, deleting them would delay the appends.
     now_measuring("disk: small appends on a schedule");
     let appends = PacedAppends::measure(directory, each)?;
-    // Before the prepared file too, so that the two files never take up space together.
+    // This runs before the prepared file exists, so that the two large files never take up space together.
     let sustained_write = if sustained.is_zero() {
         None
     } else {
@@ -170,7 +170,7 @@ fn measure_fdatasync(
         .cycle()
         .map(|block| block * SYNCED_WRITE_BYTES as u64);
     for position in positions {
-        // At least one, however late this thread got its turn.
+        // Take at least one sample, even if this thread was scheduled late.
         if begin.elapsed() >= how_long && !latency.is_empty() {
             break;
         }
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_shape_of_transfer_is_measured_and_the_file_is_gone_afterwards() {
+    fn every_transfer_pattern_is_measured_and_the_file_is_deleted() {
         let directory =
             std::env::temp_dir().join(format!("corelog-perf-disk-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_not_there_is_named() {
+    fn a_missing_directory_is_named_in_the_error() {
         let error = measure(
             &[PathBuf::from("/nonexistent")],
             Bytes(1 << 20),

@@ -1,4 +1,4 @@
-//! One core's memory: a copy larger than the caches, and CRC-32C over one send's worth.
+//! Measures one core's memory speed: a copy larger than the CPU caches, and CRC-32C over a buffer the size of one send.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub fn measure(each: Duration) -> MemoryBaseline {
     }
 }
 
-/// At least one round, so that there is always a figure.
+/// Runs at least one round, so that there is always a result.
 fn gb_per_s(how_long: Duration, round_bytes: usize, mut round: impl FnMut()) -> f64 {
     let begin = Instant::now();
     let mut rounds = 0;

@@ -1,4 +1,4 @@
-//! One way over loopback TCP in 1 MiB sends: what the wire alone allows and costs.
+//! Measures the throughput and CPU cost of one-way loopback TCP, in sends of 1 MiB.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -22,7 +22,7 @@ pub struct NetworkBaseline {
 pub struct StreamRate {
     pub streams: usize,
     pub mb_per_s: f64,
-    /// Of sender and receiver together.
+    /// The CPU cost of sender and receiver together.
     pub cpu_s_per_gb: f64,
 }
 
@@ -80,7 +80,7 @@ fn measure_streams(streams: usize, how_long: Duration) -> io::Result<StreamRate>
 
 fn send(mut stream: TcpStream, until: Instant) -> io::Result<()> {
     let bytes = vec![0x5a; SEND_BYTES];
-    // At least once, however late this thread got its turn: nothing sent would be no rate.
+    // Send at least once, even if this thread was scheduled late, so that there is a rate.
     loop {
         stream.write_all(&bytes)?;
         if Instant::now() >= until {

@@ -13,7 +13,7 @@ use io_uring::{IoUring, opcode, types};
 use super::disk::DiskError;
 use crate::probe::histogram::LatencyHistogram;
 
-/// What O_DIRECT wants of addresses, lengths and positions.
+/// The alignment that O_DIRECT requires of addresses, lengths and file positions.
 pub const PAGE_BYTES: usize = 4096;
 
 /// Zeroed memory at a page boundary.
@@ -36,7 +36,7 @@ impl AlignedBuffer {
         Self { start, layout }
     }
 
-    /// Not zeros, which a storage layer may treat specially.
+    /// Fills the buffer with a pattern, because a storage layer may treat zeros specially.
     pub fn filled(len_bytes: usize) -> Self {
         let mut buffer = Self::new(len_bytes);
         for (at, byte) in buffer.iter_mut().enumerate() {
@@ -87,7 +87,7 @@ pub enum Until {
     EndOfFile,
     /// Wraps around at the end of the file.
     Elapsed(Duration),
-    /// Whichever comes first.
+    /// Stops at the end of the file or after this time, whichever comes first.
     EndOfFileOr(Duration),
 }
 
@@ -117,7 +117,7 @@ pub fn transfer(
     let mut idle: Vec<usize> = (0..depth).collect();
     let mut failure = None;
     loop {
-        // At least one block, even if this thread was scheduled late: without any there would be no rate.
+        // Transfer at least one block, even if this thread was scheduled late, so that there is a rate.
         let continues = failure.is_none() && (next_block == 0 || begin.elapsed() < how_long);
         while let Some(slot) = idle.pop_if(|_| continues && next_block < block_limit) {
             let position = next_block % block_count * block_bytes as u64;

@@ -1,4 +1,4 @@
-//! A file of a baseline, opened for O_DIRECT and gone afterwards.
+//! A temporary file for a disk baseline, opened with O_DIRECT.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::disk::DiskError;
 
-/// Removed when it is dropped.
+/// Dropping it deletes the file.
 pub struct ScratchFile {
     path: PathBuf,
     file: File,
@@ -15,7 +15,7 @@ pub struct ScratchFile {
 }
 
 impl ScratchFile {
-    /// `purpose` tells the files of one process apart.
+    /// `purpose` becomes part of the file name, so that one process can have several files.
     pub fn create(directory: &Path, purpose: &str) -> Result<Self, DiskError> {
         let path = directory.join(format!(".corelog-perf-{purpose}-{}", std::process::id()));
         let open = |flags: i32| {
@@ -45,12 +45,12 @@ impl ScratchFile {
         &self.file
     }
 
-    /// False where the file system refuses it.
+    /// False if the file system does not support O_DIRECT.
     pub fn is_o_direct(&self) -> bool {
         self.o_direct
     }
 
-    /// Names the file in the error of what was done to it.
+    /// Returns a function that adds the file's path and the operation to an I/O error.
     pub fn io(&self, during: &'static str) -> impl FnOnce(io::Error) -> DiskError {
         let path = self.path.clone();
         move |source| DiskError::Io {
@@ -63,7 +63,7 @@ impl ScratchFile {
 
 impl Drop for ScratchFile {
     fn drop(&mut self) {
-        // Nothing depends on it any more; a file that stays behind is only untidy.
+        // Ignore errors: a leftover file affects no result.
         let _ = fs::remove_file(&self.path);
     }
 }

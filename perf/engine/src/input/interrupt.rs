@@ -1,4 +1,4 @@
-//! Ctrl-C: the first ends the run early with a valid report, one that comes later ends the process.
+//! Ctrl-C handling: the first signal stops the run early with a valid report, and a second signal exits the process.
 
 use std::io;
 use std::process::exit;
@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
-/// What a shell reports for a program that Ctrl-C ended.
+/// The exit code that a shell reports for a program killed by Ctrl-C.
 const EXIT_INTERRUPTED: i32 = 130;
 
-/// A signal that reaches both the process and its group comes twice at once and is meant once.
+/// Signals within this time count as one, because a signal sent to both the process and its group arrives twice.
 const SAME_SIGNAL: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
@@ -39,7 +39,7 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    /// One that no signal reaches, and what asks for it.
+    /// Returns an interrupt without a signal handler, and the flag that triggers it.
     #[cfg(any(test, feature = "testing"))]
     pub fn for_tests() -> (Self, Arc<AtomicBool>) {
         let asked = Arc::new(AtomicBool::new(false));

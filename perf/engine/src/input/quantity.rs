@@ -1,5 +1,4 @@
-//! Sizes, rates and times as people write them: `1MB` is 10^6 bytes, `1MiB` is 2^20. Never guessed: a rate
-//! needs its unit.
+//! Parses sizes, rates and times: `1MB` is 10^6 bytes, `1MiB` is 2^20. The parsers never guess, so a rate needs its unit.
 
 use std::fmt;
 use std::str::FromStr;
@@ -62,7 +61,7 @@ fn unit_error(error: UnitError, text: &str, unit: &str, known: &'static str) -> 
     }
 }
 
-/// A whole number of at least 1 from a number and what its unit stands for.
+/// Multiplies the number by its unit and rounds. The result must be at least 1.
 fn positive(text: &str, number: f64, unit: f64) -> Result<u64, QuantityError> {
     let value = (number * unit).round();
     match value {
@@ -75,7 +74,7 @@ fn positive(text: &str, number: f64, unit: f64) -> Result<u64, QuantityError> {
 const SIZE_UNITS: &str =
     "B, kB, MB, GB, TB, PB (powers of 1000) and KiB, MiB, GiB, TiB, PiB (powers of 1024)";
 
-/// A number of bytes whose unit is not left out, as `1KB` or `20TB`.
+/// Parses a size that must have a unit, such as `1KB` or `20TB`.
 pub fn bytes_with_unit(text: &str) -> Result<Bytes, QuantityError> {
     match split(text)? {
         (_, "") => Err(QuantityError::NoUnit {
@@ -122,11 +121,11 @@ impl fmt::Display for Bytes {
 pub enum Rate {
     /// As fast as the requests in flight allow: a closed loop, whose latency is not comparable with a fixed rate's.
     Max,
-    /// Payload bytes a second, over all producers.
+    /// Payload bytes per second, over all producers.
     Bytes(u64),
-    /// Records a second, over all producers.
+    /// Records per second, over all producers.
     Records(u64),
-    /// A share of what this run's last `max` step reached.
+    /// A percentage of the rate that this run's last `max` step reached.
     PercentOfMax(f64),
 }
 
@@ -183,7 +182,7 @@ pub fn bytes_per_s(text: &str) -> Result<u64, QuantityError> {
     positive(text, number, unit_bytes)
 }
 
-/// A share as `70%`, more than nothing and at most all of it. Hundredths of a percent, so that counting stays exact.
+/// A percentage such as `70%`, above 0 and at most 100. It is stored in hundredths of a percent, so that arithmetic is exact.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Percent {
     pub hundredths: u16,
@@ -228,7 +227,7 @@ pub fn percent(text: &str) -> Result<Percent, QuantityError> {
     }
 }
 
-/// CPU time for each GB, as `1.5s/GB`, in nanoseconds.
+/// Parses a CPU time per GB, such as `1.5s/GB`, into nanoseconds.
 pub fn cpu_ns_per_gb(text: &str) -> Result<u64, QuantityError> {
     const CPU_NS_PER_GB_MAX: u64 = 1_000_000_000_000;
     let (number, unit) = split(text)?;
@@ -255,7 +254,7 @@ pub fn cpu_ns_per_gb(text: &str) -> Result<u64, QuantityError> {
     Ok(ns)
 }
 
-/// CPU time of one thing, as `40us`, in nanoseconds.
+/// Parses a CPU time, such as `40us`, into nanoseconds.
 pub fn cpu_ns(text: &str) -> Result<u64, QuantityError> {
     const CPU_NS_MAX: u64 = 1_000_000_000;
     let (number, unit) = split(text)?;
@@ -283,7 +282,7 @@ pub fn cpu_ns(text: &str) -> Result<u64, QuantityError> {
     Ok(ns)
 }
 
-/// How many times as much, as `1.5`.
+/// Parses a factor from 1 to 100, such as `1.5`.
 pub fn factor(text: &str) -> Result<f64, QuantityError> {
     match split(text)? {
         (number, "") if (1.0..=100.0).contains(&number) => Ok(number),
@@ -469,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_spelling_is_refused_with_what_to_write() {
+    fn an_ambiguous_spelling_is_refused_with_a_suggestion() {
         for (error, advice) in [
             (bytes_per_s("200mb/s").unwrap_err(), "Mbit"),
             (bytes_per_s("10GBPS").unwrap_err(), "Gbit"),
@@ -486,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_more_than_nothing_and_at_most_all() {
+    fn a_percentage_is_above_0_and_at_most_100() {
         for text in ["0%", "100.01%", "150%"] {
             assert!(matches!(
                 percent(text),

@@ -1,4 +1,4 @@
-//! Where in the log a replay begins, as people write it: `earliest`, an offset, a time, how long ago, or `spread`.
+//! Parses the start position of a replay: `earliest`, an offset, a time, an age, or `spread`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,16 +19,16 @@ pub struct ReplayFromError {
     reason: Option<String>,
 }
 
-/// The same place in every partition.
+/// The start position of a replay. It applies to every partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayFrom {
-    /// The first record that is still there.
+    /// The log start offset.
     Earliest,
-    /// This offset, or the first that is still there if that is behind it.
+    /// This offset, or the log start offset if that is higher.
     Offset(i64),
-    /// The first record whose timestamp is not before this one.
+    /// The first record at or after this timestamp.
     Time(Timestamp),
-    /// The same, counted from when a pass begins.
+    /// Like `Time`, with the timestamp this long before the start of each pass.
     Ago(Duration),
     /// Each consumer has its own start; the starts divide the partition evenly.
     Spread,
@@ -82,7 +82,7 @@ impl Serialize for ReplayFrom {
     }
 }
 
-/// As people write it, which is what can be read again; what people are shown is not.
+/// Serializes a position in its command-line syntax, because the `Display` text cannot be parsed back.
 pub mod as_written {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_as_written_is_read_as_the_same_place() {
+    fn a_start_position_survives_serialization() {
         for text in [
             "earliest",
             "spread",
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_the_earliest_an_offset_a_time_or_how_long_ago() {
+    fn a_start_position_is_earliest_an_offset_a_time_or_an_age() {
         assert_eq!("earliest".parse(), Ok(ReplayFrom::Earliest));
         assert_eq!("1000".parse(), Ok(ReplayFrom::Offset(1000)));
         assert_eq!(
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_its_zone_and_what_is_no_place_are_refused() {
+    fn a_time_without_a_zone_and_invalid_positions_are_refused() {
         for text in [
             "",
             "latest",

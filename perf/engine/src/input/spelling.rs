@@ -1,4 +1,4 @@
-//! The known name that a misspelt one probably meant.
+//! Suggests a known name for a misspelt name.
 
 use strsim::damerau_levenshtein;
 
@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_with_the_fewest_changes_is_suggested_and_nothing_like_it_gets_none() {
+    fn the_nearest_name_is_suggested_only_if_it_is_similar() {
         let known = ["linger.ms", "batch.size", "acks"];
         assert_eq!(nearest("lingr.ms", known), Some("linger.ms"));
         assert_eq!(nearest("Batch.Size", known), Some("batch.size"));

@@ -1,19 +1,19 @@
-//! CRC-32C of bytes of which only a few change. The CRC is linear but for a constant: for `a` and `b` of one length,
-//! `crc(a ^ b) = crc(a) ^ crc(b) ^ crc(zeros)`. So each byte of a field at a known place adds its own share to the CRC
-//! of the whole, whatever stands around it: a table look-up, not a pass over every byte.
+//! Updates a CRC-32C when only a few bytes change. The CRC is linear except for a constant: for `a` and `b` of equal length,
+//! `crc(a ^ b) = crc(a) ^ crc(b) ^ crc(zeros)`. So each byte at a known position contributes an independent term, its "share", to the
+//! CRC. An update then takes a table look-up instead of a pass over all bytes.
 
-/// What a number of zero bytes behind it make of a share.
+/// Computes how a share changes when a fixed number of zero bytes follows it.
 #[derive(Clone)]
 pub struct Shift {
-    /// By the share's bytes.
+    /// One look-up table for each byte of the share.
     shares: [[u32; 256]; 4],
 }
 
 impl Shift {
     pub fn new(zero_bytes: usize) -> Self {
-        // Linear: 32 bits span all values.
+        // The shift is linear, so its results for the 32 single bits determine all others.
         let bits: [u32; 32] = std::array::from_fn(|bit| {
-            // Combining with a CRC of 0 leaves the shift alone.
+            // Combining with a CRC of 0 applies only the shift.
             crc32c::crc32c_combine(1 << bit, 0, zero_bytes)
         });
         let of_byte = |place: usize, value: usize| {
@@ -31,13 +31,13 @@ impl Shift {
         self.shares[0][a] ^ self.shares[1][b] ^ self.shares[2][c] ^ self.shares[3][d]
     }
 
-    /// The CRC of `head ++ tail` from that of each; this shifts by the tail's length.
+    /// Computes the CRC of `head ++ tail` from the CRCs of both. `self` must shift by the tail's length.
     pub fn append(&self, head_crc: u32, tail_crc: u32) -> u32 {
         self.of(head_crc) ^ tail_crc
     }
 }
 
-/// By how much the CRC of `field` differs from that of as many zeros.
+/// The XOR of the CRC of `field` and the CRC of the same number of zeros.
 pub fn share_of<const BYTES: usize>(field: &[u8; BYTES]) -> u32 {
     crc32c::crc32c(field) ^ crc32c::crc32c(&[0; BYTES])
 }

@@ -16,10 +16,10 @@ thread_local! {
     static ZSTD: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
 }
 
-/// No batch of this tool is larger; a damaged one may claim to be.
+/// Bounds decompression. This tool writes no larger batch, but a damaged batch may claim a larger size.
 const PLAIN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// A snappy stream of the Java library: this header, then blocks behind their lengths.
+/// The Java library's snappy stream has this header, followed by length-prefixed blocks.
 pub const XERIAL_HEADER: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 pub const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
 
@@ -33,7 +33,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// By their number in a batch's attributes.
+    /// Indexed by the codec id in a batch's attributes.
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
     pub const NAMES: &'static str = "none, gzip, snappy, lz4 or zstd";
 
@@ -55,7 +55,7 @@ impl Compression {
         self as i16
     }
 
-    /// None: a codec that Kafka does not have.
+    /// Returns None for an unknown codec id.
     pub fn of_attributes(attributes: i16) -> Option<Self> {
         Self::ALL
             .get(usize::from(attributes as u16 & 0x07))
@@ -79,7 +79,7 @@ impl Compression {
                 }
                 let mut decoder = lz4::Decoder::new(compressed)?;
                 let plain = read_whole(&mut decoder)?;
-                // It takes the end of the bytes for the end of the frame, and tells only here.
+                // The decoder treats the end of the input as the end of the frame. Only `finish` reports a truncated frame.
                 decoder.finish().1?;
                 Ok(plain)
             }

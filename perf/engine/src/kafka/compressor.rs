@@ -10,15 +10,15 @@ use crate::kafka::lz4_frame;
 /// Kafka's default.
 const ZSTD_LEVEL: i32 = 3;
 
-/// Deflate, no name, no time, an unknown system (RFC 1952).
+/// A gzip header (RFC 1952): deflate, no file name, no time, unknown OS.
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
-/// By how much the output grows when the codec asks for room.
+/// The output buffer grows by this much when the codec needs more space.
 const GZIP_ROOM_BYTES: usize = 32 * 1024;
 
 pub enum Compressor {
     None,
-    /// Bare deflate; the frame around it is written here, because a whole encoder cannot begin anew.
+    /// Raw deflate. This module writes the gzip header and trailer, because a gzip encoder cannot be reset for the next batch.
     Gzip(Compress),
     Snappy(Box<snap::raw::Encoder>),
     Lz4,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn every_codec_reads_back_each_batch_that_one_compressor_wrote_behind_what_was_there() {
+    fn every_codec_round_trips_batches_appended_to_a_non_empty_buffer() {
         for codec in Compression::ALL {
             let mut compressor = Compressor::new(codec);
             assert_eq!(compressor.codec(), codec);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_compressor_writes_does_not_depend_on_what_it_wrote_before() {
+    fn a_compressors_output_does_not_depend_on_earlier_batches() {
         for codec in Compression::ALL {
             let (mut first, mut second) = (Vec::new(), Vec::new());
             let mut compressor = Compressor::new(codec);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_off_bytes_are_an_error_that_does_not_affect_the_next_batch() {
+    fn truncated_input_is_an_error_that_does_not_affect_the_next_batch() {
         for codec in &Compression::ALL[1..] {
             let mut out = Vec::new();
             let mut compressor = Compressor::new(*codec);

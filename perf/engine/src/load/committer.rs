@@ -1,4 +1,4 @@
-//! One connection that commits offsets, and reads back at the end what is committed.
+//! One connection that commits offsets, and verifies the committed offsets at the end.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
@@ -16,17 +16,17 @@ use crate::plural::counted;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
-/// How many groups are shown that do not have what was confirmed; all are counted.
+/// The number of wrong offsets that the report describes. All of them are counted.
 const WRONG_SHOWN_MAX: usize = 10;
 
-/// A committer that is early looks so often whether it is over.
+/// While a committer waits for its next commit, it checks at this interval whether the run is over.
 const NAP_MAX: Duration = Duration::from_millis(50);
 
-/// What all committers follow and count.
+/// The phase and the ack counter that all committers share.
 #[derive(Default)]
 pub struct Watch {
     phase: AtomicU8,
-    pub confirmed: AtomicU64,
+    pub acked: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,14 +50,14 @@ impl Watch {
     }
 }
 
-/// What one connection does.
+/// The work of one connection.
 pub struct CommitterPlan {
     pub coordinator: String,
     pub topic: String,
     pub partitions: Vec<usize>,
     pub groups: Vec<String>,
     pub in_flight_max: usize,
-    /// Between two commits; None: a closed loop.
+    /// The time between two commits. None means a closed loop.
     pub interval_ns: Option<u64>,
     /// The first commit's time, on the clock that all committers share.
     pub start_ns: u64,
@@ -65,16 +65,16 @@ pub struct CommitterPlan {
 
 struct Group {
     name: String,
-    /// Every commit of a group has the next number as its offset.
+    /// The offset of the latest commit. Each commit of a group uses the next higher offset.
     last_sent: i64,
-    last_confirmed: i64,
+    last_acked: i64,
 }
 
-struct UnderWay {
+struct InFlightCommit {
     correlation_id: i32,
     group: usize,
     offset: i64,
-    /// When it was due; in a closed loop, when it was sent.
+    /// The scheduled send time, or the actual send time in a closed loop.
     intended_ns: u64,
 }
 
@@ -86,22 +86,22 @@ pub struct Committer {
     clock: Clock,
 }
 
-/// What a committer measured and found.
+/// A committer's measurements and audit.
 pub struct CommitterResult {
-    /// Confirmed within the measured time.
+    /// Commits that were acknowledged within the measured window.
     pub commits: u64,
     pub latency: LatencyHistogram,
-    /// Refused commits by Kafka's name of the error, the warm-up's included.
+    /// Rejected commits by Kafka error name, including the warm-up.
     pub errors: BTreeMap<String, u64>,
     pub audit: CommitsAudit,
 }
 
-/// What the groups have, against what was confirmed.
+/// Compares the groups' stored offsets with the acknowledged commits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct CommitsAudit {
     pub groups: u64,
     pub offsets: u64,
-    /// Offsets that are older than the last confirmed one, absent, or that nobody sent.
+    /// Offsets that are older than the last acknowledged commit, missing, or never sent.
     pub wrong: u64,
     pub first_wrong: Vec<String>,
 }
@@ -120,7 +120,7 @@ impl CommitsAudit {
         self.groups += 1;
         for (partition, offset) in found {
             self.offsets += 1;
-            let right = (group.last_confirmed..=group.last_sent).contains(&offset.unwrap_or(0));
+            let right = (group.last_acked..=group.last_sent).contains(&offset.unwrap_or(0));
             if right {
                 continue;
             }
@@ -129,7 +129,7 @@ impl CommitsAudit {
                 let offset = offset.map_or_else(|| "none".to_owned(), |it| it.to_string());
                 self.first_wrong.push(format!(
                     "group {}, partition {partition}: last acknowledged offset {}, last sent offset {}, but the broker returned {offset}",
-                    group.name, group.last_confirmed, group.last_sent
+                    group.name, group.last_acked, group.last_sent
                 ));
             }
         }
@@ -148,7 +148,7 @@ impl Committer {
         let group = |name: &String| Group {
             name: name.clone(),
             last_sent: 0,
-            last_confirmed: 0,
+            last_acked: 0,
         };
         Ok(Self {
             connection,
@@ -159,7 +159,7 @@ impl Committer {
         })
     }
 
-    /// Commits until it is over, waits for what is under way, and reads everything back.
+    /// Commits until the run is over, waits for the commits in flight, and reads all offsets back.
     pub fn run(mut self, watch: &Watch) -> Result<CommitterResult, ClientError> {
         let mut result = CommitterResult {
             commits: 0,
@@ -167,12 +167,12 @@ impl Committer {
             errors: BTreeMap::new(),
             audit: CommitsAudit::default(),
         };
-        let mut under_way = VecDeque::new();
+        let mut in_flight = VecDeque::new();
         let mut sent: u64 = 0;
         loop {
             let is_over = watch.phase() == Phase::Over;
             let mut due_in_ns = 0;
-            while !is_over && under_way.len() < self.plan.in_flight_max {
+            while !is_over && in_flight.len() < self.plan.in_flight_max {
                 let now_ns = self.clock.now_ns();
                 let due_ns = self.plan.interval_ns.map_or(now_ns, |interval_ns| {
                     self.plan.start_ns + sent * interval_ns
@@ -181,10 +181,10 @@ impl Committer {
                 if due_in_ns > 0 {
                     break;
                 }
-                under_way.push_back(self.send(sent, due_ns)?);
+                in_flight.push_back(self.send(sent, due_ns)?);
                 sent += 1;
             }
-            match under_way.pop_front() {
+            match in_flight.pop_front() {
                 Some(first) => self.take_answer(first, watch, &mut result)?,
                 None if is_over => break,
                 None => sleep(Duration::from_nanos(due_in_ns).min(NAP_MAX)),
@@ -194,7 +194,7 @@ impl Committer {
         Ok(result)
     }
 
-    fn send(&mut self, number: u64, intended_ns: u64) -> Result<UnderWay, ClientError> {
+    fn send(&mut self, number: u64, intended_ns: u64) -> Result<InFlightCommit, ClientError> {
         let place = (number % self.groups.len() as u64) as usize;
         let group = &mut self.groups[place];
         group.last_sent += 1;
@@ -206,7 +206,7 @@ impl Committer {
             .map(|it| (*it, offset))
             .collect();
         let request = commit_request(&group.name, None, &self.plan.topic, &offsets);
-        Ok(UnderWay {
+        Ok(InFlightCommit {
             correlation_id: self.connection.send(&request, self.version)?,
             group: place,
             offset,
@@ -216,7 +216,7 @@ impl Committer {
 
     fn take_answer(
         &mut self,
-        first: UnderWay,
+        first: InFlightCommit,
         watch: &Watch,
         result: &mut CommitterResult,
     ) -> Result<(), ClientError> {
@@ -238,8 +238,8 @@ impl Committer {
             return Ok(());
         }
         let group = &mut self.groups[first.group];
-        group.last_confirmed = first.offset;
-        watch.confirmed.fetch_add(1, Relaxed);
+        group.last_acked = first.offset;
+        watch.acked.fetch_add(1, Relaxed);
         if watch.phase() == Phase::Measured {
             let latency_ns = self.clock.now_ns().saturating_sub(first.intended_ns);
             result.commits += 1;
@@ -263,11 +263,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_must_have_what_was_confirmed_last_or_what_was_sent_after_it() {
+    fn a_group_must_have_its_last_acked_offset_or_one_sent_later() {
         let group = Group {
             name: "g".to_owned(),
             last_sent: 7,
-            last_confirmed: 5,
+            last_acked: 5,
         };
         let wrong = |found: Option<i64>| {
             let mut audit = CommitsAudit::default();
@@ -287,7 +287,7 @@ mod tests {
         let group = Group {
             name: "g".to_owned(),
             last_sent: 7,
-            last_confirmed: 0,
+            last_acked: 0,
         };
         let mut audit = CommitsAudit::default();
         audit.check(&group, &[(0, None)]);

@@ -1,4 +1,4 @@
-//! A producer's ledger in parts that fit a frame, each entry as the difference to the one before.
+//! Splits a producer's ledger into parts that fit a frame. Each entry is delta-encoded against the previous entry.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,13 +10,13 @@ use crate::load::record::ProducerNumber;
 /// A part as JSON is smaller than this.
 pub const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// So many entries of at most 63 digits and signs stay far below the limit of a frame.
+/// An entry takes at most 63 characters, so a part stays far below the frame limit.
 const ENTRIES_PER_PART_MAX: usize = 100_000;
 
 /// Some of the entries of one producer and partition. Parts of one stream follow each other in order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LedgerPart {
-    /// The topic's place in the order's topics.
+    /// The index into the load order's topics.
     topic: usize,
     producer: ProducerNumber,
     partition: usize,
@@ -24,13 +24,13 @@ pub struct LedgerPart {
     sent_count: u64,
     offset_sums: OffsetSums,
     acked: Vec<AckedStep>,
-    /// First sequence and the one behind the last.
+    /// Half-open ranges of rejected sequences.
     refused: Vec<(u64, u64)>,
     in_doubt: Vec<InDoubt>,
 }
 
-/// How many sequences lie between the end of the entry before and this one; how many it has; how far its first
-/// offset is from where that entry's offsets ended, if the ack told an offset.
+/// A delta-encoded `Acked`: the sequence gap since the previous entry, the record count, and the offset gap since the previous entry if the
+/// ack had an offset.
 type AckedStep = (i64, u64, Option<i64>);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +40,7 @@ pub struct DamagedLedger {
     reason: &'static str,
 }
 
-/// The whole ledger, one part after the other.
+/// Splits the ledger into its parts, in order.
 pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
     let TopicLedger { topic, ledger } = of;
     let streams = ledger.streams.iter().enumerate();
@@ -67,7 +67,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
             .collect();
         let with_acked = {
             let part = part.clone();
-            // A stream without any entry still has its count.
+            // A stream without entries still needs one part, which carries its sent count.
             let some = if acked.is_empty() {
                 vec![Vec::new()]
             } else {
@@ -94,7 +94,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
     }))
 }
 
-/// Where the entry before ended.
+/// The sequence and offset at which the previous entry ended.
 #[derive(Clone, Copy, Default)]
 struct End {
     sequence: u64,
@@ -104,9 +104,9 @@ struct End {
 impl End {
     fn step_to(&mut self, acked: &Acked) -> AckedStep {
         let gap = acked.first_sequence.wrapping_sub(self.sequence) as i64;
-        let away = acked.base_offset.map(|base| base - self.offset);
+        let offset_gap = acked.base_offset.map(|base| base - self.offset);
         self.move_behind(acked);
-        (gap, acked.record_count, away)
+        (gap, acked.record_count, offset_gap)
     }
 
     fn move_behind(&mut self, acked: &Acked) {
@@ -116,12 +116,12 @@ impl End {
         }
     }
 
-    /// None: numbers that no run has.
-    fn entry_of(&mut self, (gap, record_count, away): AckedStep) -> Option<Acked> {
+    /// Decodes one entry. Returns None if a value overflows.
+    fn entry_of(&mut self, (gap, record_count, offset_gap): AckedStep) -> Option<Acked> {
         let first_sequence = self.sequence.checked_add_signed(gap)?;
         first_sequence.checked_add(record_count)?;
-        let base_offset = match away {
-            Some(away) => Some(self.offset.checked_add(away)?),
+        let base_offset = match offset_gap {
+            Some(offset_gap) => Some(self.offset.checked_add(offset_gap)?),
             None => None,
         };
         base_offset
@@ -137,7 +137,7 @@ impl End {
     }
 }
 
-/// Ledgers as they come in, part by part.
+/// Reassembles ledgers from their parts.
 #[derive(Default)]
 pub struct LedgerParts {
     ledgers: Vec<TopicLedger>,
@@ -168,7 +168,7 @@ impl LedgerParts {
         if let Some(last) = stream.acked().last() {
             end.move_behind(last);
         }
-        // The last offset may be further back than the last entry.
+        // The last entry may have no offset, so use the last entry that has one.
         if let Some(last) = stream
             .acked()
             .iter()
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_no_run_has_are_refused() {
+    fn out_of_range_values_are_refused() {
         let sent = ledger(1, 10);
         let mut part = parts(&sent).next().expect("a part");
         part.acked.push((i64::MIN, 1, None));

@@ -1,5 +1,5 @@
-//! What the load threads tell while they run: counters for the progress bar and the timeline, and the latencies
-//! and failures of the last interval.
+//! The live metrics of the load threads: counters for the progress bar and the timeline, and the latencies and failures of the current
+//! interval.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -18,10 +18,10 @@ use crate::probe::histogram::LatencyHistogram;
 pub struct Live {
     pub sent_records: AtomicU64,
     pub sent_bytes: AtomicU64,
-    /// Of whole Produce requests, as they go to the sockets.
+    /// The bytes of complete Produce requests, as written to the sockets.
     pub wire_bytes: AtomicU64,
     pub produce_requests: AtomicU64,
-    /// Everything that went over the load's sockets.
+    /// All bytes on the load's sockets.
     pub network_sent_bytes: AtomicU64,
     pub network_received_bytes: AtomicU64,
     pub acked_records: AtomicU64,
@@ -31,23 +31,23 @@ pub struct Live {
     pub consumed_bytes: AtomicU64,
     /// Offsets that were deleted before a consumer reached them.
     pub missed_records: AtomicU64,
-    /// Answers to consumers' Fetch requests, empty ones included.
+    /// Fetch responses that consumers received, including empty responses.
     pub fetches: AtomicU64,
-    /// By the consumers that replay the log beside the others; bytes are those of whole batches.
+    /// Records read by the replay consumers. `replayed_bytes` counts whole batches, not payload.
     pub replayed_records: AtomicU64,
     pub replayed_bytes: AtomicU64,
     pub requests_in_flight: AtomicU64,
-    /// Since the interval began; 0 where none came.
+    /// The times of the interval's first and last ack, or 0 if there was no ack.
     first_ack_ns: AtomicU64,
     last_ack_ns: AtomicU64,
     interval: Mutex<Interval>,
-    /// Set once, by Ctrl-C or by an error: every thread ends as soon as it can.
+    /// Set once, by Ctrl-C or by an error. Every thread then exits as soon as it can.
     stop: AtomicBool,
     /// A `LoadStage`'s code.
     stage: AtomicU8,
 }
 
-/// What happened since the interval before it was taken.
+/// The latencies and failures since the last `take_interval`.
 #[derive(Default)]
 pub struct Interval {
     pub latencies: Option<LatencyHistogram>,
@@ -56,14 +56,14 @@ pub struct Interval {
     pub last_ack_ns: Option<u64>,
 }
 
-/// What went wrong in an interval, by Kafka's name of the error or what else happened.
+/// An interval's failures, counted by Kafka error name or other cause.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Failures {
     /// Records that failed.
     pub errors: BTreeMap<String, u64>,
-    /// Records that a producer is to send again.
+    /// Records that a producer queued for a retry.
     pub resent: BTreeMap<String, u64>,
-    /// Fetches and connections of consumers.
+    /// The consumers' failed fetches and connections.
     pub consumer_errors: BTreeMap<String, u64>,
     /// Requests that consumers repeated while a leader or coordinator moved.
     #[serde(default)]
@@ -71,7 +71,7 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// A retry is no error.
+    /// Retries do not count as errors.
     pub fn has_errors(&self) -> bool {
         !self.errors.is_empty() || !self.consumer_errors.is_empty()
     }
@@ -112,7 +112,7 @@ impl Live {
         self.stop.load(Relaxed)
     }
 
-    /// All threads act on it as soon as they can.
+    /// Sets the stage. The threads follow as soon as they see it.
     pub fn enter(&self, stage: LoadStage) {
         self.stage.store(stage.code(), Relaxed);
     }
@@ -121,7 +121,7 @@ impl Live {
         LoadStage::of_code(self.stage.load(Relaxed)).expect("only `enter` stores it")
     }
 
-    /// Moves a thread's latencies since its last call here.
+    /// Moves a thread's recorded latencies into the current interval.
     pub fn publish(&self, latencies: &mut LatencyHistogram) {
         if latencies.is_empty() {
             return;
@@ -133,10 +133,10 @@ impl Live {
         latencies.clear();
     }
 
-    /// Records were confirmed at this instant.
+    /// Records the time of an ack.
     pub fn acked_at(&self, now_ns: u64) {
         if self.first_ack_ns.load(Relaxed) == 0 {
-            // Another thread may have been faster, by next to nothing.
+            // If another thread wins the race, its time is almost the same.
             let _ = self
                 .first_ack_ns
                 .compare_exchange(0, now_ns, Relaxed, Relaxed);
@@ -161,7 +161,7 @@ impl Live {
         count(&mut self.lock().failures.consumer_retries, failure, 1);
     }
 
-    /// What was published since the last call.
+    /// Returns the current interval and starts a new interval.
     pub fn take_interval(&self) -> Interval {
         let ack_ns = |at_ns: &AtomicU64| Some(at_ns.swap(0, Relaxed)).filter(|at_ns| *at_ns > 0);
         Interval {
@@ -230,9 +230,9 @@ impl Totals {
         self.consumed_records + self.missed_records
     }
 
-    /// Those of two crews are one load's.
+    /// Adds the counters of another thread group of the same load.
     pub fn add(&mut self, other: &Self) {
-        // Whole, so that no counter is left out.
+        // Destructure, so that the compiler catches a missing counter.
         let Self {
             sent_records,
             sent_bytes,

@@ -1,8 +1,8 @@
-//! What the threads of a load do at the moment, where that changes while it runs.
+//! The stages of a load, which tell its threads what to do.
 
 use serde::{Deserialize, Serialize};
 
-/// A load without a backlog is `Steady` until it ends by its schedule.
+/// A load without a backlog stays `Steady` until its schedule ends.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -13,11 +13,11 @@ pub enum LoadStage {
     Steady,
     /// Consumers pause, so that a backlog grows.
     Building,
-    /// Consumers go on, far behind.
+    /// Consumers have resumed and read the backlog.
     Draining,
     /// Consumers have caught up.
     Drained,
-    /// No record is due any more.
+    /// Producers send no new records.
     Ending,
 }
 
@@ -30,12 +30,12 @@ impl LoadStage {
         Self::Ending,
     ];
 
-    /// For an atomic.
+    /// Encodes the stage for storage in an atomic.
     pub fn code(self) -> u8 {
         self as u8
     }
 
-    /// None: no stage has this code.
+    /// Returns None for an unknown code.
     pub fn of_code(code: u8) -> Option<Self> {
         Self::ALL.get(usize::from(code)).copied()
     }

@@ -1,4 +1,4 @@
-//! What a record's value is made of, behind the stamp that the audit needs.
+//! The payload of a record's value, which follows the audit's stamp.
 
 use std::fmt;
 use std::fs;
@@ -12,18 +12,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::record::STAMP_BYTES;
 
-/// A payload file is held in memory.
+/// Limits a payload file, because the whole file is held in memory.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Payload {
-    /// A share of random bytes, zeros behind them: what does not compress, and what does.
+    /// Incompressible random bytes, followed by compressible zeros.
     Random {
         random_bytes_ratio: f64,
         /// How many different payloads there are.
         pool_size: u32,
     },
-    /// Cut from this file, one message's bytes after the other.
+    /// Consecutive slices of this file.
     File(PathBuf),
 }
 
@@ -83,7 +83,7 @@ pub enum PayloadPool {
     File(Arc<[u8]>),
 }
 
-/// As base64.
+/// Serializes the file's bytes as base64.
 mod file_bytes {
     use std::sync::Arc;
 
@@ -134,8 +134,8 @@ impl PayloadPool {
             .map_err(failed)
     }
 
-    /// As much of it as batches of this many bytes can hold: no more is ever used.
-    pub fn cut_to(self, batch_bytes_max: usize, message_bytes: usize) -> Self {
+    /// Truncates a payload file to the size of one batch. Producers never use more.
+    pub fn truncated_to(self, batch_bytes_max: usize, message_bytes: usize) -> Self {
         match self {
             Self::File(bytes) => {
                 let used_bytes = bytes.len().min(batch_bytes_max.max(message_bytes));
@@ -145,8 +145,7 @@ impl PayloadPool {
         }
     }
 
-    /// The payloads of the records at a batch's places, without their first `STAMP_BYTES`: those of a place
-    /// beyond them begin anew. Not more than `count_max`, and not none.
+    /// Returns from 1 to `count_max` payloads without their first `STAMP_BYTES`. A batch with more records than payloads repeats them.
     pub fn fillers(&self, message_bytes: usize, count_max: usize, seed: u64) -> Vec<Vec<u8>> {
         let filler_bytes = message_bytes - STAMP_BYTES;
         match self {
@@ -196,18 +195,18 @@ mod tests {
     }
 
     #[test]
-    fn what_a_batch_can_hold_of_a_file_survives_the_way_over_the_wire() {
+    fn a_payload_file_truncated_to_one_batch_survives_serialization() {
         let text: Vec<u8> = (0..200u8).collect();
         let pool = PayloadPool::File(text.into());
-        let cut = pool.clone().cut_to(90, 40);
-        let wire = serde_json::to_string(&cut).unwrap();
+        let truncated = pool.clone().truncated_to(90, 40);
+        let wire = serde_json::to_string(&truncated).unwrap();
         let read: PayloadPool = serde_json::from_str(&wire).unwrap();
         assert_eq!(read.fillers(40, 2, 0), pool.fillers(40, 2, 0));
         assert!(matches!(&read, PayloadPool::File(bytes) if bytes.len() == 90));
     }
 
     #[test]
-    fn a_payload_file_is_cut_into_messages_and_a_short_one_is_refused() {
+    fn a_payload_file_is_split_into_messages_and_a_short_file_is_refused() {
         let path =
             std::env::temp_dir().join(format!("corelog-perf-payload-{}", std::process::id()));
         let text: Vec<u8> = (0..100u8).collect();

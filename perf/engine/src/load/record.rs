@@ -1,5 +1,4 @@
-//! What every record carries so that the audit can tell who sent it, in which order, when, and whether it came
-//! back whole.
+//! The stamp in every record. From it, the audit learns the record's producer, sequence and send time, and whether the record is intact.
 //!
 //! A record's value, little endian:
 //! ```text
@@ -14,17 +13,17 @@ use serde::{Deserialize, Serialize};
 /// "CLP1" as bytes.
 const MAGIC: u32 = u32::from_le_bytes(*b"CLP1");
 
-/// The smallest value that can carry all of it, and so the smallest message size.
+/// The size of the stamp, and therefore the smallest message size.
 pub const STAMP_BYTES: usize = 32;
 
 /// The part of the stamp that the checksum covers.
 pub const STAMP_CHECKED_BYTES: usize = STAMP_BYTES - 4;
 
-/// Where a stamp differs from those beside it: eight bytes each, little endian, one behind the other.
+/// The positions of the two fields that differ between the records of a batch. They are adjacent, and each has eight bytes, little endian.
 pub const SEQUENCE_AT: usize = 8;
 pub const INTENDED_AT: usize = 16;
 
-/// One invocation of the tool: tells its records from those of an earlier one in the same topic.
+/// Identifies one invocation of the tool, to distinguish its records from those of earlier runs in the same topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RunId(pub u32);
 
@@ -32,7 +31,7 @@ pub struct RunId(pub u32);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ProducerNumber(pub u32);
 
-/// What one record says of itself.
+/// The metadata at the start of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
     pub run: RunId,
@@ -51,7 +50,7 @@ pub enum StampError {
 }
 
 impl Stamp {
-    /// All but the checksum, which depends on the filler behind it.
+    /// Encodes the stamp without its checksum, which depends on the filler.
     pub fn encode(&self) -> [u8; STAMP_CHECKED_BYTES] {
         let mut bytes = [0; STAMP_CHECKED_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC.to_le_bytes());
@@ -79,7 +78,7 @@ impl Stamp {
         })
     }
 
-    /// Reads the stamp and proves the whole value.
+    /// Reads the stamp and verifies the checksum of the whole value.
     pub fn decode_checked(value: &[u8]) -> Result<Self, StampError> {
         let stamp = Self::decode(value)?;
         let crc = crc32c::crc32c_append(

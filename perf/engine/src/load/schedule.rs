@@ -1,4 +1,4 @@
-//! When each record is meant to be sent. The schedule never waits for the broker: that is what makes the loop open.
+//! The intended send time of each record. The schedule never waits for the broker, which makes the load an open loop.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,30 +7,29 @@ use std::time::Duration;
 /// The send times of one producer's records, numbered from 0.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Schedule {
-    /// Record `k` is due at `start + k / rate`, whatever the broker does; none is due from `end` on.
+    /// Record `k` is due at `start + k / rate`, whatever the broker does. No record is due at or after `end`.
     Paced {
         start_ns: u64,
         end_ns: u64,
         records_per_second: f64,
     },
-    /// Until `end`, every record is due now. Only the requests in flight hold the load back, so its latency is
-    /// a closed loop's.
+    /// A closed loop: until `end`, every record is due at once, and only the limit of requests in flight slows the load.
     Closed { end_ns: u64 },
 }
 
 /// The records that go into the next batch, and when that batch is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
-    /// This many records, in a batch that could be sent since `since_ns`.
+    /// A batch of this many records has been ready since `since_ns`.
     Now { since_ns: u64, record_count: u32 },
-    /// Not before this instant.
+    /// No batch is ready before this time.
     At(u64),
     /// No record is left.
     Never,
 }
 
 impl Schedule {
-    /// The same, with all its instants moved.
+    /// Returns the schedule delayed by `by_ns`.
     pub fn later_by(self, by_ns: u64) -> Self {
         match self {
             Self::Paced {
@@ -48,7 +47,7 @@ impl Schedule {
         }
     }
 
-    /// The same, but none is due from `earlier_ns` on, if that is before its end.
+    /// Returns the schedule with its end moved to `earlier_ns`, unless it ends sooner.
     pub fn ending_at(self, earlier_ns: u64) -> Self {
         match self {
             Self::Paced {
@@ -93,16 +92,15 @@ impl Schedule {
         }
     }
 
-    /// Whether no record is due after `now_ns` that was not due before.
+    /// Whether the schedule has ended, so that no further record becomes due.
     pub fn is_over(&self, now_ns: u64) -> bool {
         match *self {
             Self::Paced { end_ns, .. } | Self::Closed { end_ns } => now_ns >= end_ns,
         }
     }
 
-    /// What may be sent at `now_ns` if record `next` is the first that was not sent yet. A batch is complete
-    /// when it is full or when its first record has waited for `linger`; it then takes every record that is
-    /// due, up to `record_count_max`.
+    /// Returns the batch that may be sent at `now_ns`. `next` is the first unsent record. A batch is complete when it is full or its first record
+    /// has waited for `linger`. It then takes all due records, up to `record_count_max`.
     pub fn due(&self, next: u64, record_count_max: u32, linger: Duration, now_ns: u64) -> Due {
         let (start_ns, end_ns, records_per_second) = match *self {
             Self::Closed { end_ns } if now_ns >= end_ns => return Due::Never,

@@ -6,7 +6,7 @@ use crate::load::crew::Sample;
 use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
 
-/// One second, or what was left of it.
+/// One second of a step. The last entry may be shorter.
 #[derive(Clone, Debug, Serialize)]
 pub struct Second {
     /// Since the step's start, warm-up included.
@@ -17,13 +17,13 @@ pub struct Second {
     pub sent_mb_per_s: f64,
     pub acked_mb_per_s: f64,
     pub consumed_mb_per_s: f64,
-    /// None where nobody has replayed anything yet.
+    /// None until a replay consumer has read a record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_mb_per_s: Option<f64>,
     pub failed_records: u64,
     #[serde(flatten)]
     pub failures: Failures,
-    /// Since the step's start, as `at_s`; None if no ack came.
+    /// The time since the step's start, like `at_s`. None if no ack arrived.
     pub first_ack_s: Option<f64>,
     pub last_ack_s: Option<f64>,
     pub requests_in_flight: u64,
@@ -53,7 +53,7 @@ impl Timeline {
         }
     }
 
-    /// Nothing is offered from `end_ns` on.
+    /// Ends all schedules at `end_ns`.
     pub fn end_at(&mut self, end_ns: u64) {
         for schedule in &mut self.schedules {
             *schedule = schedule.ending_at(end_ns);

@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Copied into every thread, so that all of them mean the same instant by the same number.
+/// Every thread gets a copy, so that all threads share the same time origin.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: Instant,
@@ -25,12 +25,12 @@ impl Clock {
         self.origin.elapsed().as_nanos() as u64
     }
 
-    /// What the wall clock showed at this clock's start.
+    /// The wall-clock time at this clock's start.
     pub fn origin_unix_ns(&self) -> i64 {
         self.origin_unix_ns
     }
 
-    /// The same instants under another machine's wall clock.
+    /// Returns the same monotonic clock, tied to another machine's wall clock.
     pub fn with_origin_unix_ns(self, origin_unix_ns: i64) -> Self {
         Self {
             origin_unix_ns,
@@ -38,12 +38,12 @@ impl Clock {
         }
     }
 
-    /// What the wall clock showed, or will show, at an instant of this run.
+    /// Converts a time of this run to wall-clock time.
     pub fn unix_ns(&self, at_ns: u64) -> i64 {
         self.origin_unix_ns + at_ns as i64
     }
 
-    /// The instant of this run at which the wall clock showed `unix_ns`; 0 if that was before the run.
+    /// Converts a wall-clock time to a time of this run. Returns 0 for a time before the run.
     pub fn at_ns(&self, unix_ns: i64) -> u64 {
         unix_ns.saturating_sub(self.origin_unix_ns).max(0) as u64
     }

@@ -1,4 +1,4 @@
-//! Latency in nanoseconds with three digits. One histogram per thread; they are merged, never averaged.
+//! Latency histograms in nanoseconds, with three significant digits. Each thread has its own. They are merged, never averaged.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Longer latencies are counted as this one: an hour.
+/// Longer latencies are clamped to this value, one hour.
 const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 
 #[derive(Clone, Debug)]
@@ -62,7 +62,7 @@ impl LatencyHistogram {
         &self.0
     }
 
-    /// None where nothing was measured: a latency of zero would be a lie.
+    /// Returns None for an empty histogram, because a latency of zero would mislead.
     pub fn summary(&self) -> Option<LatencySummary> {
         if self.0.is_empty() {
             return None;
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_is_the_same_after_a_way_over_the_wire() {
+    fn a_histogram_survives_serialization() {
         let mut histogram = LatencyHistogram::new();
         for latency_ns in [1, 999, 1_234_567, LATENCY_NS_MAX] {
             histogram.record_many_ns(latency_ns, latency_ns % 7 + 1);

@@ -105,7 +105,7 @@ impl Machine {
 pub struct MachineList {
     pub title: Option<String>,
     pub currency: Option<&'static str>,
-    /// At least one.
+    /// Never empty.
     pub machines: Vec<Machine>,
     /// What was ignored.
     pub warnings: Vec<String>,

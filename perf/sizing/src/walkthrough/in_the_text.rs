@@ -3,7 +3,7 @@
 use corelog_perf_engine::input::quantity::Percent;
 
 use super::inputs::{
-    CONSUMER_BYTES_PER_S, COPIES, DAY_S, MESSAGE_BYTES, MESSAGES_PER_S, RETENTION_DAYS,
+    CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, DAY_S, MESSAGE_BYTES, MESSAGES_PER_S, RETENTION_DAYS,
     ROUNDED_DAY_S, SEGMENT_BYTES, TOPIC_BYTES_PER_S, limit,
 };
 use crate::constraint::{BrokerCounts, Constraint};
@@ -23,11 +23,11 @@ pub fn lines(
     let ingest = rounded.average_log_bytes_per_s();
     let day_bytes = |day_s: u64| (ingest * day_s) as f64;
     let days = RETENTION_DAYS as f64;
-    let copies = COPIES as f64;
+    let replication_factor = REPLICATION_FACTOR as f64;
     let each = writes.per_broker(n);
     let limit = limit(writes);
-    let floor = if writes.brokers(Percent::ALL) < COPIES {
-        format!(", at least the replication factor {COPIES}")
+    let floor = if writes.brokers(Percent::ALL) < REPLICATION_FACTOR {
+        format!(", at least the replication factor {REPLICATION_FACTOR}")
     } else {
         String::new()
     };
@@ -84,7 +84,7 @@ pub fn lines(
         Line::new(
             "kept, all copies",
             format!(
-                "{} x {COPIES} replicas",
+                "{} x {REPLICATION_FACTOR} replicas",
                 bytes(day_bytes(ROUNDED_DAY_S) * days)
             ),
             kept,
@@ -98,8 +98,8 @@ pub fn lines(
         )),
         Line::new(
             "without the copies",
-            format!("{} / {COPIES} replicas", bytes(kept)),
-            kept / copies,
+            format!("{} / {REPLICATION_FACTOR} replicas", bytes(kept)),
+            kept / replication_factor,
             "bytes",
         )
         .remark("the result if replication is overlooked"),
@@ -112,7 +112,7 @@ pub fn lines(
         .remark("the result if only one day is counted"),
         Line::new(
             "disk writes",
-            format!("{} x {COPIES} replicas", bytes_per_s(ingest as f64)),
+            format!("{} x {REPLICATION_FACTOR} replicas", bytes_per_s(ingest as f64)),
             writes,
             "bytes_per_s",
         ),

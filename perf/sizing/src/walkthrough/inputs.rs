@@ -11,16 +11,16 @@ use crate::source::{Source, Sourced};
 pub const MESSAGES_PER_S: u64 = 1_000_000;
 pub const MESSAGE_BYTES: u64 = 1_000;
 pub const RETENTION_DAYS: u64 = 7;
-pub const COPIES: u64 = 3;
+pub const REPLICATION_FACTOR: u64 = 3;
 pub const SEGMENT_BYTES: u64 = 1_000_000_000;
-/// Its busiest topic, and what one consumer server processes.
+/// The rate of the busiest topic, and the rate that one consumer can process.
 pub const TOPIC_BYTES_PER_S: u64 = 500_000_000;
 pub const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
-/// A day for a quick estimate, and a day.
+/// A day rounded for mental arithmetic, and an exact day.
 pub const ROUNDED_DAY_S: u64 = 100_000;
 pub const DAY_S: u64 = 86_400;
 
-/// The text's load, with days of this length.
+/// The load of the reference estimate, with days of `day_s` seconds.
 pub fn demand(day_s: u64) -> Demand {
     Demand {
         ingest_bytes_per_s: Sourced::text(MESSAGES_PER_S * MESSAGE_BYTES),
@@ -30,8 +30,8 @@ pub fn demand(day_s: u64) -> Demand {
         framing_factor: Sourced::text(1.0),
         write_path: Sourced::new(WritePath::AckBuffer, Source::Default),
         lost_broker: Sourced::text(LostBroker::Heal),
-        copies: Sourced::text(COPIES),
-        racks: Sourced::new(COPIES, Source::Default),
+        replication_factor: Sourced::text(REPLICATION_FACTOR),
+        racks: Sourced::new(REPLICATION_FACTOR, Source::Default),
         retention_s: Sourced::text(RETENTION_DAYS * day_s),
         reader_groups: Sourced::text(Groups::ONE),
         cold_reader_groups: Sourced::text(Groups::NONE),
@@ -46,7 +46,7 @@ pub fn demand(day_s: u64) -> Demand {
     }
 }
 
-/// What a broker writes comes in over its network first: the slower of the two limits it.
+/// A broker receives all that it writes, so the slower of its network and its disk is the limit.
 pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
     if disk_bytes_per_s <= NIC_BYTES_PER_S {
         Constraint::of_all_replicas(Resource::DiskBandwidth, demand, disk_bytes_per_s)
@@ -55,7 +55,7 @@ pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
     }
 }
 
-/// How much of it one broker takes in.
+/// Describes the write rate that limits one broker.
 pub fn limit(writes: &Constraint) -> String {
     let rate = bytes_per_s(writes.broker_has as f64);
     match writes.resource {

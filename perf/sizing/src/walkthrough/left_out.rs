@@ -1,14 +1,14 @@
-//! What the reference estimate leaves out: broker failures, headroom and CPU.
+//! Adds the factors that the reference estimate leaves out: broker failures, headroom and CPU.
 
 use std::cmp::Ordering;
 
 use corelog_perf_engine::input::quantity::Percent;
 
-use super::inputs::{COPIES, RETENTION_DAYS, ROUNDED_DAY_S, limit};
+use super::inputs::{REPLICATION_FACTOR, RETENTION_DAYS, ROUNDED_DAY_S, limit};
 use crate::constraint::{BrokerCounts, Constraint};
 use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
-use crate::estimate::{Estimate, Refill};
+use crate::estimate::{Estimate, Rebuild};
 use crate::groups::Groups;
 use crate::line::Line;
 use crate::notation::{bytes, bytes_per_s, count, number};
@@ -25,7 +25,7 @@ pub fn lines(
     let n = brokers.at_full;
     let (limit, has) = (limit(writes), writes.broker_has as f64);
     let of_days = |demand: &Demand| {
-        Refill::of(
+        Rebuild::of(
             demand.kept_bytes() as f64 / n as f64,
             writes.broker_has as u64,
             writes.per_broker(n),
@@ -33,13 +33,13 @@ pub fn lines(
         )
     };
     // The rebuild time and the retention must count days of the same length.
-    let (refill, refill_rounded) = (of_days(exact), of_days(rounded));
+    let (rebuild, rebuild_rounded) = (of_days(exact), of_days(rounded));
     let left = n - 1;
     let after_loss = writes.per_broker(left);
     let enough = if after_loss > has { "above" } else { "within" };
-    let out = (Groups::whole(COPIES - 1) + rounded.reader_groups.value)
+    let out = (Groups::whole(REPLICATION_FACTOR - 1) + rounded.reader_groups.value)
         .times(rounded.peak_bytes_per_s().into());
-    let than_retention = match refill.seconds.total_cmp(&(exact.retention_s.value as f64)) {
+    let than_retention = match rebuild.seconds.total_cmp(&(exact.retention_s.value as f64)) {
         Ordering::Less => "shorter than",
         Ordering::Equal => "equal to",
         Ordering::Greater => "longer than",
@@ -73,20 +73,20 @@ pub fn lines(
         ),
         Line::new(
             "refilling a lost broker",
-            format!("{} / {limit}", bytes(refill.broker_bytes)),
-            refill.seconds,
+            format!("{} / {limit}", bytes(rebuild.broker_bytes)),
+            rebuild.seconds,
             "s",
         )
-        .exactly(refill.seconds)
+        .exactly(rebuild.seconds)
         .remark(format!(
             "{than_retention} the retention of {RETENTION_DAYS} days; the rounded {} take as many days of {} s",
-            bytes(refill_rounded.broker_bytes),
+            bytes(rebuild_rounded.broker_bytes),
             count(ROUNDED_DAY_S)
         )),
         Line::new(
             "network out, each broker",
             format!(
-                "{} x ({COPIES} - 1 followers + {} consumer group) / {n} brokers",
+                "{} x ({REPLICATION_FACTOR} - 1 followers + {} consumer group) / {n} brokers",
                 bytes_per_s(rounded.peak_bytes_per_s() as f64),
                 rounded.reader_groups.value
             ),
@@ -100,7 +100,7 @@ pub fn lines(
     ]
 }
 
-/// The load's CPU at what a GB costs; the text does not count it.
+/// Computes the load's CPU use from the unit costs. The reference estimate ignores CPU.
 pub fn cpu(estimate: &Estimate, machine_cores: Option<&Sourced<u64>>) -> Vec<Line> {
     let (load, costs, brokers) = (
         &estimate.demand,

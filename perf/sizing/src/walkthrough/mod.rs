@@ -13,7 +13,7 @@ use serde::Serialize;
 pub use self::inputs::{DAY_S, demand};
 pub use self::tiered::LOCAL_RETENTION_S;
 
-use self::inputs::{COPIES, ROUNDED_DAY_S, writes};
+use self::inputs::{REPLICATION_FACTOR, ROUNDED_DAY_S, writes};
 use crate::constraint::BrokerCounts;
 use crate::defaults::DISK_BYTES_PER_S;
 use crate::estimate::Estimate;
@@ -31,9 +31,9 @@ pub struct Walkthrough {
     pub schema: &'static str,
     pub schema_version: u32,
     pub headroom_percent: Percent,
-    /// With the text's own figures.
+    /// The calculation with the reference estimate's own inputs.
     pub text: Part,
-    /// The same with what reports measured.
+    /// The calculation with measured inputs.
     pub measured: Option<Part>,
 }
 
@@ -48,7 +48,7 @@ pub struct Part {
     pub in_the_text: Vec<Line>,
     pub left_out: Vec<Line>,
     pub tiered: Vec<Line>,
-    /// Only of measured costs: the text does not count CPU.
+    /// Present only with measured costs, because the reference estimate ignores CPU.
     pub cpu: Vec<Line>,
     pub warnings: Vec<String>,
     /// The warnings, followed by minor caveats.
@@ -77,7 +77,7 @@ impl Walkthrough {
 /// The reference estimate's own arithmetic, at any ingest.
 pub fn assumed_counts(ingest_bytes_per_s: u64, headroom: Percent) -> BrokerCounts {
     let load = demand(DAY_S).at_ingest(ingest_bytes_per_s);
-    BrokerCounts::even(&[writes(&load, DISK_BYTES_PER_S)], COPIES, headroom)
+    BrokerCounts::even(&[writes(&load, DISK_BYTES_PER_S)], REPLICATION_FACTOR, headroom)
 }
 
 impl Part {

@@ -1,10 +1,10 @@
 //! The reference estimate with tiered storage.
 
-use super::inputs::{CONSUMER_BYTES_PER_S, COPIES, DAY_S, demand, limit};
+use super::inputs::{CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, DAY_S, demand, limit};
 use crate::bucket::Bucket;
 use crate::constraint::Constraint;
 use crate::demand::Demand;
-use crate::estimate::Refill;
+use crate::estimate::Rebuild;
 use crate::line::Line;
 use crate::notation::{bytes, bytes_per_s, count, seconds};
 use crate::tiering::Tiering;
@@ -21,9 +21,9 @@ pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> 
         ..untiered.with_partitions(ingest / CONSUMER_BYTES_PER_S)
     };
     let of_each =
-        |one_replica_bytes: u128| one_replica_bytes as f64 * COPIES as f64 / brokers as f64;
+        |one_replica_bytes: u128| one_replica_bytes as f64 * REPLICATION_FACTOR as f64 / brokers as f64;
     let rate = writes.broker_has as u64;
-    let refill = Refill::of(
+    let rebuild = Rebuild::of(
         of_each(load.unsealed_bytes()),
         rate,
         writes.per_broker(brokers),
@@ -48,7 +48,7 @@ pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> 
         Line::new(
             "local disk space per broker",
             format!(
-                "({} x {} + {} active segments) x {COPIES} replicas / {brokers} brokers",
+                "({} x {} + {} active segments) x {REPLICATION_FACTOR} replicas / {brokers} brokers",
                 bytes_per_s(ingest as f64),
                 seconds(load.local_retention_s() as f64),
                 load.partitions.value
@@ -58,8 +58,8 @@ pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> 
         ),
         Line::new(
             "refilling a lost broker",
-            format!("{} / {}", bytes(refill.broker_bytes), limit(writes)),
-            refill.seconds,
+            format!("{} / {}", bytes(rebuild.broker_bytes), limit(writes)),
+            rebuild.seconds,
             "s",
         )
         .remark("a new replica copies only its active segment; the broker needs spare bandwidth to take new writes meanwhile"),

@@ -24,7 +24,7 @@ pub enum CommitsError {
 }
 
 impl CommitsError {
-    /// Whether what was asked for cannot be run at all.
+    /// Whether the arguments are at fault.
     pub fn is_usage(&self) -> bool {
         !matches!(self, Self::Client(_))
     }

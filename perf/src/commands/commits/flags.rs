@@ -54,8 +54,8 @@ impl CommitsArgs {
         if self.duration.is_zero() {
             return Err(CommitsError::Zero { flag: "duration" });
         }
-        let under_way = u64::from(self.connections) * u64::from(self.in_flight);
-        if under_way > u64::from(self.groups) {
+        let total_in_flight = u64::from(self.connections) * u64::from(self.in_flight);
+        if total_in_flight > u64::from(self.groups) {
             return Err(CommitsError::TooFewGroups {
                 groups: self.groups,
                 connections: self.connections,
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_measured_is_refused_and_the_defaults_can() {
+    fn invalid_flags_are_refused_and_the_defaults_are_valid() {
         assert!(refused(&[]).is_none());
         let none = refused(&["--duration", "0s"]);
         assert!(matches!(

@@ -1,4 +1,4 @@
-//! Commits from their connections to the report.
+//! Runs the commit load and builds its report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ use crate::setup::run_flags::RunArgs;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// From the last connection to the first commit.
+/// The delay between the last connection and the first commit.
 const START_DELAY: Duration = Duration::from_millis(50);
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A topic of its own, whose partitions hold nothing; it and the groups are deleted afterwards.
+/// A temporary, empty topic and the groups that commit offsets for it. Both are deleted afterwards.
 struct Target<'a> {
     cluster: &'a Cluster,
     topic: String,
@@ -169,7 +169,7 @@ pub fn measure(
     })
 }
 
-/// Of all connections.
+/// The merged results of all connections.
 struct Merged {
     commits: u64,
     latency: LatencyHistogram,
@@ -231,7 +231,7 @@ fn connect(
                 (coordinator.clone(), mine.cloned().collect())
             })
         })
-        // With several coordinators one may have fewer groups than connections.
+        // With several coordinators, a coordinator may have fewer groups than connections.
         .filter(|(_, groups): &(String, Vec<String>)| !groups.is_empty())
         .collect();
     let count = parts.len() as u64;
@@ -257,7 +257,7 @@ fn connect(
     (0..).zip(parts).map(committer).collect()
 }
 
-/// What came in every whole second.
+/// Samples the commit rate every second.
 fn count_seconds(
     watch: Arc<Watch>,
     begin: Instant,
@@ -268,12 +268,12 @@ fn count_seconds(
         let (mut last_s, mut last) = (0.0, 0);
         while begin.elapsed() + SECOND <= length {
             sleep(SECOND);
-            let (at_s, confirmed) = (begin.elapsed().as_secs_f64(), watch.confirmed.load(Relaxed));
+            let (at_s, acked) = (begin.elapsed().as_secs_f64(), watch.acked.load(Relaxed));
             seconds.push(CommitsSecond {
                 at_s: last_s,
-                commits_per_s: (confirmed - last) as f64 / (at_s - last_s),
+                commits_per_s: (acked - last) as f64 / (at_s - last_s),
             });
-            (last_s, last) = (at_s, confirmed);
+            (last_s, last) = (at_s, acked);
         }
         seconds
     })
@@ -286,7 +286,7 @@ fn pause(length: Duration, interrupt: &Interrupt) {
     }
 }
 
-/// As a run has them that measures the same brokers.
+/// Builds the arguments of a `run` that would measure the same brokers.
 fn run_arguments(arguments: &CommitsArgs) -> Result<RunArgs, CommitsError> {
     let mut argv = vec!["corelog-perf".to_owned(), "run".to_owned()];
     for pid in &arguments.broker_pid {

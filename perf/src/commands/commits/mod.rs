@@ -1,7 +1,6 @@
-//! How many offset commits a second a broker confirms, how long each takes, what it costs the broker, and whether what was confirmed is there.
+//! `corelog-perf commits`: measures the rate, latency and CPU cost of offset commits, and verifies that acknowledged commits are stored.
 //!
-//! Owns: the load of commits and its report. Must never know: records; what consumers do. Runs on: a thread for each connection; the
-//! main thread watches.
+//! This module produces and consumes no records. Each connection has a thread, and the main thread samples the counters.
 
 mod error;
 mod flags;

@@ -17,7 +17,7 @@ pub const SCHEMA_VERSION: u32 = 1;
 pub struct CommitsReport {
     pub schema: &'static str,
     pub schema_version: u32,
-    /// False if it was ended early; what is there was measured.
+    /// False if the run ended early. The values that are present are still valid.
     pub complete: bool,
     pub started_unix_ms: u64,
     pub argv: Vec<String>,
@@ -26,19 +26,19 @@ pub struct CommitsReport {
     pub broker: Broker,
     pub load: CommitsLoad,
     pub durability: CommitsDurability,
-    /// Of the measured time.
+    /// The length of the measured window.
     pub seconds: f64,
-    /// OffsetCommit requests that were confirmed within it.
+    /// OffsetCommit requests that were acknowledged within the window.
     pub commits: u64,
     pub commits_per_s: f64,
     pub offsets_per_s: f64,
-    /// From when a commit was due, in a closed loop from when it was sent, to its answer.
+    /// The time from a commit's scheduled send to its response. A closed loop counts from the actual send.
     pub latency: Option<LatencySummary>,
     pub errors: BTreeMap<String, u64>,
     pub broker_cpu: Option<CpuUse>,
-    /// How many cores' time the brokers used.
+    /// The brokers' average CPU use, in cores.
     pub broker_cores: Option<f64>,
-    /// What a second of one core's time confirms.
+    /// Acknowledged commits per CPU-second of the brokers.
     pub commits_per_broker_cpu_s: Option<f64>,
     pub client_cpu: Option<CpuUse>,
     pub machine_share: MachineShare,
@@ -53,13 +53,13 @@ pub struct CommitsLoad {
     pub rate: Option<u32>,
     pub groups: u32,
     pub coordinators: usize,
-    /// To each coordinator.
+    /// Connections per coordinator.
     pub connections: u32,
     pub in_flight: u32,
     pub partitions: u32,
 }
 
-/// What a confirmed commit means, by the topic that commits lie in and the broker's settings.
+/// The durability of an acknowledged commit, from the configs of the offsets topic and the broker.
 #[derive(Debug, Serialize)]
 pub struct CommitsDurability {
     pub topic: &'static str,
@@ -68,7 +68,7 @@ pub struct CommitsDurability {
     pub min_insync_replicas: Option<String>,
     pub flush_messages: Option<String>,
     pub flush_ms: Option<String>,
-    /// Whether a commit's answer waits for an fdatasync; None if the broker does not tell.
+    /// Whether a commit's response waits for an fdatasync. None if the broker's configs do not show it.
     pub synced_before_answer: Option<bool>,
 }
 

@@ -1,4 +1,4 @@
-//! The report for a reader.
+//! The text report of `commits`.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use crate::output::columns::Columns;
 use crate::output::plural::counted;
 use crate::results::report::{Loop, number};
 
-/// Of what was offered; below it the broker did not keep up.
+/// A broker kept up if it acknowledged at least this fraction of the offered rate.
 const KEPT_UP_SHARE: f64 = 0.99;
 
 pub fn text(report: &CommitsReport, columns: Columns) -> String {
@@ -118,7 +118,7 @@ fn meaning(durability: &CommitsDurability) -> String {
         }
         None => "the broker does not report whether it syncs before the response",
     };
-    let told = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
+    let or_unknown = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
     format!(
         "{} with {}, replication factor {}, flush.messages={}, flush.ms={}: {synced}",
         durability.topic,
@@ -128,8 +128,8 @@ fn meaning(durability: &CommitsDurability) -> String {
                 .map_or_else(|| "?".to_owned(), |it| it.to_string()),
             "partition"
         ),
-        told(&durability.replication_factor),
-        told(&durability.flush_messages),
-        told(&durability.flush_ms)
+        or_unknown(&durability.replication_factor),
+        or_unknown(&durability.flush_messages),
+        or_unknown(&durability.flush_ms)
     )
 }

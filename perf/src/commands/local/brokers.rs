@@ -22,7 +22,7 @@ const EXIT_USAGE: i32 = 2;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const LOG_TAIL_LINES: usize = 10;
 
-/// What a run needs to know of the brokers.
+/// The details of the started brokers that a run needs.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ready {
     pub bootstrap: String,
@@ -44,7 +44,7 @@ struct Broker {
     process: Child,
 }
 
-/// `remove` must be called, whatever else fails.
+/// The caller must call `remove`, even after an error.
 pub struct Brokers {
     /// One for each `--dir`. The first also has the brokers' output and the certificate.
     directories: Vec<PathBuf>,
@@ -235,7 +235,7 @@ fn create_directory(parent: &Path) -> io::Result<PathBuf> {
     Ok(directory)
 }
 
-/// The program next to this one is of the same release, so it takes precedence over PATH.
+/// Prefers the `corelog` next to this executable over the one on PATH, because it is from the same release.
 fn installed_program() -> PathBuf {
     std::env::current_exe()
         .map(|own| own.with_file_name(PROGRAM))

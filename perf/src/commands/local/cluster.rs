@@ -1,4 +1,4 @@
-//! The parent's handle on the supervisor, and through it on the brokers.
+//! The parent process's handle on the supervisor, which owns the brokers.
 
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -51,7 +51,7 @@ impl TemporaryCluster {
         Err(LocalError::Interrupted)
     }
 
-    /// Kills the brokers and deletes their data. Returns what went wrong since they were ready.
+    /// Kills the brokers and deletes their data. Returns the problems that occurred after they became ready.
     pub fn remove(mut self) -> Vec<String> {
         drop(self.supervisor.stdin.take());
         let line = self.lines.recv().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Why a run on temporary brokers has no report or no estimate.
+//! The errors of `corelog-perf local`.
 
 use std::io;
 

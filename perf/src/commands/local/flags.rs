@@ -74,7 +74,7 @@ fn adapt_run_flag(flag: Arg) -> Arg {
 }
 
 impl LocalArgs {
-    /// A cluster is measured with replication, unless flags or a driver file say otherwise.
+    /// Enables replication for several brokers, unless flags or a driver file set the replication factor.
     pub(super) fn apply_defaults(&mut self) {
         if self.brokers > 1 && self.run.driver.is_none() {
             self.run.replication.get_or_insert(self.brokers.min(3));

@@ -1,8 +1,8 @@
 //! `corelog-perf local`: a run against temporary brokers on this machine, and the reference estimate from its report.
 //!
-//! Owns: the brokers' processes and their directories, through a supervisor process. Must never know: how a run measures, or a
-//! broker's internals; it starts the `corelog` program. Runs on: the main threads of this process and of the supervisor.
-//! After a crash: the supervisor sees its stdin close, kills the brokers and removes the directories.
+//! A supervisor process owns the brokers' processes and directories. This module only starts the `corelog` program, and knows neither the
+//! broker's internals nor how a run measures. It runs on the main threads of this process and of the supervisor.
+//! If this process crashes, the supervisor sees its stdin close, kills the brokers and removes the directories.
 
 mod brokers;
 mod certificate;
@@ -27,7 +27,7 @@ use crate::output::columns::Columns;
 use crate::output::plural::counted;
 use crate::results::report::{Report, write_text};
 
-/// A run whose brokers are gone again.
+/// The result of a run whose brokers have been removed.
 pub struct LocalRun {
     pub finished: Result<Finished, LocalError>,
     /// Brokers that exited during the run, and files that could not be removed.
@@ -68,7 +68,7 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
 
 /// Sizes the reference estimate from the report in `directory`, and writes it there. Returns the summary of both.
 ///
-/// There is no JSON file, because `size --from` and `compare` take the JSON files of a directory for reports.
+/// It writes no JSON file, because `size --from` and `compare` treat every JSON file in a directory as a report.
 pub fn size_and_summarize(report: &Report, directory: &Path) -> Result<String, LocalError> {
     let sizing = sizing::reference_from(&directory.join("report.json"))?;
     write_text(&sizing.html(), &directory.join("sizing.html"))?;

@@ -56,7 +56,7 @@ fn throughput(step: &StepReport) -> String {
     )
 }
 
-/// Of the fastest step whose latency is the broker's own. If there is none, says what is wrong with the figures.
+/// Describes the latency of the fastest valid fixed-rate step. Without such a step, it says why the latency is unreliable.
 fn latency(steps: &[StepReport]) -> Option<String> {
     let measured = || steps.iter().filter(|step| step.publish_latency.is_some());
     let at_fixed_rate = || measured().filter(|step| step.load == Loop::Open);

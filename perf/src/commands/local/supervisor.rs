@@ -19,7 +19,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) type Started = Result<Ready, StartError>;
 
-/// The whole life of the supervisor process.
+/// The main function of the supervisor process.
 pub fn supervise(arguments: &LocalArgs, interrupt: &Interrupt) {
     let stdin = thread::spawn(|| io::copy(&mut io::stdin(), &mut io::sink()));
     let must_stop = || stdin.is_finished() || interrupt.is_asked();
@@ -63,7 +63,7 @@ fn await_ready(brokers: &mut Brokers, must_stop: impl Fn() -> bool) -> Started {
 }
 
 fn send(message: &impl Serialize) {
-    // A parent that is gone must not prevent the clean-up.
+    // Ignore write errors: the clean-up must run even if the parent has exited.
     let line = serde_json::to_string(message).unwrap_or_default();
     let _ = writeln!(io::stdout(), "{line}");
 }

@@ -118,7 +118,7 @@ pub fn judge(report: &mut ReproduceReport) {
             "The unit costs failed their own check, so the sizing is uncertain: {reason}."
         ));
     }
-    for (phase, window) in &report.stretches {
+    for (phase, window) in &report.windows {
         let (title, resolution) = (phase.title(), report.plan.resolution(window.seconds));
         if resolution > BYTES_DIFFERENCE_MAX {
             report.doubts.push(format!(
@@ -147,7 +147,7 @@ pub fn judge(report: &mut ReproduceReport) {
             }
         }
     }
-    if let Some(catch_up) = report.refill
+    if let Some(catch_up) = report.rebuild
         && let Some(measured) = catch_up.measured
         && measured < CATCH_UP_SHARE_MIN * catch_up.predicted
     {

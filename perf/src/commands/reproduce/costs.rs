@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{ReproduceError, StepError};
 use super::flags::ReproduceArgs;
 use super::plan::{BATCH_BYTES, MESSAGE_BYTES, Plan};
-use crate::commands::unit_costs::{self, CopyCost, UnitCostsArgs};
+use crate::commands::unit_costs::{self, ReplicaCost, UnitCostsArgs};
 use crate::input::interrupt::Interrupt;
 use crate::input::text_file;
 use crate::results::collection::{self, Collection, UNIT_COSTS, UNIT_COSTS_CASE};
@@ -33,7 +33,7 @@ pub struct UnitCosts {
     pub produce_cpu_s_per_gb: f64,
     pub fetch_cpu_s_per_gb: f64,
     #[serde(flatten)]
-    pub replica: CopyCost,
+    pub replica: ReplicaCost,
     /// Of one broker.
     pub idle_cores: f64,
     pub partition_cores: f64,
@@ -56,7 +56,8 @@ struct StoredReport {
     reason: Option<String>,
     costs: StoredCosts,
     replication: Option<StoredReplication>,
-    stretches: Vec<StoredRun>,
+    #[serde(rename = "stretches")]
+    measurements: Vec<StoredRun>,
 }
 
 #[derive(Deserialize)]
@@ -77,7 +78,7 @@ struct StoredSegment {
 #[derive(Deserialize)]
 struct StoredReplication {
     brokers: usize,
-    costs: Vec<CopyCost>,
+    costs: Vec<ReplicaCost>,
 }
 
 #[derive(Deserialize)]
@@ -183,11 +184,11 @@ impl UnitCosts {
                 .find(|segment| segment.request_bytes_min <= BATCH_BYTES)?;
             Some(segment.cpu_s_per_gb + segment.request_cpu_s * 1e9 / BATCH_PAYLOAD_BYTES as f64)
         };
-        let rates = report.stretches.iter().map(|run| run.produced_mb_per_s);
+        let rates = report.measurements.iter().map(|run| run.produced_mb_per_s);
         Ok(Self {
             produce_cpu_s_per_gb: cpu_s_per_gb(&report.costs.produce).ok_or(missing)?,
             fetch_cpu_s_per_gb: cpu_s_per_gb(&report.costs.fetch).ok_or(missing)?,
-            replica: CopyCost::at(&replication.costs, BATCH_BYTES).ok_or(missing)?,
+            replica: ReplicaCost::at(&replication.costs, BATCH_BYTES).ok_or(missing)?,
             idle_cores: report.costs.idle_cores / replication.brokers.max(1) as f64,
             partition_cores: report.costs.partition_cores,
             max_bytes_per_s: 1e6 * rates.fold(0.0, f64::max),

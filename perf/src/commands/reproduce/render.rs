@@ -74,7 +74,7 @@ pub fn text(report: &ReproduceReport, columns: Columns) -> String {
         title, text, rows, ..
     } in all_sections(report)
     {
-        let mut layout = vec![Column::Figure; rows[0].len()];
+        let mut layout = vec![Column::Number; rows[0].len()];
         layout[0] = Column::Name;
         parts.push(format!(
             "{title}\n{}{}",
@@ -145,7 +145,7 @@ fn opening_chart(report: &ReproduceReport) -> Markup {
         let caption = "One broker: predicted for one of six at 1 GB/s, and measured";
         return predicted_against_measured(caption, &rows.collect::<Vec<_>>(), rate);
     }
-    let Some(window) = report.stretches.get(&Phase::AllRunning) else {
+    let Some(window) = report.windows.get(&Phase::AllRunning) else {
         return html! {};
     };
     let row = |metric: &Metric| {

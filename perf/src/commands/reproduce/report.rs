@@ -45,9 +45,11 @@ pub struct ReproduceReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub costs: Option<UnitCosts>,
     pub sizings: BTreeMap<&'static str, Value>,
-    pub stretches: BTreeMap<Phase, Window>,
+    #[serde(rename = "stretches")]
+    pub windows: BTreeMap<Phase, Window>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub refill: Option<CatchUp>,
+    #[serde(rename = "refill")]
+    pub rebuild: Option<CatchUp>,
     pub loads: BTreeMap<&'static str, TopicLoad>,
 }
 
@@ -189,8 +191,8 @@ impl ReproduceReport {
             replicas: BTreeMap::new(),
             costs: None,
             sizings: BTreeMap::new(),
-            stretches: BTreeMap::new(),
-            refill: None,
+            windows: BTreeMap::new(),
+            rebuild: None,
             loads: BTreeMap::new(),
         }
     }

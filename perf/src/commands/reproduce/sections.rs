@@ -40,7 +40,7 @@ fn setting(report: &ReproduceReport) -> String {
 
 pub fn sections(report: &ReproduceReport) -> Vec<Section<'_>> {
     let mut sections = Vec::new();
-    let all_running = report.stretches.get(&Phase::AllRunning);
+    let all_running = report.windows.get(&Phase::AllRunning);
     if !report.loads.is_empty() {
         sections.extend([throughput(report), latency(report)]);
     }
@@ -58,12 +58,12 @@ pub fn sections(report: &ReproduceReport) -> Vec<Section<'_>> {
     }
     sections.extend(
         report
-            .refill
-            .map(|refill| catch_up(refill, report.shares_disk)),
+            .rebuild
+            .map(|rebuild| catch_up(rebuild, report.shares_disk)),
     );
     sections.push(machines(report));
     sections.extend(report.costs.as_ref().map(unit_costs));
-    for (phase, window) in &report.stretches {
+    for (phase, window) in &report.windows {
         sections.push(of_phase(report, *phase, window));
         if *phase == Phase::BrokerKilled {
             sections.extend(all_running.map(|before| shares(before, window)));
@@ -73,7 +73,7 @@ pub fn sections(report: &ReproduceReport) -> Vec<Section<'_>> {
 }
 
 fn throughput(report: &ReproduceReport) -> Section<'static> {
-    let has_lost_rack = report.stretches.contains_key(&Phase::RackKilled);
+    let has_lost_rack = report.windows.contains_key(&Phase::RackKilled);
     let text = format!(
         "{} One continuous load ran through all phases below. Afterwards{} every record was read back and checked against its ack. Rates are in MB/s.",
         setting(report),

@@ -287,7 +287,7 @@ impl<'a> Steps<'a> {
             }
         }
         let predicted = prediction.loads(&down, &leaders);
-        self.report.stretches.insert(
+        self.report.windows.insert(
             phase,
             Window {
                 down,
@@ -339,7 +339,7 @@ impl<'a> Steps<'a> {
                 .then(|| after.saturating_sub(before) as f64 / (to - from).as_secs_f64())
         });
         let shards = survey.brokers[&node].machine.shards;
-        self.report.refill = Some(CatchUp {
+        self.report.rebuild = Some(CatchUp {
             bytes,
             spare_disk: prediction.spare_disk_bytes_per_s(node, survey.shares_disk),
             predicted: prediction.catch_up_bytes_per_s(node, shards, survey.shares_disk),

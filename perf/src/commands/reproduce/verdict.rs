@@ -218,7 +218,7 @@ fn measurement(run: &FullLoadRun) -> String {
 }
 
 fn add_prediction_check(verdict: &mut Verdict, report: &ReproduceReport) {
-    let window = report.stretches.get(&Phase::AllRunning);
+    let window = report.windows.get(&Phase::AllRunning);
     let Some(window) = window.filter(|_| !report.loads.is_empty()) else {
         return;
     };
@@ -230,7 +230,7 @@ fn add_prediction_check(verdict: &mut Verdict, report: &ReproduceReport) {
     ];
     let kills = kills
         .into_iter()
-        .filter(|(phase, _)| report.stretches.contains_key(phase));
+        .filter(|(phase, _)| report.windows.contains_key(phase));
     let kills = match listed(kills.map(|(_, victim)| victim.to_owned())) {
         victims if victims.is_empty() => victims,
         victims => format!(", also after the loss of {victims}"),
@@ -293,7 +293,7 @@ fn add_gaps(verdict: &mut Verdict, report: &ReproduceReport) {
     let runs = || report.full_load.iter().flat_map(|load| &load.runs);
     let is_check_full = !report.loads.is_empty()
         && report.plan.bytes_per_s >= FULL_SHARE_MIN * full_bytes_per_s(report.plan.brokers);
-    let has_kill = report.stretches.len() > 1;
+    let has_kill = report.windows.len() > 1;
     let shares_disk = report.full_load.as_ref().map(|load| load.shares_disk);
     let retained = format!(
         "logs of 7 days (retention kept {} MiB of each partition)",

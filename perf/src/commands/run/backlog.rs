@@ -1,4 +1,4 @@
-//! A backlog while a load runs: when it is large enough, when it is drained, and when nobody should wait any longer.
+//! Decides when a backlog is large enough, when it is drained, and when to give up on it.
 
 use std::time::Duration;
 
@@ -6,28 +6,27 @@ use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::setup::workload::Backlog;
 
-/// What is always unread while consumers follow the producers, in records: below it a backlog counts as drained, as in the
-/// OpenMessaging Benchmark.
+/// A backlog of at most this many records counts as drained, as in the OpenMessaging Benchmark. Even tailing consumers always lag a little.
 const DRAINED_RECORDS: u64 = 1_000;
 
-/// A backlog that at its pace would take longer is given up.
-const PATIENCE: Duration = Duration::from_secs(24 * 3600);
+/// The step gives up if building or draining the backlog would take longer than this at the current pace.
+const STAGE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// Longer than a load with a backlog that is not given up.
+/// The schedule length for a load with a backlog. It is long enough that the backlog logic always ends the load first.
 pub const LOAD_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// Between two looks at the pace, at least.
+/// The minimum time between two checks of the pace.
 const PACE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The stages of one load step with a backlog. Instants count from the load's start.
 pub struct BacklogWatch {
     size_records: u64,
     drained_records: u64,
-    /// By how many subscriptions each record is read.
+    /// The number of subscriptions that read each record.
     readings: u64,
-    /// When the warm-up is over.
+    /// The end of the warm-up.
     window_start_ns: u64,
-    /// How long the load goes on when the backlog is drained.
+    /// How long the load continues after the backlog is drained.
     duration_ns: u64,
     stage: LoadStage,
     entered_ns: u64,
@@ -35,19 +34,19 @@ pub struct BacklogWatch {
     pub outcome: BacklogOutcome,
 }
 
-/// What a backlog came to.
+/// The size and timing of a backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BacklogOutcome {
-    /// When consumers went on.
+    /// The backlog's size when the consumers resumed.
     pub built_records: Option<u64>,
     pub build_ns: Option<u64>,
-    /// From there until it was drained.
+    /// The time from resuming the consumers until the backlog was drained.
     pub drain_ns: Option<u64>,
-    /// What is left of it, or its size while it is built, was given up.
+    /// The backlog's size when the step gave up building or draining it.
     pub given_up_records: Option<u64>,
 }
 
-/// How fast a backlog changes.
+/// The last sample of the backlog's size, from which its pace is computed.
 #[derive(Clone, Copy)]
 struct Pace {
     since_ns: u64,
@@ -88,12 +87,12 @@ impl BacklogWatch {
         self.stage
     }
 
-    /// What is not read yet, over all subscriptions.
+    /// The unread records, summed over all subscriptions.
     pub fn unread_records(&self, totals: &Totals) -> u64 {
         (totals.acked_records * self.readings).saturating_sub(totals.passed_records())
     }
 
-    /// The stage to enter, if it is time for another.
+    /// Returns the next stage if it is time to enter it.
     pub fn next(&mut self, elapsed_ns: u64, totals: &Totals) -> Option<LoadStage> {
         let unread_records = self.unread_records(totals);
         let in_stage_ns = elapsed_ns.saturating_sub(self.entered_ns);
@@ -110,7 +109,7 @@ impl BacklogWatch {
                 LoadStage::Drained
             }
             LoadStage::Building | LoadStage::Draining
-                if self.is_hopeless(elapsed_ns, unread_records) =>
+                if self.is_too_slow(elapsed_ns, unread_records) =>
             {
                 self.outcome.given_up_records = Some(unread_records);
                 LoadStage::Ending
@@ -127,8 +126,8 @@ impl BacklogWatch {
         Some(next)
     }
 
-    /// Whether the pace since the last look leaves no hope.
-    fn is_hopeless(&mut self, elapsed_ns: u64, unread_records: u64) -> bool {
+    /// Whether the stage would take longer than `STAGE_TIME_MAX` at the pace since the last check.
+    fn is_too_slow(&mut self, elapsed_ns: u64, unread_records: u64) -> bool {
         let looked_for_ns = elapsed_ns.saturating_sub(self.pace.since_ns);
         let interval_ns = self.duration_ns.max(PACE_INTERVAL.as_nanos() as u64);
         if looked_for_ns < interval_ns {
@@ -143,9 +142,9 @@ impl BacklogWatch {
             since_ns: elapsed_ns,
             unread_records,
         };
-        // Not a number of seconds where nothing was done: no hope either.
+        // Without progress, the result is infinite or NaN. Both mean giving up.
         let rest_s = rest / done.max(0.0) * (looked_for_ns as f64 / 1e9);
-        rest_s.is_nan() || rest_s > PATIENCE.as_secs_f64()
+        rest_s.is_nan() || rest_s > STAGE_TIME_MAX.as_secs_f64()
     }
 }
 
@@ -155,7 +154,7 @@ mod tests {
 
     const S: u64 = 1_000_000_000;
 
-    /// A megabyte of 100-byte records for two subscriptions, after a warm-up of 2 s, with 20 s after it.
+    /// A backlog of 1 MB in 100-byte records for two subscriptions, with a warm-up of 2 s, and 20 s of load after the drain.
     fn watch(drain_ratio: f64) -> BacklogWatch {
         let backlog = Backlog {
             bytes: 1_000_000,
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_grows_over_all_subscriptions_is_drained_and_the_load_goes_on_for_its_duration() {
+    fn a_backlog_grows_over_all_subscriptions_is_drained_and_the_load_continues_for_its_duration() {
         let mut watch = watch(1.0);
         assert_eq!(watch.next(S, &totals(500, 1000)), None);
         let stages = [
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_takes_nothing_is_not_waited_for() {
+    fn a_backlog_that_does_not_grow_is_given_up() {
         let mut watch = watch(1.0);
         watch.next(2 * S, &totals(100, 200));
         assert_eq!(watch.next(21 * S, &totals(100, 200)), None);

@@ -1,4 +1,4 @@
-//! Which brokers are measured, and by what: their processes where they run on this machine, else their metrics pages.
+//! Finds the brokers and reads their resource use: from /proc for local brokers, and otherwise from their metrics pages.
 
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub enum BrokersError {
     Metrics(#[from] MetricsError),
 }
 
-/// Whether everything that the flags name can be measured now.
+/// Checks that every process and metrics page that the flags name can be read.
 pub fn check(arguments: &RunArgs) -> Result<(), BrokersError> {
     for &pid in &arguments.broker_pid {
         CpuSnapshot::take(Pid(pid)).map_err(|source| BrokersError::Process { pid, source })?;
@@ -34,7 +34,7 @@ pub fn check(arguments: &RunArgs) -> Result<(), BrokersError> {
 enum Source {
     Process {
         pid: Pid,
-        /// Where it listens, so that it is found again after a restart.
+        /// The listen address, by which the process is found again after a restart.
         address: Option<SocketAddr>,
     },
     Page(MetricsUrl),
@@ -43,19 +43,19 @@ enum Source {
 struct Broker {
     source: Source,
     is_on_this_machine: bool,
-    /// False for a page beside the process that it tells of.
+    /// False for the metrics page of a local broker whose process is measured too, so that the broker is not counted twice.
     in_sum: bool,
 }
 
 pub struct Brokers {
     brokers: Vec<Broker>,
-    /// That the bootstrap connection uses.
+    /// The network interface of the bootstrap connection.
     pub interface: Option<Interface>,
     /// Whether the bootstrap broker is on another machine.
     pub is_remote: bool,
 }
 
-/// What one broker had used at one instant.
+/// A snapshot of one broker's resource use.
 pub struct Reading {
     pub source: String,
     pub is_on_this_machine: bool,
@@ -69,7 +69,7 @@ enum Used {
 }
 
 impl Brokers {
-    /// Those that the flags name; without `--broker-pid` the processes that listen where the cluster's brokers are, if that is this machine.
+    /// Finds the brokers that the flags name. Without `--broker-pid`, it uses the local processes that listen on the cluster's addresses.
     pub fn find(arguments: &RunArgs, bootstrap: &str, cluster: &[(i32, BrokerAddress)]) -> Self {
         let addresses = std::iter::once(bootstrap).chain(cluster.iter().map(|(_, it)| &*it.0));
         let mut processes: Vec<(Pid, Option<SocketAddr>)> = Vec::new();
@@ -109,7 +109,7 @@ impl Brokers {
         }
     }
 
-    /// The bootstrap address's first, unless flags name them.
+    /// The pids of the local brokers. The bootstrap broker comes first, unless flags name the pids.
     pub fn pids(&self) -> Vec<Pid> {
         let pid = |broker: &Broker| match broker.source {
             Source::Process { pid, .. } => Some(pid),
@@ -157,7 +157,7 @@ impl Broker {
 }
 
 impl Reading {
-    /// What was used since `earlier`, of the same broker; else why it is not known.
+    /// Returns the broker's resource use since `earlier`, or the reason why it is unknown.
     pub fn since(&self, earlier: &Self) -> Result<CpuUse, String> {
         let restarted = || "it restarted during the measurement".to_owned();
         match (self.used.as_ref()?, earlier.used.as_ref()?) {
@@ -171,7 +171,7 @@ impl Reading {
     }
 }
 
-/// None if the counters began anew.
+/// Returns None if the counters were reset.
 fn page_since(now: &MetricsSnapshot, before: &MetricsSnapshot) -> Option<CpuUse> {
     let is_same = now.start_s == before.start_s && now.cpu_s >= before.cpu_s;
     let since =
@@ -199,9 +199,9 @@ fn listener_at(address: &str) -> Option<(Pid, SocketAddr)> {
     Some((pid_listening_on(remote)?, remote))
 }
 
-/// The local and the remote end of a connection there.
+/// Connects to `address` and returns the connection's local and remote address.
 fn ends_of(address: &str) -> Option<(SocketAddr, SocketAddr)> {
-    // A page's URL may leave out the port of HTTP.
+    // A metrics URL may omit port 80.
     let resolved = address
         .to_socket_addrs()
         .or_else(|_| (address, 80).to_socket_addrs());
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_of_one_process_are_measured_once_and_those_that_are_away_not_at_all() {
+    fn brokers_of_one_process_are_measured_once_and_unreachable_brokers_not_at_all() {
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let [bootstrap, second, gone] = listeners
             .each_ref()
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_this_machine_is_not_added_to_the_process_that_it_tells_of() {
+    fn a_local_metrics_page_is_not_added_to_its_own_process() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let url = format!("http://{address}/metrics");
@@ -257,28 +257,28 @@ mod tests {
             brokers.brokers.iter().map(|it| it.in_sum).collect()
         };
         assert_eq!(in_sum(Brokers::find(&flags, &address, &[])), [true, false]);
-        let nobody = TcpListener::bind("127.0.0.1:0")
+        let closed_address = TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()
             .unwrap();
         assert_eq!(
-            in_sum(Brokers::find(&flags, &nobody.to_string(), &[])),
+            in_sum(Brokers::find(&flags, &closed_address.to_string(), &[])),
             [true]
         );
     }
 
     #[test]
-    fn counters_that_began_anew_are_not_measured() {
-        let told = |cpu_s, start_s| MetricsSnapshot {
+    fn counters_that_were_reset_are_not_measured() {
+        let scraped = |cpu_s, start_s| MetricsSnapshot {
             cpu_s,
             start_s: Some(start_s),
             disk_written_bytes: Some(cpu_s as u64),
             ..MetricsSnapshot::default()
         };
-        let used = page_since(&told(5.0, 1.0), &told(2.0, 1.0)).unwrap();
+        let used = page_since(&scraped(5.0, 1.0), &scraped(2.0, 1.0)).unwrap();
         assert_eq!((used.cpu_s, used.disk_written_bytes), (3.0, Some(3)));
-        assert!(page_since(&told(5.0, 2.0), &told(2.0, 1.0)).is_none());
-        assert!(page_since(&told(1.0, 1.0), &told(2.0, 1.0)).is_none());
+        assert!(page_since(&scraped(5.0, 2.0), &scraped(2.0, 1.0)).is_none());
+        assert!(page_since(&scraped(1.0, 1.0), &scraped(2.0, 1.0)).is_none());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Crews at work: the main thread watches the clock, the broker's CPU and what the crews tell.
+//! Supervises a running load step. The main thread watches the clock, the brokers' CPU and the events of the thread groups.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -6,12 +6,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::Run;
-use super::course::Course;
-use super::crews::{Brought, Hand, HandControl};
+use super::course::StepHistory;
+use super::crews::{ThreadGroupResult, PreparedLoad, LoadControl};
 use super::meter::Meter;
-use super::seconds::CrewSeconds;
+use super::seconds::SampleMerger;
 use crate::commands::worker::WorkerError;
-use crate::load::crew::CrewNews;
+use crate::load::crew::LoadEvent;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::output::progress::Extent;
@@ -21,32 +21,32 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 
 const TICK: Duration = Duration::from_millis(100);
 
-/// What crews send to the main thread.
-enum CrewEvent {
-    News(CrewNews),
-    Ended(Box<Brought>),
+/// A thread group's message to the main thread.
+enum ThreadGroupMessage {
+    News(LoadEvent),
+    Ended(Box<ThreadGroupResult>),
     Lost(WorkerError),
 }
 
-/// What became of a load step.
-pub struct Conducted {
-    /// Of each crew; None of one that was lost.
-    pub brought: Vec<Option<Brought>>,
-    /// The first loss, which ended the step.
+/// The raw results of a load step.
+pub struct StepRun {
+    /// The result of each thread group, or None if its worker was lost.
+    pub group_results: Vec<Option<ThreadGroupResult>>,
+    /// The error of the first lost worker, which ended the step.
     pub lost: Option<WorkerError>,
-    /// At the measured window's edges.
+    /// The resource use at the start and end of the measured window.
     pub meter_before: Meter,
     pub meter_after: Meter,
 }
 
-/// How far the crews are, as the main thread knows it.
+/// The main thread's view of the thread groups' progress.
 struct Watch {
-    seconds: CrewSeconds,
-    /// What each crew told last.
+    seconds: SampleMerger,
+    /// The latest counters of each thread group.
     totals: Vec<Totals>,
-    /// Of those whose producers are done.
+    /// The counters of each thread group whose producers have finished.
     catching_up: Vec<Option<Totals>>,
-    brought: Vec<Option<Brought>>,
+    group_results: Vec<Option<ThreadGroupResult>>,
     lost: Option<WorkerError>,
     is_stopped: bool,
     is_ending: bool,
@@ -57,51 +57,51 @@ struct Watch {
 }
 
 impl Run<'_> {
-    /// `readings`: by how many subscriptions each record is read.
-    pub(super) fn conduct(
+    /// Runs the thread groups until all have exited. `readings` is the number of subscriptions that read each record.
+    pub(super) fn supervise_step(
         &mut self,
-        crews: Vec<Hand<'_>>,
+        thread_groups: Vec<PreparedLoad<'_>>,
         start_ns: u64,
         readings: u64,
-        course: &mut Course,
-    ) -> Conducted {
-        let controls: Vec<HandControl> = crews.iter().map(Hand::control).collect();
-        let (tell, events) = channel();
+        history: &mut StepHistory,
+    ) -> StepRun {
+        let controls: Vec<LoadControl> = thread_groups.iter().map(PreparedLoad::control).collect();
+        let (sender, events) = channel();
         thread::scope(|scope| {
-            for (number, crew) in crews.into_iter().enumerate() {
-                let tell = tell.clone();
+            for (number, thread_group) in thread_groups.into_iter().enumerate() {
+                let sender = sender.clone();
                 let body = move || {
-                    // The main thread listens until every crew has ended.
-                    let news = |news| drop(tell.send((number, CrewEvent::News(news))));
-                    let end = match crew.work(start_ns, news) {
-                        Ok(brought) => CrewEvent::Ended(Box::new(brought)),
-                        Err(error) => CrewEvent::Lost(error),
+                    // The send cannot fail: the main thread receives until every thread group has exited.
+                    let news = |news| drop(sender.send((number, ThreadGroupMessage::News(news))));
+                    let end = match thread_group.work(start_ns, news) {
+                        Ok(result) => ThreadGroupMessage::Ended(Box::new(result)),
+                        Err(error) => ThreadGroupMessage::Lost(error),
                     };
-                    drop(tell.send((number, end)));
+                    drop(sender.send((number, end)));
                 };
                 thread::Builder::new()
                     .name(format!("crew-{number}"))
                     .spawn_scoped(scope, body)
                     .expect("the system has room for a thread");
             }
-            drop(tell);
-            self.watch(&controls, &events, start_ns, readings, course)
+            drop(sender);
+            self.watch(&controls, &events, start_ns, readings, history)
         })
     }
 
     fn watch(
         &mut self,
-        controls: &[HandControl],
-        events: &Receiver<(usize, CrewEvent)>,
+        controls: &[LoadControl],
+        events: &Receiver<(usize, ThreadGroupMessage)>,
         start_ns: u64,
         readings: u64,
-        course: &mut Course,
-    ) -> Conducted {
+        history: &mut StepHistory,
+    ) -> StepRun {
         let mut watch = Watch {
-            seconds: CrewSeconds::new(controls.len()),
+            seconds: SampleMerger::new(controls.len()),
             totals: vec![Totals::default(); controls.len()],
             catching_up: vec![None; controls.len()],
-            brought: controls.iter().map(|_| None).collect(),
+            group_results: controls.iter().map(|_| None).collect(),
             lost: None,
             is_stopped: false,
             is_ending: false,
@@ -112,47 +112,47 @@ impl Run<'_> {
         };
         loop {
             if !watch.is_stopped && (self.interrupt.is_asked() || watch.lost.is_some()) {
-                controls.iter().for_each(HandControl::stop);
+                controls.iter().for_each(LoadControl::stop);
                 watch.is_stopped = true;
             }
             if !watch.is_ending && self.arguments.embedding.ends_load.load(Relaxed) {
                 controls
                     .iter()
                     .for_each(|control| control.enter(LoadStage::Ending));
-                course
+                history
                     .timeline
                     .end_at(self.clock.now_ns().saturating_sub(start_ns));
                 watch.is_ending = true;
             }
-            if let Some(backlog) = &mut course.backlog {
+            if let Some(backlog) = &mut history.backlog {
                 let elapsed_ns = self.clock.now_ns().saturating_sub(start_ns);
                 if let Some(stage) = backlog.next(elapsed_ns, &watch.all_totals()) {
                     controls.iter().for_each(|control| control.enter(stage));
                 }
                 if backlog.stage() == LoadStage::Ending {
-                    course.timeline.end_at(elapsed_ns);
+                    history.timeline.end_at(elapsed_ns);
                 }
             }
             if !watch.released && watch.is_caught_up(readings) {
-                controls.iter().for_each(HandControl::release);
+                controls.iter().for_each(LoadControl::release);
                 watch.released = true;
             }
             match events.recv_timeout(TICK) {
-                Ok((_, CrewEvent::News(CrewNews::WindowOpens))) => {
+                Ok((_, ThreadGroupMessage::News(LoadEvent::WindowOpens))) => {
                     watch
                         .opened
                         .get_or_insert_with(|| Meter::read(&self.brokers));
                 }
-                Ok((_, CrewEvent::News(CrewNews::WindowCloses))) => {
+                Ok((_, ThreadGroupMessage::News(LoadEvent::WindowCloses))) => {
                     watch
                         .closed
                         .get_or_insert_with(|| Meter::read(&self.brokers));
                 }
-                Ok((crew, event)) => {
-                    watch.take(crew, event);
+                Ok((thread_group, event)) => {
+                    watch.take(thread_group, event);
                     while let Some(second) = watch.seconds.next() {
-                        course.add(&second);
-                        self.show(course);
+                        history.add(&second);
+                        self.show(history);
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -160,16 +160,16 @@ impl Run<'_> {
             }
         }
         let read_meter = || Meter::read(&self.brokers);
-        Conducted {
-            brought: watch.brought,
+        StepRun {
+            group_results: watch.group_results,
             lost: watch.lost,
             meter_before: watch.opened.unwrap_or_else(read_meter),
             meter_after: watch.closed.unwrap_or_else(read_meter),
         }
     }
 
-    fn show(&mut self, course: &Course) {
-        let timeline = &course.timeline;
+    fn show(&mut self, history: &StepHistory) {
+        let timeline = &history.timeline;
         let Some(second) = timeline.seconds.last() else {
             return;
         };
@@ -184,7 +184,7 @@ impl Run<'_> {
         let replayed = second
             .replay_mb_per_s
             .map_or_else(String::new, |rate| format!(", replayed {rate:.0} MB/s"));
-        let backlog = course.unread().unwrap_or_default();
+        let backlog = history.unread().unwrap_or_default();
         let failed: u64 = timeline
             .seconds
             .iter()
@@ -202,23 +202,23 @@ impl Run<'_> {
 }
 
 impl Watch {
-    fn take(&mut self, crew: usize, event: CrewEvent) {
+    fn take(&mut self, thread_group: usize, event: ThreadGroupMessage) {
         match event {
-            CrewEvent::News(CrewNews::WindowOpens | CrewNews::WindowCloses) => {}
-            CrewEvent::News(CrewNews::Second(sample)) => {
-                self.totals[crew] = sample.totals;
-                self.seconds.told(crew, *sample);
+            ThreadGroupMessage::News(LoadEvent::WindowOpens | LoadEvent::WindowCloses) => {}
+            ThreadGroupMessage::News(LoadEvent::Second(sample)) => {
+                self.totals[thread_group] = sample.totals;
+                self.seconds.reported(thread_group, *sample);
             }
-            CrewEvent::News(CrewNews::Count(totals)) => self.totals[crew] = totals,
-            CrewEvent::News(CrewNews::CatchingUp(totals)) => {
-                self.totals[crew] = totals;
-                self.seconds.ended(crew);
-                self.catching_up[crew] = Some(totals);
+            ThreadGroupMessage::News(LoadEvent::Count(totals)) => self.totals[thread_group] = totals,
+            ThreadGroupMessage::News(LoadEvent::CatchingUp(totals)) => {
+                self.totals[thread_group] = totals;
+                self.seconds.ended(thread_group);
+                self.catching_up[thread_group] = Some(totals);
             }
-            CrewEvent::Ended(brought) => self.brought[crew] = Some(*brought),
-            CrewEvent::Lost(error) => {
-                self.seconds.ended(crew);
-                self.catching_up[crew].get_or_insert_default();
+            ThreadGroupMessage::Ended(result) => self.group_results[thread_group] = Some(*result),
+            ThreadGroupMessage::Lost(error) => {
+                self.seconds.ended(thread_group);
+                self.catching_up[thread_group].get_or_insert_default();
                 self.lost.get_or_insert(error);
             }
         }
@@ -230,8 +230,7 @@ impl Watch {
         all
     }
 
-    /// Whether consumers have read all that was confirmed. They lag behind; what they have not read in time is
-    /// left out of their figures.
+    /// Whether the consumers have read all acknowledged records. Records that they do not read in time are missing from their results.
     fn is_caught_up(&mut self, readings: u64) -> bool {
         if !self.catching_up.iter().all(Option::is_some) {
             return false;

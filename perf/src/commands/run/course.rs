@@ -1,4 +1,4 @@
-//! How a load step went: second by second, and over each stage of its backlog.
+//! The history of a load step: per second, and per stage of its backlog.
 
 use super::backlog::BacklogWatch;
 use crate::load::crew::Sample;
@@ -6,20 +6,20 @@ use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::load::timeline::Timeline;
 use crate::probe::histogram::LatencyHistogram;
-use crate::results::report::{BacklogReport, StretchReport};
+use crate::results::report::{BacklogReport, StageReport};
 
-/// What the main thread notes while crews work.
-pub struct Course {
+/// The history that the main thread records while the load runs.
+pub struct StepHistory {
     pub timeline: Timeline,
     pub backlog: Option<BacklogWatch>,
     message_bytes: u64,
-    stretches: Vec<Stretch>,
+    stages: Vec<StageSamples>,
     last_ns: u64,
     last: Totals,
 }
 
 /// All samples of one stage.
-struct Stretch {
+struct StageSamples {
     stage: LoadStage,
     begin_ns: u64,
     end_ns: u64,
@@ -29,13 +29,13 @@ struct Stretch {
     latency: LatencyHistogram,
 }
 
-impl Course {
+impl StepHistory {
     pub fn new(timeline: Timeline, backlog: Option<BacklogWatch>, message_bytes: u64) -> Self {
         Self {
             timeline,
             backlog,
             message_bytes,
-            stretches: Vec::new(),
+            stages: Vec::new(),
             last_ns: 0,
             last: Totals::default(),
         }
@@ -44,15 +44,15 @@ impl Course {
     pub fn add(&mut self, sample: &Sample) {
         self.timeline.add(sample);
         if self.backlog.is_some() {
-            self.add_to_stretch(sample);
+            self.add_to_stage(sample);
         }
         (self.last_ns, self.last) = (sample.elapsed_ns, sample.totals);
     }
 
-    fn add_to_stretch(&mut self, sample: &Sample) {
+    fn add_to_stage(&mut self, sample: &Sample) {
         let stage = sample.stage;
-        if self.stretches.last().is_none_or(|last| last.stage != stage) {
-            self.stretches.push(Stretch {
+        if self.stages.last().is_none_or(|last| last.stage != stage) {
+            self.stages.push(StageSamples {
                 stage,
                 begin_ns: self.last_ns,
                 end_ns: self.last_ns,
@@ -62,16 +62,16 @@ impl Course {
                 latency: LatencyHistogram::new(),
             });
         }
-        let stretch = self.stretches.last_mut().expect("one was just begun");
+        let samples = self.stages.last_mut().expect("one was just begun");
         let (now, last) = (&sample.totals, &self.last);
-        stretch.end_ns = sample.elapsed_ns;
-        stretch.acked_bytes += now.acked_bytes - last.acked_bytes;
-        stretch.consumed_bytes += now.consumed_bytes - last.consumed_bytes;
-        stretch.replayed_bytes += now.replayed_bytes - last.replayed_bytes;
-        stretch.latency.merge(&sample.latency);
+        samples.end_ns = sample.elapsed_ns;
+        samples.acked_bytes += now.acked_bytes - last.acked_bytes;
+        samples.consumed_bytes += now.consumed_bytes - last.consumed_bytes;
+        samples.replayed_bytes += now.replayed_bytes - last.replayed_bytes;
+        samples.latency.merge(&sample.latency);
     }
 
-    /// What is unread, for who watches it grow and shrink.
+    /// Describes the backlog's current size for the progress bar.
     pub fn unread(&self) -> Option<String> {
         let backlog = self.backlog.as_ref()?;
         match backlog.stage() {
@@ -91,8 +91,8 @@ impl Course {
         let outcome = backlog.outcome;
         let gb = |records: u64| (records * self.message_bytes) as f64 / 1e9;
         let seconds = |ns: u64| ns as f64 / 1e9;
-        let stretches: Vec<_> = self.measured().map(Stretch::report).collect();
-        let draining = stretches.iter().find(|it| it.stage == LoadStage::Draining);
+        let stages: Vec<_> = self.measured().map(StageSamples::report).collect();
+        let draining = stages.iter().find(|it| it.stage == LoadStage::Draining);
         Some(BacklogReport {
             asked_gb: gb(backlog.size_records()),
             built_gb: outcome.built_records.map(gb),
@@ -100,38 +100,38 @@ impl Course {
             drain_s: outcome.drain_ns.map(seconds),
             drain_mb_per_s: draining.map(|it| it.consumed_mb_per_s),
             given_up_gb: outcome.given_up_records.map(gb),
-            stretches,
+            stages,
         })
     }
 
-    /// Of each stage of the backlog.
+    /// The name, duration and latencies of each stage of the backlog.
     pub fn stage_latencies(&self) -> Vec<(&'static str, f64, LatencyHistogram)> {
         self.measured()
             .map(|it| (it.stage.name(), it.seconds(), it.latency.clone()))
             .collect()
     }
 
-    fn measured(&self) -> impl Iterator<Item = &Stretch> {
+    fn measured(&self) -> impl Iterator<Item = &StageSamples> {
         let of_backlog = |stage| {
             matches!(
                 stage,
                 LoadStage::Building | LoadStage::Draining | LoadStage::Drained
             )
         };
-        self.stretches
+        self.stages
             .iter()
-            .filter(move |stretch| of_backlog(stretch.stage))
+            .filter(move |samples| of_backlog(samples.stage))
     }
 }
 
-impl Stretch {
+impl StageSamples {
     fn seconds(&self) -> f64 {
         self.end_ns.saturating_sub(self.begin_ns) as f64 / 1e9
     }
 
-    fn report(&self) -> StretchReport {
+    fn report(&self) -> StageReport {
         let mb_per_s = |bytes: u64| bytes as f64 / 1e6 / self.seconds().max(1e-9);
-        StretchReport {
+        StageReport {
             stage: self.stage,
             at_s: self.begin_ns as f64 / 1e9,
             seconds: self.seconds(),
@@ -158,7 +158,7 @@ mod tests {
             drain_ratio: 1.0,
         };
         let watch = BacklogWatch::new(backlog, 100, 1, Duration::ZERO, Duration::ZERO);
-        let mut course = Course::new(Timeline::new(Vec::new(), 100.0), Some(watch), 100);
+        let mut history = StepHistory::new(Timeline::new(Vec::new(), 100.0), Some(watch), 100);
         let live = Live::default();
         let seconds = [
             (1, LoadStage::Steady, 1),
@@ -173,11 +173,11 @@ mod tests {
             latency.record_ns(latency_ms * 1_000_000);
             live.publish(&mut latency);
             live.enter(stage);
-            course.add(&Sample::take(0, at_s * 1_000_000_000, &live));
+            history.add(&Sample::take(0, at_s * 1_000_000_000, &live));
         }
-        let report = course.backlog_report().expect("there is a backlog");
-        let stretches: Vec<_> = report
-            .stretches
+        let report = history.backlog_report().expect("there is a backlog");
+        let stages: Vec<_> = report
+            .stages
             .iter()
             .map(|it| {
                 let latency = it.publish_latency.expect("it was measured");
@@ -188,6 +188,6 @@ mod tests {
             (LoadStage::Building, 3.0, 2.0 / 3.0, 2),
             (LoadStage::Draining, 1.0, 1.0, 1),
         ];
-        assert_eq!(stretches, expected);
+        assert_eq!(stages, expected);
     }
 }

@@ -1,8 +1,8 @@
-//! Who puts the load on: this process, or workers on other machines.
+//! Runs the load either in this process or on workers on other machines.
 
 use super::error::RunError;
 use crate::commands::worker::{ClockOffset, Ended, Link, LinkControl, WorkerError};
-use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder, LoadYield};
+use crate::load::crew::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder, LoadResult};
 use crate::load::load_stage::LoadStage;
 use crate::load::record::ProducerNumber;
 use crate::probe::clock::Clock;
@@ -10,120 +10,120 @@ use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::{ClockReport, WorkerReport};
 
-/// One crew that is ready to begin.
-pub enum Hand<'a> {
-    Here(Box<Crew>),
-    There {
+/// A local or remote thread group that is ready to start.
+pub enum PreparedLoad<'a> {
+    Local(Box<ThreadGroup>),
+    Remote {
         link: &'a mut Link,
         offset: ClockOffset,
     },
 }
 
-/// What a crew brings back, and, if it is not of this process, what its own process used.
-pub struct Brought {
-    pub load: LoadYield,
-    pub away: Option<AwayCpu>,
+/// A thread group's results. For a remote thread group, they include the worker's CPU use.
+pub struct ThreadGroupResult {
+    pub load: LoadResult,
+    pub worker_cpu: Option<WorkerCpu>,
 }
 
-pub struct AwayCpu {
-    /// None where the process could not be read.
+pub struct WorkerCpu {
+    /// None if the worker could not read its own process statistics.
     pub process: Option<CpuUse>,
     pub machine: MachineShare,
 }
 
-pub enum HandControl {
-    Here(CrewControl),
-    There(LinkControl),
+pub enum LoadControl {
+    Local(ThreadGroupControl),
+    Remote(LinkControl),
 }
 
-impl Hand<'_> {
-    pub fn control(&self) -> HandControl {
+impl PreparedLoad<'_> {
+    pub fn control(&self) -> LoadControl {
         match self {
-            Self::Here(crew) => HandControl::Here(crew.control()),
-            Self::There { link, .. } => HandControl::There(link.control()),
+            Self::Local(thread_group) => LoadControl::Local(thread_group.control()),
+            Self::Remote { link, .. } => LoadControl::Remote(link.control()),
         }
     }
 
-    /// Returns when all threads of the crew have ended, which needs a release.
+    /// Runs the load. Returns when all its threads have exited, which needs a call of `release`.
     pub fn work(
         self,
         start_ns: u64,
-        mut tell: impl FnMut(CrewNews),
-    ) -> Result<Brought, WorkerError> {
+        mut on_event: impl FnMut(LoadEvent),
+    ) -> Result<ThreadGroupResult, WorkerError> {
         match self {
-            Self::Here(crew) => Ok(Brought {
-                load: crew.work(start_ns, &mut tell),
-                away: None,
+            Self::Local(thread_group) => Ok(ThreadGroupResult {
+                load: thread_group.work(start_ns, &mut on_event),
+                worker_cpu: None,
             }),
-            Self::There { link, offset } => {
-                let Ended { load, cpu, machine } = link.work(start_ns, offset, tell)?;
-                let away = AwayCpu {
+            Self::Remote { link, offset } => {
+                let Ended { load, cpu, machine } = link.work(start_ns, offset, on_event)?;
+                let worker_cpu = WorkerCpu {
                     process: cpu,
                     machine,
                 };
-                Ok(Brought {
+                Ok(ThreadGroupResult {
                     load,
-                    away: Some(away),
+                    worker_cpu: Some(worker_cpu),
                 })
             }
         }
     }
 }
 
-impl HandControl {
+impl LoadControl {
     pub fn stop(&self) {
         match self {
-            Self::Here(crew) => crew.stop(),
-            Self::There(link) => link.stop(),
+            Self::Local(thread_group) => thread_group.stop(),
+            Self::Remote(link) => link.stop(),
         }
     }
 
     pub fn enter(&self, stage: LoadStage) {
         match self {
-            Self::Here(crew) => crew.enter(stage),
-            Self::There(link) => link.enter(stage),
+            Self::Local(thread_group) => thread_group.enter(stage),
+            Self::Remote(link) => link.enter(stage),
         }
     }
 
     pub fn release(&self) {
         match self {
-            Self::Here(crew) => crew.release(),
-            Self::There(link) => link.release(),
+            Self::Local(thread_group) => thread_group.release(),
+            Self::Remote(link) => link.release(),
         }
     }
 }
 
-/// A worker, and what is known of it over all steps.
-struct Helper {
+/// A worker, with its statistics over all steps.
+struct RemoteWorker {
     link: Link,
-    /// Of the last step.
+    /// The clock offset in the last step.
     clock: Option<WorkerClock>,
-    /// Of the last step: those that it puts on.
+    /// The producers that the worker ran in the last step.
     producers: Vec<ProducerNumber>,
     cpu_s: f64,
     payload_bytes: u64,
     lag: LatencyHistogram,
 }
 
-/// How far a worker's clock was off in a step.
+/// The offset of a worker's clock during a step.
 #[derive(Clone, Copy)]
 struct WorkerClock {
     offset: ClockOffset,
-    /// By how much it may have been off from that offset at any time of the step.
+    /// The largest possible error of `offset` during the step.
     error_ns: u64,
-    /// How much it moved against ours over the step.
+    /// How far the worker's clock drifted against the coordinator's clock during the step.
     drift_ns: i64,
 }
 
-/// No helper: this process does it.
+/// The run's workers. If there are none, this process generates the load.
 #[derive(Default)]
-pub struct Crews(Vec<Helper>);
+pub struct Workers(Vec<RemoteWorker>);
 
-impl Crews {
-    /// Takes every worker for this run.
+impl Workers {
+    /// Connects to every worker and reserves it for this run.
     pub fn open(workers: &[String], clock: Clock, group: Option<u64>) -> Result<Self, WorkerError> {
         let open = |address: &String| {
-            Ok(Helper {
+            Ok(RemoteWorker {
                 link: Link::open_in_group(address, clock, group)?,
                 clock: None,
                 producers: Vec::new(),
@@ -135,7 +135,7 @@ impl Crews {
         workers.iter().map(open).collect::<Result<_, _>>().map(Self)
     }
 
-    pub fn are_away(&self) -> bool {
+    pub fn are_remote(&self) -> bool {
         !self.0.is_empty()
     }
 
@@ -148,48 +148,48 @@ impl Crews {
         &self.0[worker].producers
     }
 
-    /// Connects all producers of the load, wherever they are.
-    pub fn prepare(&mut self, order: LoadOrder, clock: Clock) -> Result<Vec<Hand<'_>>, RunError> {
-        if !self.are_away() {
-            return Ok(vec![Hand::Here(Box::new(Crew::gather(order, clock)?))]);
+    /// Connects all producers of the load, in this process or on the workers.
+    pub fn prepare(&mut self, order: LoadOrder, clock: Clock) -> Result<Vec<PreparedLoad<'_>>, RunError> {
+        if !self.are_remote() {
+            return Ok(vec![PreparedLoad::Local(Box::new(ThreadGroup::gather(order, clock)?))]);
         }
         let orders = order.deal(self.0.len());
-        for (helper, order) in self.0.iter_mut().zip(orders) {
-            let offset = helper.link.measure_clock()?;
-            helper.clock = Some(WorkerClock {
+        for (remote, order) in self.0.iter_mut().zip(orders) {
+            let offset = remote.link.measure_clock()?;
+            remote.clock = Some(WorkerClock {
                 offset,
                 error_ns: offset.uncertainty_ns,
                 drift_ns: 0,
             });
-            helper.producers = order.producers.iter().map(|it| it.number).collect();
-            helper.link.prepare(order, offset)?;
+            remote.producers = order.producers.iter().map(|it| it.number).collect();
+            remote.link.prepare(order, offset)?;
         }
-        let mut hands = Vec::new();
-        for helper in &mut self.0 {
-            helper.link.await_ready()?;
-            let clock = helper.clock.expect("it was just measured");
-            hands.push(Hand::There {
-                link: &mut helper.link,
+        let mut prepared = Vec::new();
+        for remote in &mut self.0 {
+            remote.link.await_ready()?;
+            let clock = remote.clock.expect("it was just measured");
+            prepared.push(PreparedLoad::Remote {
+                link: &mut remote.link,
                 offset: clock.offset,
             });
         }
-        Ok(hands)
+        Ok(prepared)
     }
 
-    /// After a step: what a worker brought back counts for it over all steps.
-    pub fn took(&mut self, worker: usize, brought: &Brought) {
-        let helper = &mut self.0[worker];
-        let used = brought.away.as_ref().and_then(|away| away.process.as_ref());
-        helper.cpu_s += used.map_or(0.0, |used| used.cpu_s);
-        helper.payload_bytes += brought.load.measured.acked_bytes();
-        helper.lag.merge(&brought.load.lag);
+    /// Adds a step's results to the worker's statistics.
+    pub fn took(&mut self, worker: usize, result: &ThreadGroupResult) {
+        let remote = &mut self.0[worker];
+        let used = result.worker_cpu.as_ref().and_then(|worker_cpu| worker_cpu.process.as_ref());
+        remote.cpu_s += used.map_or(0.0, |used| used.cpu_s);
+        remote.payload_bytes += result.load.measured.acked_bytes();
+        remote.lag.merge(&result.load.lag);
     }
 
-    /// After a step: how far the clocks have moved meanwhile.
+    /// Measures after a step how far the workers' clocks have drifted.
     pub fn compare_clocks(&mut self) -> Result<(), WorkerError> {
-        for helper in &mut self.0 {
-            let now = helper.link.measure_clock()?;
-            let Some(clock) = &mut helper.clock else {
+        for remote in &mut self.0 {
+            let now = remote.link.measure_clock()?;
+            let Some(clock) = &mut remote.clock else {
                 continue;
             };
             clock.drift_ns = now.offset_ns - clock.offset.offset_ns;
@@ -199,10 +199,9 @@ impl Crews {
         Ok(())
     }
 
-    /// By how much the time from one worker's producer to another's consumer may be wrong. None: one clock took
-    /// all times.
+    /// The largest error of an end-to-end latency whose producer and consumer run on different workers. None if only one clock is involved.
     pub fn end_to_end_uncertainty_ms(&self) -> Option<f64> {
-        let clocks = self.0.iter().filter_map(|helper| helper.clock);
+        let clocks = self.0.iter().filter_map(|remote| remote.clock);
         let mut errors_ns: Vec<u64> = clocks.map(|clock| clock.error_ns).collect();
         if errors_ns.len() < 2 {
             return None;
@@ -212,11 +211,11 @@ impl Crews {
     }
 
     pub fn reports(&self, clock: Clock) -> Vec<WorkerReport> {
-        let report = |helper: &Helper| {
-            let host = helper.link.host();
-            let payload_gb = helper.payload_bytes as f64 / 1e9;
+        let report = |remote: &RemoteWorker| {
+            let host = remote.link.host();
+            let payload_gb = remote.payload_bytes as f64 / 1e9;
             let of_clock = |it: WorkerClock| ClockReport {
-                // At the zero of its clock, both wall clocks.
+                // Compare both wall clocks at the origin of the worker's monotonic clock.
                 wall_clock_ahead_ms: (host.origin_unix_ns
                     - (clock.origin_unix_ns() - it.offset.offset_ns))
                     as f64
@@ -225,12 +224,12 @@ impl Crews {
                 drift_ms: it.drift_ns as f64 / 1e6,
             };
             WorkerReport {
-                address: helper.link.address().to_owned(),
+                address: remote.link.address().to_owned(),
                 hostname: host.hostname.clone(),
                 machine: host.machine.clone(),
-                clock: helper.clock.map(of_clock),
-                cpu_s_per_gb: (payload_gb > 0.0).then(|| helper.cpu_s / payload_gb),
-                lag: helper.lag.summary(),
+                clock: remote.clock.map(of_clock),
+                cpu_s_per_gb: (payload_gb > 0.0).then(|| remote.cpu_s / payload_gb),
+                lag: remote.lag.summary(),
             }
         };
         self.0.iter().map(report).collect()

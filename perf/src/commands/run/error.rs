@@ -1,4 +1,4 @@
-//! Why there is no report of a run.
+//! The errors that leave a run without a report.
 
 use super::brokers::BrokersError;
 use crate::commands::worker::WorkerError;
@@ -26,7 +26,7 @@ pub enum RunError {
 }
 
 impl RunError {
-    /// Whether nobody could run what was asked for.
+    /// Whether the arguments are at fault.
     pub fn is_usage(&self) -> bool {
         matches!(
             self,

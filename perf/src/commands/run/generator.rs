@@ -1,23 +1,23 @@
-//! Whether the generator was good enough for its figures to be the broker's.
+//! Decides whether the load generator kept its schedule well enough for the latencies to be the broker's.
 
 use crate::probe::cpu::MachineShare;
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::{GeneratorReport, Loop};
 use crate::setup::offer::LatencyBound;
 
-/// A generator lag below this does not distort what a network round trip takes.
+/// A generator lag below this is always accepted, because it is small compared with a network round trip.
 const LAG_ALLOWED_MS: f64 = 0.1;
 
-/// The share of the measured latency that the generator's own lag may have, at the same quantile.
+/// The generator's lag may be at most this fraction of the measured latency, at the same quantile.
 const LAG_ALLOWED_SHARE: f64 = 0.1;
 
-/// Below that the generator's lateness has another cause.
+/// The advice blames other processes for the lag if they used at least this much of the machine's CPU.
 const TAKEN_NOTED_PERCENT: f64 = 10.0;
 
-/// Share of all cores.
+/// The machine counts as fully busy from this fraction of all cores.
 const BUSY: f64 = 0.9;
 
-/// Whether the generator's own lag leaves the latencies as they are.
+/// Checks whether the generator's own lag distorts the latencies.
 pub fn judge(
     load: Loop,
     lag: Option<LatencySummary>,
@@ -42,8 +42,7 @@ pub fn judge(
     }
 }
 
-/// Where a latency bound was asked for and held, a lag that is little beside the bound changes nothing about that, however small
-/// the latency itself was.
+/// For a step that met its latency bound: accepts a lag that is small compared with the bound, even if it is large compared with the latency.
 pub fn judged_by(bound: LatencyBound, generator: GeneratorReport) -> GeneratorReport {
     let is_little =
         |lag: &LatencySummary| bound.quantile.of_ms(lag) <= bound.max_ms() * LAG_ALLOWED_SHARE;
@@ -57,7 +56,7 @@ pub fn judged_by(bound: LatencyBound, generator: GeneratorReport) -> GeneratorRe
     }
 }
 
-/// What is not valid says what to do about it.
+/// Adds advice to the report of an invalid generator.
 pub fn advised(generator: GeneratorReport, machine: &MachineShare) -> GeneratorReport {
     let taken = (machine.others + machine.steal) * 100.0;
     let what = match generator.valid {
@@ -93,14 +92,14 @@ mod tests {
     }
 
     #[test]
-    fn a_generator_that_is_late_by_much_of_the_latency_makes_the_step_invalid() {
+    fn generator_lag_that_is_a_large_part_of_the_latency_makes_the_step_invalid() {
         assert!(!judge(Loop::Open, summary(1.0), None, summary(2.0)).valid);
         assert!(judge(Loop::Open, summary(1.0), None, summary(20.0)).valid);
         assert!(judge(Loop::Open, summary(0.05), None, summary(0.1)).valid);
     }
 
     #[test]
-    fn a_latency_far_under_its_bound_is_valid_though_the_generator_was_late_beside_it() {
+    fn a_latency_far_below_its_bound_is_valid_despite_generator_lag() {
         let Ok(Hold::Latency(bound)) = "p99:10ms".parse() else {
             panic!("a latency bound");
         };
@@ -112,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_valid_says_what_to_do_about_it() {
+    fn an_invalid_generator_gets_advice() {
         let late = || judge(Loop::Open, summary(1.0), None, summary(2.0));
         let share = |busy, others| MachineShare {
             busy,

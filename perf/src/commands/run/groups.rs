@@ -1,16 +1,16 @@
-//! Consumer groups of a load step: who their members are, and what they were handed.
+//! The consumer groups of a load step: plans their members and checks which records they received.
 
 use std::collections::BTreeMap;
 
 use super::Run;
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::load::consumer::group::{Consumption, GroupSettings, MemberPlan};
-use crate::load::crew::GroupYield;
+use crate::load::crew::GroupResult;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::GroupsReport;
 
 impl Run<'_> {
-    /// Every subscription is a group of its own in every step, so that no step begins where another left off.
+    /// Every subscription gets a new group in every step, so that no step resumes from the offsets of another step.
     pub(super) fn members(
         &self,
         settings: GroupSettings,
@@ -41,10 +41,10 @@ impl Run<'_> {
         members
     }
 
-    /// What the groups were handed against what lies in the log now. None if its end is not known.
+    /// Compares the offsets that the groups received with the log. None if the log end offsets are unknown.
     pub(super) fn consumption(
         &self,
-        groups: &BTreeMap<String, GroupYield>,
+        groups: &BTreeMap<String, GroupResult>,
         starts: &[Vec<i64>],
     ) -> Option<Consumption> {
         let ends = self.end_offsets().ok()?;
@@ -52,15 +52,15 @@ impl Run<'_> {
         for (name, group) in groups {
             let (starts, ends) = (&starts[group.topic], &ends[group.topic]);
             let ranges: Vec<_> = starts.iter().copied().zip(ends.iter().copied()).collect();
-            all.merge(group.handed.consumption(name, &ranges));
+            all.merge(group.received_offsets.consumption(name, &ranges));
         }
         Some(all)
     }
 }
 
-/// Of all groups, with their raw histograms: pauses and commits.
+/// Returns the report of all groups, and the raw histograms of their rebalance pauses and commit latencies.
 pub fn report(
-    groups: &BTreeMap<String, GroupYield>,
+    groups: &BTreeMap<String, GroupResult>,
     consumption: Option<Consumption>,
 ) -> (GroupsReport, [LatencyHistogram; 2]) {
     let (mut pause, mut commit_latency) = (LatencyHistogram::new(), LatencyHistogram::new());
@@ -70,7 +70,7 @@ pub fn report(
     }
     let all = || groups.values();
     let partitions = || all().flat_map(|group| group.partitions.iter().copied());
-    // The generation that the load began in is no rebalance, and no member enters it again.
+    // Each of these generations is a rebalance: members joined the initial generation before the load, so it is not in the set.
     let rebalances = all().map(|group| group.generations.len() as u64).sum();
     let report = GroupsReport {
         groups: groups.len(),

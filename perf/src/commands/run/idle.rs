@@ -1,4 +1,4 @@
-//! What the brokers use outside a run's measured window: while they are idle, or across several runs.
+//! Measures the brokers' resource use outside a run's measured window: while they are idle, or across several runs.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -11,10 +11,10 @@ use crate::kafka::client::error::ClientError;
 use crate::results::report::CpuReport;
 use crate::setup::run_flags::RunArgs;
 
-/// How soon Ctrl-C is followed.
+/// The interval between checks for Ctrl-C.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Watches the brokers that a run with these arguments would measure, and puts no load on them. With the seconds that it took.
+/// Measures the idle brokers that a run with these arguments would measure. Also returns the elapsed seconds.
 pub fn idle(
     arguments: &RunArgs,
     bootstrap: &str,
@@ -30,7 +30,7 @@ pub fn idle(
     })
 }
 
-/// Watches the same brokers while `work` runs.
+/// Measures the same brokers while `work` runs.
 pub fn metered<T>(
     arguments: &RunArgs,
     bootstrap: &str,

@@ -1,10 +1,10 @@
-//! What was used over a stretch, by brokers, client and machine together.
+//! Measures the resource use of brokers, client and machine over an interval.
 
 use super::brokers::{Brokers, Reading};
 use crate::probe::cpu::{CpuSnapshot, CpuUse, InterfaceBytes, MachineCpu, Pid};
 use crate::results::report::{BrokerUse, CpuReport};
 
-/// One instant.
+/// A snapshot of all counters.
 pub struct Meter {
     brokers: Vec<Reading>,
     client: Option<CpuSnapshot>,
@@ -22,7 +22,7 @@ impl Meter {
         }
     }
 
-    /// What was used since `earlier`, for `payload_bytes`. A sum without one of its brokers would be wrong, so there is none.
+    /// Returns the use since `earlier`, also per GB of `payload_bytes`. The brokers' sum is None if any broker could not be measured.
     pub fn since(&self, earlier: &Self, payload_bytes: u64) -> CpuReport {
         let payload_gb = payload_bytes as f64 / 1e9;
         let per_gb = |used: &Option<CpuUse>| {
@@ -71,7 +71,7 @@ impl Meter {
         }
     }
 
-    /// What went through the interface since `earlier`.
+    /// The traffic on the network interface since `earlier`.
     pub fn interface_since(&self, earlier: &Self) -> Option<InterfaceBytes> {
         Some(self.interface.as_ref()?.since(earlier.interface.as_ref()?))
     }

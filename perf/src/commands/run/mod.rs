@@ -1,8 +1,7 @@
-//! One run from the first connection to the report: baselines, topic, each offered rate, reading back, audit,
-//! baselines again.
+//! One run, from the first connection to the report: baselines, topics, each offered rate, read benchmarks, audit, and baselines again.
 //!
-//! Owns: the order of things and the topic that it made. Must never know: bytes on a wire. Runs on: the main
-//! thread; the load has its own. Whatever ends it early, what was measured until then becomes the report.
+//! This module owns the order of the phases and the topics that it creates, and knows nothing about the wire format. It runs on the main
+//! thread, and the load has its own threads. If the run ends early for any reason, the results so far become the report.
 
 mod backlog;
 mod brokers;
@@ -36,12 +35,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::brokers::Brokers;
-use self::crews::Crews;
+use self::crews::Workers;
 use self::disks::Disks;
 use self::proof::Loss;
 use self::scanning::Scanning;
 use self::step::StepPlan;
-use self::topics::Stretch;
+use self::topics::ProducedTopic;
 use crate::baseline::null_load::NullLoad;
 use crate::baseline::sustained::SustainedWrite;
 use crate::baseline::{self, Baseline, BaselinePlan};
@@ -73,14 +72,14 @@ struct Run<'a> {
     id: RunId,
     clock: Clock,
     cluster: Cluster,
-    /// What the topics are called, without their numbers.
+    /// The base name of the topics, without the number suffix.
     name: String,
     topics: Vec<Arc<Topic>>,
     payloads: PayloadPool,
-    crews: Crews,
-    /// What the groups of all steps so far are called.
+    remote_workers: Workers,
+    /// The names of the consumer groups of all steps so far.
     groups: BTreeSet<String>,
-    /// Of the groups of all steps so far.
+    /// The consumption of those groups.
     consumption: Option<Consumption>,
     /// Why records have failed in any step so far.
     produce_errors: BTreeSet<String>,
@@ -92,13 +91,13 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Reading needs at least one reader, also where no consumer follows the producers.
+    /// The read phases need at least one reader, even if the load has no consumers.
     fn readers(&self) -> u32 {
         self.plan.consumers.max(1)
     }
 }
 
-/// What the load phases leave behind, however far they got.
+/// The results of the load phases, which may be incomplete.
 #[derive(Default)]
 struct Measured {
     steps: Vec<StepReport>,
@@ -113,11 +112,11 @@ struct Measured {
 pub struct Finished {
     pub report: Report,
     pub histograms: Vec<RawHistogram>,
-    /// Where its files are; None if only the JSON was asked for.
+    /// The report's directory. None if only the JSON file was requested.
     pub directory: Option<PathBuf>,
 }
 
-/// What the command line asks for, with its report on disk.
+/// Performs the run and writes its report.
 pub fn run_and_write(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finished, RunError> {
     if let Some(directory) = &arguments.out {
         check_free(directory)?;
@@ -138,7 +137,7 @@ pub fn run_and_write(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
     Ok(finished)
 }
 
-/// What the command line asks for, without any file.
+/// Performs the run without writing any file.
 pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finished, RunError> {
     let plan = arguments.plan()?;
     let _security = SecurityScope::enter(plan.security.clone());
@@ -147,7 +146,7 @@ pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
     run(arguments, plan, payloads, interrupt.clone())
 }
 
-/// An error is only what kept the run from measuring anything.
+/// Returns an error only if nothing could be measured. Later errors become part of the report.
 fn run(
     arguments: &RunArgs,
     plan: LoadPlan,
@@ -165,7 +164,7 @@ fn run(
         progress.note(&line);
     }
     progress.phase("connecting", None);
-    let crews = Crews::open(&plan.workers, clock, arguments.embedding.worker_group)?;
+    let remote_workers = Workers::open(&plan.workers, clock, arguments.embedding.worker_group)?;
     let cluster = Cluster::connect(&plan.bootstrap)?;
     let brokers = cluster.brokers()?;
     let measured_brokers = Brokers::find(arguments, cluster.bootstrap(), &brokers);
@@ -223,7 +222,7 @@ fn run(
         name,
         topics,
         payloads,
-        crews,
+        remote_workers,
         groups: BTreeSet::new(),
         consumption: None,
         produce_errors: BTreeSet::new(),
@@ -273,7 +272,7 @@ fn run(
                 .collect(),
             tool: Tool::this(),
             machine: Machine::this(),
-            workers: run.crews.reports(run.clock),
+            workers: run.remote_workers.reports(run.clock),
             storage: storages.next(),
             other_storage: storages.collect(),
             broker,
@@ -304,7 +303,7 @@ fn run(
 }
 
 impl Run<'_> {
-    /// All phases that put load on the broker. An error ends them, not the report.
+    /// Runs all phases that put load on the broker. An error stops the phases, but the report is still written.
     fn measure(&mut self) -> Measured {
         let mut measured = Measured::default();
         if let Err(error) = self.measure_into(&mut measured) {
@@ -384,23 +383,23 @@ impl Run<'_> {
                 return Err(loss.map_or(error.into(), |loss: Loss| loss.worker.into()));
             }
         };
-        let mut stretches: Vec<_> = self
+        let mut produced_topics: Vec<_> = self
             .topics
             .iter()
             .zip(starts.into_iter().zip(ends))
             .zip(ledgers)
-            .map(|((topic, (starts, ends)), ledgers)| Stretch {
+            .map(|((topic, (starts, ends)), ledgers)| ProducedTopic {
                 topic: Arc::clone(topic),
                 starts,
                 ends,
                 ledgers,
             })
             .collect();
-        self.await_followers(&mut stretches);
+        self.await_followers(&mut produced_topics);
         if !self.arguments.read_duration.is_zero() && loss.is_none() {
-            measured.reads = self.reads(&stretches);
+            measured.reads = self.reads(&produced_topics);
         }
-        let audit = self.prove(&stretches, loss.as_ref());
+        let audit = self.prove(&produced_topics, loss.as_ref());
         if audit.outcome == AuditOutcome::Incomplete {
             measured.failure = audit.failure.clone();
         }

@@ -1,4 +1,4 @@
-//! The proof at a run's end that what was confirmed is there.
+//! The audit at the end of a run, which verifies that all acknowledged records are in the log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::Run;
-use super::topics::Stretch;
+use super::topics::ProducedTopic;
 use crate::commands::worker::WorkerError;
 use crate::kafka::client::error::ClientError;
 use crate::load::audit::{AuditFindings, History, PartitionAudit, Retention};
@@ -20,7 +20,7 @@ use crate::setup::run_flags::AuditArg;
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// How long after its timeout a coordinator may take to abort a transaction. Kafka looks every 10 s.
+/// How long after its timeout a coordinator may take to abort a transaction. Kafka checks every 10 s.
 const ABORT_DELAY_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +39,7 @@ fn name(mode: AuditArg) -> &'static str {
     }
 }
 
-/// What the report says if the run did not get as far as its audit.
+/// The audit report of a run that ended before its audit.
 pub fn not_run(mode: AuditArg) -> AuditReport {
     AuditReport {
         mode: name(mode),
@@ -54,7 +54,7 @@ pub fn not_run(mode: AuditArg) -> AuditReport {
     }
 }
 
-/// What the report says if it is not known what was confirmed.
+/// The audit report of a run in which it is unknown which records were acknowledged.
 pub fn unprovable(mode: AuditArg, reason: String) -> AuditReport {
     match mode {
         AuditArg::Off => not_run(mode),
@@ -66,10 +66,10 @@ pub fn unprovable(mode: AuditArg, reason: String) -> AuditReport {
     }
 }
 
-/// A worker that was lost in the load, and what went with it.
+/// A worker that was lost during the load.
 pub struct Loss {
     pub worker: WorkerError,
-    /// It is not known what they sent and were told.
+    /// The producers whose ledgers were lost with the worker.
     producers: BTreeSet<ProducerNumber>,
 }
 
@@ -83,10 +83,10 @@ impl Loss {
 }
 
 impl Run<'_> {
-    /// With a loss, what is known is audited all the same; but it does not pass.
-    pub(super) fn prove(&mut self, stretches: &[Stretch], loss: Option<&Loss>) -> AuditReport {
-        let records_acked: u64 = stretches.iter().map(Stretch::acked_count).sum();
-        let advanced: i64 = stretches.iter().map(Stretch::offsets_advanced).sum();
+    /// Runs the audit. After a lost worker, it still audits the other producers, but cannot pass.
+    pub(super) fn prove(&mut self, produced_topics: &[ProducedTopic], loss: Option<&Loss>) -> AuditReport {
+        let records_acked: u64 = produced_topics.iter().map(ProducedTopic::acked_count).sum();
+        let advanced: i64 = produced_topics.iter().map(ProducedTopic::offsets_advanced).sum();
         if self.arguments.audit == AuditArg::Full {
             self.scanning.describe_again(&self.cluster, &self.topics);
         }
@@ -105,7 +105,7 @@ impl Run<'_> {
             }
             // Markers and aborted records take offsets too, so the count alone can hide a loss.
             AuditArg::Watermark => {
-                match stretches.iter().map(Stretch::truncated_count).sum::<u64>() {
+                match produced_topics.iter().map(ProducedTopic::truncated_count).sum::<u64>() {
                     0 => report.outcome = AuditOutcome::Passed,
                     count => {
                         report.outcome = AuditOutcome::Failed;
@@ -114,7 +114,7 @@ impl Run<'_> {
                     }
                 }
             }
-            AuditArg::Full => match self.read_back(stretches, advanced, loss) {
+            AuditArg::Full => match self.read_back(produced_topics, advanced, loss) {
                 Ok(Some(findings)) => {
                     report.outcome = if findings.anomalies.is_empty() {
                         AuditOutcome::Passed
@@ -147,7 +147,7 @@ impl Run<'_> {
         if self.arguments.audit != AuditArg::Off && loss.is_none() {
             report.consumption = self.consumption.take();
         }
-        // A log that holds everything is no help to a group that passed some of it over.
+        // Even with a complete log, the audit fails if a group skipped records.
         let skipped = report.consumption.as_ref().is_some_and(|it| it.skipped > 0);
         if skipped && report.outcome == AuditOutcome::Passed {
             report.outcome = AuditOutcome::Failed;
@@ -155,14 +155,14 @@ impl Run<'_> {
         report
     }
 
-    /// None: ended early.
+    /// Reads all partitions back. Returns None if it was interrupted.
     fn read_back(
         &mut self,
-        stretches: &[Stretch],
+        produced_topics: &[ProducedTopic],
         records: i64,
         loss: Option<&Loss>,
     ) -> Result<Option<AuditFindings>, ReadBackError> {
-        // The bar counts records where another phase counts time.
+        // In this phase, the progress bar counts records instead of time.
         self.progress
             .phase("audit", Some(Extent::Count(records.max(1) as u64)));
         let none_lost = BTreeSet::new();
@@ -184,11 +184,11 @@ impl Run<'_> {
         let (reader_count, fetch) = (self.readers(), self.plan.fetch);
         let results: Vec<_> = thread::scope(|scope| {
             let mut readers = Vec::new();
-            let plans = stretches.iter().enumerate().flat_map(|(topic, stretch)| {
-                let ranges = stretch.ranges();
-                plans(&stretch.topic, reader_count, &ranges, fetch)
+            let plans = produced_topics.iter().enumerate().flat_map(|(topic, produced)| {
+                let ranges = produced.ranges();
+                plans(&produced.topic, reader_count, &ranges, fetch)
                     .into_iter()
-                    .map(move |plan| (&stretch.ledgers[..], history(topic), plan))
+                    .map(move |plan| (&produced.ledgers[..], history(topic), plan))
             });
             for (number, (ledgers, history, plan)) in plans.enumerate() {
                 let live = Arc::clone(&live);
@@ -224,11 +224,11 @@ impl Run<'_> {
         let Some(mut findings) = merge(results, stalled_for)? else {
             return Ok(None);
         };
-        // A partition that holds nothing is not read, but what was confirmed for it must be there all the same.
-        for stretch in stretches {
-            for (partition, (start, end)) in stretch.ranges().into_iter().enumerate() {
+        // An empty partition has no reader, but its acknowledged records must still be reported as lost.
+        for produced in produced_topics {
+            for (partition, (start, end)) in produced.ranges().into_iter().enumerate() {
                 if start >= end {
-                    let (name, ledgers) = (&stretch.topic.name, &stretch.ledgers);
+                    let (name, ledgers) = (&produced.topic.name, &produced.ledgers);
                     let unread = PartitionAudit::new(id, name, partition, ledgers, start);
                     findings.merge(unread.finish());
                 }

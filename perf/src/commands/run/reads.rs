@@ -1,4 +1,4 @@
-//! Reading back what was written, from memory and from the start.
+//! The read benchmarks after the load: the newest records from memory, and the log from its start.
 
 use std::sync::Arc;
 use std::thread;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Run;
 use super::meter::Meter;
-use super::topics::Stretch;
+use super::topics::ProducedTopic;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReplayResult, plans, replay};
 use crate::load::live::Live;
@@ -16,7 +16,7 @@ use crate::results::report::{NetworkReport, ReadKind, ReadReport};
 const TICK: Duration = Duration::from_millis(20);
 
 impl Run<'_> {
-    pub(super) fn reads(&mut self, stretches: &[Stretch]) -> Vec<ReadReport> {
+    pub(super) fn reads(&mut self, produced_topics: &[ProducedTopic]) -> Vec<ReadReport> {
         let recent_records = self.arguments.recent_bytes.0
             / self.plan.message_bytes as u64
             / u64::from(self.plan.partitions)
@@ -25,7 +25,7 @@ impl Run<'_> {
             let recent_start = end - recent_records.max(1) as i64;
             (start.max(recent_start), end)
         };
-        let whole: Vec<_> = stretches.iter().map(Stretch::ranges).collect();
+        let whole: Vec<_> = produced_topics.iter().map(ProducedTopic::ranges).collect();
         let recent: Vec<Vec<_>> = whole
             .iter()
             .map(|ranges| ranges.iter().copied().map(newest).collect())
@@ -41,7 +41,7 @@ impl Run<'_> {
         reports
     }
 
-    /// `ranges`: of each partition of each topic.
+    /// `ranges` holds the start and end offsets by topic and partition.
     fn read(&mut self, kind: ReadKind, ranges: &[Vec<(i64, i64)>]) -> ReadReport {
         let name = match kind {
             ReadKind::Recent => "reading the newest records",

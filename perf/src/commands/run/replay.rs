@@ -1,4 +1,4 @@
-//! Consumers alone: what a topic that is there gives to readers from a place in it.
+//! A run without producers: measures how fast replay consumers read an existing topic.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,14 +16,14 @@ use crate::setup::plan::ReplayPlan;
 const TICK: Duration = Duration::from_millis(20);
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// What was counted at an instant.
+/// A snapshot of the counters.
 struct Mark {
     at_ns: u64,
     totals: Totals,
     meter: Meter,
 }
 
-/// What the main thread saw while the readers read.
+/// The samples that the main thread took during the replay.
 struct Watched {
     begin: Mark,
     end: Mark,
@@ -45,7 +45,7 @@ impl Run<'_> {
         plans
     }
 
-    /// Over the plan's duration, after its warm-up; a single pass is measured whole.
+    /// Measures for the plan's duration after its warm-up. A single pass is measured completely, without a warm-up.
     pub(super) fn replay_alone(&mut self, replay: ReplayPlan) -> ReadReport {
         let warmup = match replay.once {
             true => Duration::ZERO,
@@ -81,7 +81,7 @@ impl Run<'_> {
         report(replay, &watched, &results)
     }
 
-    /// Until the readers are done or their time is over.
+    /// Takes samples until the readers finish or the time is up.
     fn watch_replay(
         &mut self,
         live: &Live,

@@ -1,4 +1,4 @@
-//! A search's trials as steps: a step for each, a verdict, the next one.
+//! Runs a rate search: one step per trial, whose verdict decides the next trial.
 
 use super::error::RunError;
 use super::generator::judged_by;
@@ -11,7 +11,7 @@ use crate::results::search::{Finding, Judge, Outcome, RateSearch, Trial, WITHIN_
 use crate::setup::offer::{Hold, RateUnit, SearchPlan};
 
 impl Run<'_> {
-    /// Only the rate that is found becomes a step of the report; all tries stand in its `search`. A loss of a worker ends it.
+    /// Only the final rate becomes a step of the report, and the report's `search` lists all trials. A lost worker ends the search.
     pub(super) fn search(
         &mut self,
         plan: SearchPlan,

@@ -1,49 +1,49 @@
-//! The seconds of several crews, put together as those of one load.
+//! Merges the per-second samples of several thread groups into one timeline.
 
 use std::collections::VecDeque;
 
 use crate::load::crew::Sample;
 
-/// What one crew has told.
+/// The samples that one thread group has reported.
 #[derive(Default)]
-struct Told {
-    /// Not put together yet.
+struct ReportedSamples {
+    /// Samples that are not merged yet.
     waiting: VecDeque<Sample>,
     last: Option<Sample>,
     has_ended: bool,
 }
 
-/// A second is complete when every crew that still works has told it.
-pub struct CrewSeconds(Vec<Told>);
+/// A second is complete when every running thread group has reported it.
+pub struct SampleMerger(Vec<ReportedSamples>);
 
-impl CrewSeconds {
-    pub fn new(crews: usize) -> Self {
-        Self((0..crews).map(|_| Told::default()).collect())
+impl SampleMerger {
+    pub fn new(thread_group_count: usize) -> Self {
+        Self((0..thread_group_count).map(|_| ReportedSamples::default()).collect())
     }
 
-    pub fn told(&mut self, crew: usize, sample: Sample) {
-        self.0[crew].waiting.push_back(sample);
+    pub fn reported(&mut self, thread_group: usize, sample: Sample) {
+        self.0[thread_group].waiting.push_back(sample);
     }
 
-    /// Nothing more comes from this crew. What it counted stays counted.
-    pub fn ended(&mut self, crew: usize) {
-        self.0[crew].has_ended = true;
+    /// Marks the thread group as finished. Its last counters remain part of the totals.
+    pub fn ended(&mut self, thread_group: usize) {
+        self.0[thread_group].has_ended = true;
     }
 
     /// The next complete second.
     pub fn next(&mut self) -> Option<Sample> {
-        let is_missing = |told: &Told| told.waiting.is_empty() && !told.has_ended;
-        if self.0.iter().any(is_missing) || self.0.iter().all(|told| told.waiting.is_empty()) {
+        let is_missing = |reported: &ReportedSamples| reported.waiting.is_empty() && !reported.has_ended;
+        if self.0.iter().any(is_missing) || self.0.iter().all(|reported| reported.waiting.is_empty()) {
             return None;
         }
         let mut all: Option<Sample> = None;
-        for told in &mut self.0 {
-            let sample = match told.waiting.pop_front() {
+        for reported in &mut self.0 {
+            let sample = match reported.waiting.pop_front() {
                 Some(sample) => {
-                    told.last = Some(sample.standing());
+                    reported.last = Some(sample.standing());
                     sample
                 }
-                None => match &told.last {
+                None => match &reported.last {
                     Some(last) => last.clone(),
                     None => continue,
                 },
@@ -72,24 +72,24 @@ mod tests {
     }
 
     #[test]
-    fn a_second_waits_for_every_crew_and_adds_them_up() {
-        let mut seconds = CrewSeconds::new(2);
-        seconds.told(0, sample(1000, 5));
+    fn a_second_waits_for_every_thread_group_and_sums_their_samples() {
+        let mut seconds = SampleMerger::new(2);
+        seconds.reported(0, sample(1000, 5));
         assert!(seconds.next().is_none());
-        seconds.told(1, sample(1010, 7));
-        let second = seconds.next().expect("both have told");
+        seconds.reported(1, sample(1010, 7));
+        let second = seconds.next().expect("both have reported");
         assert_eq!((second.elapsed_ns, second.totals.acked_records), (1010, 12));
         assert_eq!(second.latency.summary().expect("two latencies").count, 2);
         assert!(seconds.next().is_none());
     }
 
     #[test]
-    fn what_an_ended_crew_counted_stays_counted_and_its_latencies_come_once() {
-        let mut seconds = CrewSeconds::new(2);
-        seconds.told(0, sample(1000, 5));
+    fn a_finished_thread_group_keeps_its_counters_and_its_latencies_count_once() {
+        let mut seconds = SampleMerger::new(2);
+        seconds.reported(0, sample(1000, 5));
         seconds.ended(0);
-        seconds.told(1, sample(1000, 7));
-        seconds.told(1, sample(2000, 9));
+        seconds.reported(1, sample(1000, 7));
+        seconds.reported(1, sample(2000, 9));
         assert_eq!(seconds.next().expect("a second").totals.acked_records, 12);
         let second = seconds.next().expect("another");
         assert_eq!((second.elapsed_ns, second.totals.acked_records), (2000, 14));

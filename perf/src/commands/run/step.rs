@@ -1,13 +1,13 @@
-//! One offered rate: what the load is, who puts it on the broker, and what comes of it.
+//! One step, at one offered rate: plans the load, runs it and builds the step's report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Run;
 use super::backlog::{BacklogWatch, LOAD_MAX};
-use super::conduct::Conducted;
-use super::course::Course;
-use super::crews::{Brought, Crews};
+use super::conduct::StepRun;
+use super::course::StepHistory;
+use super::crews::{ThreadGroupResult, Workers};
 use super::error::RunError;
 use super::generator::{advised, judge};
 use super::groups;
@@ -15,7 +15,7 @@ use crate::commands::worker::WorkerError;
 use crate::input::quantity::Rate;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReadPlan, plans};
-use crate::load::crew::{LoadOrder, LoadYield, ProducerOrder, TopicLedger};
+use crate::load::crew::{LoadOrder, LoadResult, ProducerOrder, TopicLedger};
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::ledger::Ledger;
 use crate::load::producer::{Window, plain_batch_bytes_max};
@@ -31,19 +31,19 @@ use crate::results::report::{
     CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, WorkerStepReport,
 };
 
-/// From the last connection to the first record.
+/// The delay between the last connection and the first record.
 const START_DELAY: Duration = Duration::from_millis(50);
 
-/// The same where workers must hear of the start before.
+/// The longer start delay with workers, which must first receive the start time.
 const START_DELAY_OF_WORKERS: Duration = Duration::from_millis(300);
 
-/// How long unanswered requests are waited for after the last record was due.
+/// How long to wait for outstanding responses after the last record was due.
 const DRAIN: Duration = Duration::from_secs(10);
 
-/// What one step offers, and for how long.
+/// The rate and duration of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct StepPlan {
-    /// Of all steps of the run, so that no producer's number is used twice.
+    /// Counts all steps of the run, so that producer numbers are unique.
     pub number: usize,
     pub rate: Rate,
     pub warmup: Duration,
@@ -52,20 +52,20 @@ pub struct StepPlan {
 
 pub struct StepOutcome {
     pub report: StepReport,
-    /// By topic.
+    /// The producers' ledgers, by topic.
     pub ledgers: Vec<Vec<Ledger>>,
     pub histograms: StepHistograms,
-    /// A worker that was lost ended the step: the report holds what the others measured.
+    /// Set if a lost worker ended the step. The report then holds the other workers' results.
     pub lost: Option<WorkerError>,
-    /// Whatever these producers were told went with their workers.
+    /// The producers whose ledgers were lost with their worker.
     pub lost_producers: Vec<ProducerNumber>,
 }
 
-/// By what they measured. Only who knows the step's place in the report can tag them.
+/// A step's histograms by name. The caller tags them, because only it knows the step's index in the report.
 pub struct StepHistograms {
     seconds: f64,
     by_name: Vec<(&'static str, LatencyHistogram)>,
-    /// Publish latencies of a backlog's stages, each with its seconds.
+    /// The publish latencies of each backlog stage, with the stage's duration in seconds.
     by_stage: Vec<(&'static str, f64, LatencyHistogram)>,
 }
 
@@ -97,19 +97,19 @@ impl Run<'_> {
             .extend(order.members.iter().map(|member| member.group.clone()));
         let schedules = order.producers.iter().map(|it| it.schedule).collect();
         let readings = u64::from(self.plan.subscriptions) * u64::from(self.plan.consumers > 0);
-        let mut crews = std::mem::take(&mut self.crews);
-        let conducted = self.put_load_on(order, plan, &mut crews, schedules, readings);
-        self.crews = crews;
-        let (mut conducted, course) = conducted?;
-        for (worker, brought) in conducted.brought.iter().enumerate() {
-            if let Some(brought) = brought.as_ref().filter(|it| it.away.is_some()) {
-                self.crews.took(worker, brought);
+        let mut remote_workers = std::mem::take(&mut self.remote_workers);
+        let step_run = self.run_load(order, plan, &mut remote_workers, schedules, readings);
+        self.remote_workers = remote_workers;
+        let (mut step_run, history) = step_run?;
+        for (worker, result) in step_run.group_results.iter().enumerate() {
+            if let Some(result) = result.as_ref().filter(|it| it.worker_cpu.is_some()) {
+                self.remote_workers.took(worker, result);
             }
         }
-        if conducted.lost.is_none() {
-            conducted.lost = self.crews.compare_clocks().err();
+        if step_run.lost.is_none() {
+            step_run.lost = self.remote_workers.compare_clocks().err();
         }
-        let mut outcome = self.outcome(plan, conducted, course, &starts)?;
+        let mut outcome = self.outcome(plan, step_run, history, &starts)?;
         self.produce_errors
             .extend(outcome.report.errors.keys().cloned());
         if let (Some(before_bytes), None) = (device_bytes, &outcome.lost) {
@@ -125,20 +125,20 @@ impl Run<'_> {
         Ok(outcome)
     }
 
-    fn put_load_on(
+    fn run_load(
         &mut self,
         order: LoadOrder,
         plan: StepPlan,
-        crews: &mut Crews,
+        remote_workers: &mut Workers,
         schedules: Vec<Schedule>,
         readings: u64,
-    ) -> Result<(Conducted, Course), RunError> {
-        let delay = match crews.are_away() {
+    ) -> Result<(StepRun, StepHistory), RunError> {
+        let delay = match remote_workers.are_remote() {
             true => START_DELAY_OF_WORKERS,
             false => START_DELAY,
         };
-        let crews = crews.prepare(order, self.clock)?;
-        // Connections take time: the schedule begins when all are there.
+        let prepared = remote_workers.prepare(order, self.clock)?;
+        // Connecting takes time, so the schedule starts only after all connections are open.
         let start_ns = self.clock.now_ns() + delay.as_nanos() as u64;
 
         self.progress.phase(
@@ -150,9 +150,9 @@ impl Run<'_> {
         let backlog = self.plan.backlog.map(|backlog| {
             BacklogWatch::new(backlog, message_bytes, readings, plan.warmup, plan.duration)
         });
-        let mut course = Course::new(timeline, backlog, message_bytes);
-        let conducted = self.conduct(crews, start_ns, readings, &mut course);
-        Ok((conducted, course))
+        let mut history = StepHistory::new(timeline, backlog, message_bytes);
+        let step_run = self.supervise_step(prepared, start_ns, readings, &mut history);
+        Ok((step_run, history))
     }
 
     /// The whole load of one step.
@@ -160,14 +160,14 @@ impl Run<'_> {
         let window = Window {
             start_ns: plan.warmup.as_nanos() as u64,
             end_ns: match self.plan.backlog {
-                // It ends when the backlog is drained.
+                // An upper bound: the end is moved forward once the backlog is drained.
                 Some(_) => LOAD_MAX,
                 None => plan.warmup + plan.duration,
             }
             .as_nanos() as u64,
         };
         let producer = |(producer, identity)| ProducerOrder {
-            // Every step has producers of its own, so that no sequence is used twice.
+            // Every step has new producers, so that no sequence is used twice.
             number: ProducerNumber(plan.number as u32 * self.producer_count() + producer),
             identity,
             topic: (producer / self.plan.producers) as usize,
@@ -202,7 +202,7 @@ impl Run<'_> {
             batch_bytes_max: self.plan.batch_bytes_max,
             request_bytes_max: self.plan.request_bytes_max,
             keys: self.plan.keys,
-            payloads: self.payloads.clone().cut_to(
+            payloads: self.payloads.clone().truncated_to(
                 plain_batch_bytes_max(self.plan.batch_bytes_max, self.plan.compression),
                 self.plan.largest_message_bytes(),
             ),
@@ -210,12 +210,12 @@ impl Run<'_> {
         })
     }
 
-    /// Of all topics.
+    /// The number of producers over all topics.
     fn producer_count(&self) -> u32 {
         self.plan.topics * self.plan.producers
     }
 
-    /// Every subscription reads every record of its topic, dealt out to its consumers.
+    /// Plans the consumers with a fixed assignment. Each subscription divides its topic's partitions among its consumers.
     fn tails(&self, starts_at: &[Vec<i64>]) -> Vec<ReadPlan> {
         if self.plan.consumers == 0 {
             return Vec::new();
@@ -246,7 +246,7 @@ impl Run<'_> {
         (0..self.producer_count()).map(identity).collect()
     }
 
-    /// Each producer has its share of the rate, and they take turns.
+    /// Each producer gets an equal share of the rate, and their send times are staggered.
     fn schedule(&self, rate: Rate, producer: u32, end_ns: u64) -> Schedule {
         let producers = f64::from(self.producer_count());
         let records_per_second = match rate {
@@ -266,36 +266,36 @@ impl Run<'_> {
     fn outcome(
         &mut self,
         plan: StepPlan,
-        conducted: Conducted,
-        course: Course,
+        step_run: StepRun,
+        history: StepHistory,
         starts: &[Vec<i64>],
     ) -> Result<StepOutcome, RunError> {
         let rate = plan.rate;
-        let Conducted {
-            brought,
+        let StepRun {
+            group_results,
             lost,
             meter_before,
             meter_after,
-        } = conducted;
+        } = step_run;
         let load = if rate == Rate::Max {
             Loop::Closed
         } else {
             Loop::Open
         };
-        let workers = self.worker_steps(load, &brought);
-        let is_lost = |(worker, brought): (usize, &Option<Brought>)| {
-            brought.is_none().then(|| self.crews.producers(worker))
+        let workers = self.worker_steps(load, &group_results);
+        let is_lost = |(worker, result): (usize, &Option<ThreadGroupResult>)| {
+            result.is_none().then(|| self.remote_workers.producers(worker))
         };
-        let lost_producers = brought.iter().enumerate().filter_map(is_lost);
+        let lost_producers = group_results.iter().enumerate().filter_map(is_lost);
         let lost_producers = lost_producers.flatten().copied().collect();
-        let mut yields = brought.into_iter().flatten().map(|it| it.load);
-        let all = match (yields.next(), lost) {
-            (Some(first), lost) => Ok((yields.fold(first, LoadYield::merged_with), lost)),
+        let mut loads = group_results.into_iter().flatten().map(|it| it.load);
+        let all = match (loads.next(), lost) {
+            (Some(first), lost) => Ok((loads.fold(first, LoadResult::merged_with), lost)),
             (None, Some(lost)) => Err(lost),
-            (None, None) => unreachable!("a crew that is not lost has a yield"),
+            (None, None) => unreachable!("a thread group that is not lost has a result"),
         };
         let (harvest, lost) = all?;
-        let LoadYield {
+        let LoadResult {
             measured,
             latency,
             lag,
@@ -315,7 +315,7 @@ impl Run<'_> {
         } = harvest;
         self.keep_scans(scans);
         let of_groups = self.plan.groups.map(|_| {
-            // What a lost worker's members were handed is not known.
+            // The offsets that a lost worker's members received are unknown.
             let consumption = match lost {
                 None => self.consumption(&groups, starts),
                 Some(_) => None,
@@ -335,7 +335,7 @@ impl Run<'_> {
             Rate::Max | Rate::PercentOfMax(_) => None,
         };
         let mut cpu = meter_after.since(&meter_before, acked_bytes);
-        if self.crews.are_away() {
+        if self.remote_workers.are_remote() {
             let used = workers.iter().filter_map(|worker| worker.cpu.as_ref());
             let used_s: f64 = used.map(|used| used.cpu_s).sum();
             cpu.client = None;
@@ -359,7 +359,7 @@ impl Run<'_> {
             end_to_end_latency: end_to_end.summary(),
             end_to_end_uncertainty_ms: end_to_end
                 .summary()
-                .and_then(|_| self.crews.end_to_end_uncertainty_ms()),
+                .and_then(|_| self.remote_workers.end_to_end_uncertainty_ms()),
             groups: of_groups.as_ref().map(|(report, _)| report.clone()),
             transactions: self
                 .plan
@@ -369,7 +369,7 @@ impl Run<'_> {
             errors,
             consumer_errors,
             consumer_missed_records: missed_records,
-            consumer_retries: in_all(&course.timeline.seconds).consumer_retries,
+            consumer_retries: in_all(&history.timeline.seconds).consumer_retries,
             resent,
             unsent_records,
             replay_mb_per_s: self
@@ -378,7 +378,7 @@ impl Run<'_> {
                 .map(|_| per_s(after.replayed_bytes, before.replayed_bytes) / 1e6),
             replay_passes: self.plan.replay.map(|_| replay_passes),
             replay_errors,
-            backlog: course.backlog_report(),
+            backlog: history.backlog_report(),
             write_amplification: write_amplification(&cpu, acked_bytes),
             write_factor: None,
             limit: None,
@@ -390,17 +390,17 @@ impl Run<'_> {
                 interface: meter_after.interface_since(&meter_before),
             },
             workers,
-            outages: outages(&course.timeline.seconds),
-            // The stages of a backlog differ by themselves.
+            outages: outages(&history.timeline.seconds),
+            // The rate is expected to differ between a backlog's stages, so do not look for a ramp.
             ramp: match self.plan.backlog {
                 None => ramp(
-                    &course.timeline.seconds,
+                    &history.timeline.seconds,
                     plan.warmup.as_secs_f64(),
                     (plan.warmup + plan.duration).as_secs_f64(),
                 ),
                 Some(_) => None,
             },
-            timeline: course.timeline.seconds.clone(),
+            timeline: history.timeline.seconds.clone(),
         };
         let mut by_name = vec![
             ("publish", latency),
@@ -417,7 +417,7 @@ impl Run<'_> {
         let histograms = StepHistograms {
             seconds,
             by_name,
-            by_stage: course.stage_latencies(),
+            by_stage: history.stage_latencies(),
         };
         let mut by_topic: Vec<Vec<Ledger>> = self.topics.iter().map(|_| Vec::new()).collect();
         for of in ledgers {
@@ -432,18 +432,18 @@ impl Run<'_> {
         })
     }
 
-    /// None where this process put the load on.
-    fn worker_steps(&self, load: Loop, brought: &[Option<Brought>]) -> Vec<WorkerStepReport> {
-        let report = |(worker, brought): (usize, &Option<Brought>)| {
-            let Brought { load: of, away } = brought.as_ref()?;
-            let away = away.as_ref()?;
+    /// Each worker's report for the step. Empty if this process generated the load.
+    fn worker_steps(&self, load: Loop, group_results: &[Option<ThreadGroupResult>]) -> Vec<WorkerStepReport> {
+        let report = |(worker, result): (usize, &Option<ThreadGroupResult>)| {
+            let ThreadGroupResult { load: of, worker_cpu } = result.as_ref()?;
+            let worker_cpu = worker_cpu.as_ref()?;
             let (before, after) = (of.measured.before, of.measured.after);
             let seconds = of.measured.seconds().max(1e-9);
             let mb_per_s = |after: u64, before: u64| (after - before) as f64 / 1e6 / seconds;
             let acked_gb = of.measured.acked_bytes() as f64 / 1e9;
-            let used_s = away.process.as_ref().map(|used| used.cpu_s);
+            let used_s = worker_cpu.process.as_ref().map(|used| used.cpu_s);
             Some(WorkerStepReport {
-                address: self.crews.address(worker).to_owned(),
+                address: self.remote_workers.address(worker).to_owned(),
                 sent_mb_per_s: mb_per_s(after.sent_bytes, before.sent_bytes),
                 acked_mb_per_s: mb_per_s(after.acked_bytes, before.acked_bytes),
                 consumed_mb_per_s: mb_per_s(after.consumed_bytes, before.consumed_bytes),
@@ -456,15 +456,15 @@ impl Run<'_> {
                 cpu_s_per_gb: used_s
                     .filter(|_| acked_gb > 0.0)
                     .map(|used| used / acked_gb),
-                cpu: away.process.clone(),
-                machine: away.machine,
+                cpu: worker_cpu.process.clone(),
+                machine: worker_cpu.machine,
             })
         };
-        brought.iter().enumerate().filter_map(report).collect()
+        group_results.iter().enumerate().filter_map(report).collect()
     }
 }
 
-/// One bad generator among several spoils the step, even where the others hide it.
+/// One invalid worker makes the step's generator invalid, even if the merged histograms hide its lag.
 fn with_workers(merged: GeneratorReport, workers: &[WorkerStepReport]) -> GeneratorReport {
     let bad = workers.iter().find(|worker| !worker.generator.valid);
     match bad {

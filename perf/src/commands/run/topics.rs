@@ -1,4 +1,4 @@
-//! The run's topics: made before the load, deleted after it, and where this run's records lie in each.
+//! Creates and deletes the run's topics, and tracks the offset ranges of the run's records.
 
 use std::sync::Arc;
 use std::thread::sleep;
@@ -11,25 +11,25 @@ use crate::kafka::client::error::ClientError;
 use crate::load::producer::ledger::Ledger;
 use crate::setup::plan::LoadPlan;
 
-/// How long a broker that is away at a run's end may take to come back; without it nothing could be audited.
+/// How long to wait at the end of a run for an unavailable broker, because the audit needs it.
 const COME_BACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 const COME_BACK_POLL: Duration = Duration::from_millis(500);
 
-/// A high watermark that stands still for so long is not going to reach what was acknowledged.
+/// If the high watermark does not move for this long, the run stops waiting for it to reach the acknowledged offsets.
 const FOLLOWERS_AWAITED: Duration = Duration::from_secs(3);
 
-/// What this run put into one topic.
-pub struct Stretch {
+/// The records that this run produced to one topic.
+pub struct ProducedTopic {
     pub topic: Arc<Topic>,
-    /// Of each partition: this run's records lie from the start on, before the end.
+    /// By partition: this run's records have offsets in `start..end`.
     pub starts: Vec<i64>,
     pub ends: Vec<i64>,
-    /// Of the producers that sent to this topic.
+    /// The ledgers of this topic's producers.
     pub ledgers: Vec<Ledger>,
 }
 
-impl Stretch {
+impl ProducedTopic {
     pub fn ranges(&self) -> Vec<(i64, i64)> {
         self.starts
             .iter()
@@ -60,7 +60,7 @@ impl Stretch {
     }
 }
 
-/// One topic bears the name itself, several bear it with a number.
+/// A single topic is called `name`. Several topics get a number suffix.
 pub fn names(name: &str, topics: u32) -> Vec<String> {
     match topics {
         1 => vec![name.to_owned()],
@@ -68,7 +68,7 @@ pub fn names(name: &str, topics: u32) -> Vec<String> {
     }
 }
 
-/// The topics with their leaders, and the names of those that were not there before.
+/// Creates the missing topics. Returns all topics with their leaders, and the names of the newly created topics.
 pub fn create(
     cluster: &Cluster,
     names: &[String],
@@ -125,7 +125,7 @@ pub fn warnings(plan: &LoadPlan, existed: bool, configs: Option<&Settings>) -> V
     lines
 }
 
-/// Topics that others made, as they are.
+/// Looks up existing topics without changing them.
 pub fn existing(cluster: &Cluster, names: &[String]) -> Result<Vec<Arc<Topic>>, ClientError> {
     names
         .iter()
@@ -141,10 +141,10 @@ impl Run<'_> {
             .collect()
     }
 
-    /// The same, once the broker is there again: one that was killed in the load may need a while.
+    /// Fetches the end offsets with retries, because a broker that was killed during the load may still be restarting.
     pub(super) fn await_end_offsets(&mut self) -> Result<Vec<Vec<i64>>, ClientError> {
         let deadline = Instant::now() + COME_BACK_TIMEOUT;
-        let mut is_told = false;
+        let mut has_announced = false;
         loop {
             match self.end_offsets() {
                 Err(
@@ -152,9 +152,9 @@ impl Run<'_> {
                     | ClientError::Io { .. }
                     | ClientError::Closed { .. },
                 ) if Instant::now() < deadline && !self.interrupt.is_asked() => {
-                    if !is_told {
+                    if !has_announced {
                         self.progress.phase("waiting for the broker", None);
-                        is_told = true;
+                        has_announced = true;
                     }
                     sleep(COME_BACK_POLL);
                 }
@@ -166,9 +166,9 @@ impl Run<'_> {
         }
     }
 
-    /// What acks=1 has confirmed is shown only when the followers have it too.
-    pub(super) fn await_followers(&self, stretches: &mut [Stretch]) {
-        for it in stretches.iter_mut().filter(|it| it.topic.brokers.len() > 1) {
+    /// Waits for the high watermark: records acknowledged with acks=1 become visible only after the followers have them.
+    pub(super) fn await_followers(&self, produced_topics: &mut [ProducedTopic]) {
+        for it in produced_topics.iter_mut().filter(|it| it.topic.brokers.len() > 1) {
             let mut moved = Instant::now();
             while (it.offsets_advanced() < it.acked_count() as i64 || it.truncated_count() > 0)
                 && moved.elapsed() < FOLLOWERS_AWAITED
@@ -186,11 +186,11 @@ impl Run<'_> {
 
     pub(super) fn follow_leaders(&mut self) {
         for topic in &mut self.topics {
-            *topic = Arc::new(topic.as_led_now());
+            *topic = Arc::new(topic.with_current_leaders());
         }
     }
 
-    /// Of all steps. They say nothing to anybody once the load is over.
+    /// Deletes the consumer groups of all steps.
     pub(super) fn delete_groups(&mut self) {
         let groups: Vec<String> = std::mem::take(&mut self.groups).into_iter().collect();
         if groups.is_empty() {

@@ -1,4 +1,4 @@
-//! A load that is run several times: the flags of `corelog-perf run`, under a name. A set of them is a YAML file.
+//! A case is a named set of `corelog-perf run` flags that a series runs several times. A YAML file can define a set of cases.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::input::quantity::Rate;
 use crate::setup::plan::{LoadPlan, PlanError};
 use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
-/// Decided for each run by the series.
+/// Flags that the series sets for each run, so a case must not have them.
 const OWN_FLAGS: [&str; 6] = [
     "--bootstrap",
     "--out",
@@ -42,12 +42,12 @@ const NOT_OF_A_WARM_UP: [&str; 16] = [
     "--broker-metrics",
 ];
 
-/// The flags are known to be good.
+/// A case whose flags have been validated.
 #[derive(Clone, Debug)]
 pub struct Case {
     name: String,
     what: String,
-    /// What follows `corelog-perf run`.
+    /// The arguments after `corelog-perf run`.
     flags: Vec<String>,
     /// Added for cluster B alone, such as a topic config that A does not have.
     flags_of_b: Vec<String>,
@@ -58,7 +58,7 @@ pub struct Case {
 }
 
 impl Case {
-    /// For several clusters, so that it must not name one.
+    /// Creates a case for several clusters, so its flags must not name a cluster.
     pub fn for_clusters(name: &str, what: &str, flags: Vec<String>) -> Result<Self, SeriesError> {
         let flag_of = |argument: &String| {
             let flag = match argument.split('=').next().unwrap_or_default() {
@@ -173,13 +173,13 @@ impl Case {
         Ok(arguments)
     }
 
-    /// Of flags that were taken when the case was made, with some that go with all of them.
+    /// Parses the case's validated flags plus `more`, which must be valid with any case.
     fn known_arguments(&self, more: &[String]) -> RunArgs {
         self.arguments(more)
             .expect("the flags are known to be good")
     }
 
-    /// The run with `more` flags behind the case's own.
+    /// Parses the case's flags, followed by `more`.
     pub fn arguments(&self, more: &[String]) -> Result<RunArgs, SeriesError> {
         let argv = ["corelog-perf".to_owned(), "run".to_owned()]
             .into_iter()
@@ -212,7 +212,7 @@ struct SetCase {
     name: String,
     #[serde(default)]
     what: String,
-    /// As on a command line, quotes included.
+    /// The flags, written and quoted as on a command line.
     run: String,
     /// More flags for cluster B.
     #[serde(default)]

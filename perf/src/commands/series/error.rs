@@ -1,4 +1,4 @@
-//! Why a series cannot start.
+//! The errors that prevent a series from starting.
 
 use std::path::PathBuf;
 

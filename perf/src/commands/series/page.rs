@@ -15,7 +15,7 @@ use crate::results::report::number;
 
 const STEP_AT_MAX: &str = "produce, max";
 
-/// What the overview shows of each stretch.
+/// The metrics that the overview shows for each step or read.
 const OVERVIEW: [Metric; 8] = [
     Metric::Throughput,
     Metric::Consumed,
@@ -76,7 +76,7 @@ fn answer_of_all(cases: &[CaseReport]) -> String {
             .iter()
             .filter_map(|case| case.comparison.main_row(metric));
         // A fixed rate that both clusters reach says nothing about their throughput.
-        let rows = rows.filter(|row| metric != Metric::Throughput || row.stretch == STEP_AT_MAX);
+        let rows = rows.filter(|row| metric != Metric::Throughput || row.phase == STEP_AT_MAX);
         let ratios = rows.filter_map(|row| Some(row.cells.last()?.as_ref()?.against_first?.ratio));
         let ratios: Vec<f64> = ratios.collect();
         let lowest = ratios.iter().copied().reduce(f64::min)?;
@@ -139,8 +139,8 @@ fn overview(report: &SeriesReport) -> Markup {
                     @for contender in &case.contenders { th class="number" { (contender.name) } }
                     th { "ratio" }
                 }
-                @for step in case.comparison.rows.chunk_by(|one, other| one.stretch == other.stretch) {
-                    tr { td class="step" colspan=(width) { (step[0].stretch) } }
+                @for step in case.comparison.rows.chunk_by(|one, other| one.phase == other.phase) {
+                    tr { td class="step" colspan=(width) { (step[0].phase) } }
                     @for row in step.iter().filter(|row| OVERVIEW.contains(&row.metric)) {
                         tr {
                             (metric_cell(row))

@@ -21,7 +21,7 @@ pub struct SeriesReport {
     pub argv: Vec<String>,
     pub tool: Tool,
     pub machine: Machine,
-    /// Of each case on each cluster.
+    /// Runs per case and cluster.
     pub runs: u32,
     /// From `--note`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -34,7 +34,7 @@ pub struct CaseReport {
     pub name: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub what: String,
-    /// What followed `corelog-perf run`.
+    /// The arguments after `corelog-perf run`.
     pub run: Vec<String>,
     /// The flags of the case file that the command line replaced, with their values.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -58,7 +58,7 @@ pub fn steadiness(rounds: &[Round]) -> Steadiness {
     Steadiness::Steady
 }
 
-/// Whether values of which higher is better have no trend. A stalled cluster, with a median of zero, is not level.
+/// Whether the values have no trend. Higher values must mean better. A stalled cluster, with a median of zero, is not level.
 fn is_level(values: &[f64]) -> bool {
     let (last, earlier) = values.split_last().expect("several rounds are judged");
     let middle = median(values.to_vec());

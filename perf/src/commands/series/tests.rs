@@ -1,4 +1,4 @@
-//! A series as a whole, against a broker that keeps nothing.
+//! Tests whole series against the null broker.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -61,7 +61,7 @@ fn script(path: &Path, text: &str) -> String {
 }
 
 #[test]
-fn clusters_take_turns_and_every_run_leaves_its_report() {
+fn clusters_alternate_and_every_run_writes_its_report() {
     let folder = tempfile::tempdir().expect("a directory");
     let turns = folder.path().join("turns");
     let switch = script(
@@ -160,7 +160,7 @@ fn both_sides_are_warmed_before_the_runs_of_a_case_and_every_report_says_so() {
 }
 
 #[test]
-fn a_turn_that_fails_is_told_and_the_others_go_on() {
+fn a_failed_run_is_reported_and_the_series_continues() {
     let folder = tempfile::tempdir().expect("a directory");
     let switch = script(&folder.path().join("switch"), "[ $1 = two ]");
     let out = folder.path().join("out").display().to_string();

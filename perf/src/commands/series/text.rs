@@ -1,4 +1,4 @@
-//! The series in the terminal.
+//! The text report of a series.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! The order of a series. Every cluster runs a case once before any repeats it, so that a slow minute of the machine affects all.
+//! Runs a series. The clusters alternate run by run, so that a slow period of the machine affects all of them.
 
 use std::fmt;
 use std::io;
@@ -32,7 +32,7 @@ const RUNS_MAX: u32 = 1_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contender {
     name: String,
-    /// None: whatever the case's own flags or driver name.
+    /// None uses the address in the case's flags or driver file.
     bootstrap: Option<String>,
 }
 
@@ -48,7 +48,7 @@ impl Contender {
 impl FromStr for Contender {
     type Err = String;
 
-    /// `NAME=HOST:PORT`; the name is also that of its directories.
+    /// Parses `NAME=HOST:PORT`. The name is also used for the cluster's report directories.
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             Some((name, bootstrap)) if is_directory_name(name) && !bootstrap.is_empty() => {
@@ -66,7 +66,7 @@ pub struct Series {
     argv: Vec<String>,
     cases: Vec<Case>,
     contenders: Vec<Contender>,
-    /// Of each case on each cluster.
+    /// Runs per case and cluster.
     runs: u32,
     /// None for `run --runs`.
     warm_up: Option<WarmUpLimits>,
@@ -106,9 +106,9 @@ impl NotReady {
 }
 
 impl Series {
-    /// The run of `arguments`, as often as they say.
+    /// Builds the series for `run --runs N`.
     pub fn of_runs(arguments: &RunArgs) -> Result<Self, SeriesError> {
-        // The program and its command stand before the flags.
+        // Skip the program name and the subcommand.
         let flags = arguments.argv.iter().skip(2).cloned().collect();
         let flags = without(flags, &["--runs", "--out", "--json", "--bootstrap"]);
         let name = Path::new(&arguments.workload)
@@ -309,7 +309,7 @@ impl Series {
                     self.runs
                 );
                 let path = self.path_of(case).join(&name);
-                match self.turn(case, contender, &self.directory.join(&path), interrupt) {
+                match self.run_once(case, contender, &self.directory.join(&path), interrupt) {
                     Ok(result) => {
                         eprintln!("{name}: {result}");
                         reports.push((run, path));
@@ -355,7 +355,7 @@ impl Series {
         }
     }
 
-    /// The directory of a case in the series' own; where there is but one case it needs none.
+    /// A case's directory, relative to the directory of the series. A single case gets no subdirectory.
     fn path_of(&self, case: &Case) -> PathBuf {
         match self.cases.len() {
             1 => PathBuf::new(),
@@ -363,7 +363,7 @@ impl Series {
         }
     }
 
-    fn turn(
+    fn run_once(
         &self,
         case: &Case,
         contender: &Contender,

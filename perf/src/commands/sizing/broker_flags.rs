@@ -208,7 +208,7 @@ impl BrokerArgs {
         Ok(())
     }
 
-    /// A flag comes before a report, a report before what is assumed.
+    /// A flag takes precedence over a report, and a report over the default.
     pub fn capacity(&self, measured: &Measured, demand: &Demand) -> BrokerCapacity {
         let per_mb = |factor: f64| (factor * 1e6).round() as u64;
         let factor = |flag: Option<f64>, measured, source| {
@@ -337,11 +337,11 @@ impl BrokerArgs {
     }
 }
 
-/// Copies are on different brokers, so there are at least as many brokers.
-pub fn check_copies(demand: &Demand, brokers: Option<u64>) -> Result<(), SizeError> {
+/// Each replica needs a different broker, so the broker count must be at least the replication factor.
+pub fn check_replication_factor(demand: &Demand, brokers: Option<u64>) -> Result<(), SizeError> {
     match brokers {
-        Some(brokers) if brokers < demand.copies.value => Err(SizeError::CopiesAboveBrokers {
-            copies: demand.copies.value,
+        Some(brokers) if brokers < demand.replication_factor.value => Err(SizeError::ReplicationFactorAboveBrokers {
+            replication_factor: demand.replication_factor.value,
             brokers,
         }),
         _ => Ok(()),

@@ -1,4 +1,4 @@
-//! Brokers against ingest, drawn as SVG.
+//! Draws the broker count against the ingest rate as SVG.
 
 use corelog_sizing::notation;
 use plotters::prelude::*;
@@ -6,18 +6,18 @@ use plotters::prelude::*;
 use crate::output::page::charts::GRID;
 use crate::output::page::series::Series;
 
-/// Small on purpose: scaled down to a phone its text stays readable.
+/// The chart is small so that its text stays readable when it is scaled to a phone.
 const SIZE: (u32, u32) = (480, 360);
 const FONT: (&str, u32) = ("sans-serif", 15);
 const POINTS: u64 = 240;
-/// The axis goes to this many times the load that was asked for.
+/// The x axis ends at this multiple of the requested ingest rate.
 const INGEST_FACTOR: u64 = 2;
 
-/// Brokers by ingest in bytes a second.
+/// The broker count as a function of the ingest rate in bytes per second.
 pub struct Curve<'a> {
     pub series: Series,
     pub brokers: Box<dyn Fn(u64) -> u64 + 'a>,
-    /// A number of brokers that one would buy, not a limit by itself.
+    /// True for a recommended broker count, false for a single constraint.
     pub bold: bool,
 }
 

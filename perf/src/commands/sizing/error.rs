@@ -8,7 +8,7 @@ use corelog_sizing::machines::MachinesError;
 use crate::results::collection::CollectionError;
 use crate::results::report::StoredError;
 
-/// What cannot be sized.
+/// Why the input cannot be sized.
 #[derive(Debug, thiserror::Error)]
 pub enum SizeError {
     #[error("--{flag} is required: {what}; `corelog-perf size --help` lists all flags")]
@@ -52,9 +52,9 @@ pub enum SizeError {
     )]
     TooFewPartitions { got: u64, needed: u64 },
     #[error(
-        "--replication-factor {copies} must not exceed --brokers {brokers}: each replica needs its own broker"
+        "--replication-factor {replication_factor} must not exceed --brokers {brokers}: each replica needs its own broker"
     )]
-    CopiesAboveBrokers { copies: u64, brokers: u64 },
+    ReplicationFactorAboveBrokers { replication_factor: u64, brokers: u64 },
     #[error(transparent)]
     Measured(#[from] MeasuredError),
     #[error(transparent)]

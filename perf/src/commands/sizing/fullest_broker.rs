@@ -37,7 +37,7 @@ pub fn deciding_estimate(sizing: &Sizing) -> Option<&Estimate> {
 fn resources(estimate: &Estimate) -> Vec<&ConstraintReport> {
     let all = estimate.constraints.iter();
     let mut used: Vec<_> = all
-        .filter(|used| used.resource != Resource::Copies)
+        .filter(|used| used.resource != Resource::ReplicationFactor)
         .collect();
     used.sort_by(|one, other| other.utilisation.total_cmp(&one.utilisation));
     used
@@ -102,7 +102,7 @@ fn of_sides(sides: &Sides) -> Markup {
 /// The reference estimate knows one resource, and spreads its load evenly.
 fn of_assumptions(reference: &Walkthrough) -> Markup {
     let (part, load) = (&reference.text, walkthrough::demand(1));
-    let stored = (load.ingest_bytes_per_s.value * load.copies.value) as f64;
+    let stored = (load.ingest_bytes_per_s.value * load.replication_factor.value) as f64;
     let capacity = part.disk_bytes_per_s.value as f64;
     let group = |brokers: u64| Group {
         label: format!("disk bandwidth with {}", counted(brokers, "broker")),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, value_parser};
 use corelog_sizing::defaults::{
-    CACHED_S, CONSUMER_BYTES_PER_S, COPIES, MESSAGE_BYTES, RACKS, REQUEST_BYTES, RETENTION_S,
+    CACHED_S, CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, MESSAGE_BYTES, RACKS, REQUEST_BYTES, RETENTION_S,
     SEGMENT_BYTES,
 };
 use corelog_sizing::demand::{
@@ -36,7 +36,7 @@ pub struct DemandArgs {
     pub compression_ratio: Option<f64>,
     /// Replicas per partition, including the leader [default: 3]
     #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
-    pub copies: Option<u64>,
+    pub replication_factor: Option<u64>,
     /// Racks or availability zones that the brokers are spread over; 1 if they have no broker.rack [default: 3]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
     pub racks: Option<u64>,
@@ -98,14 +98,14 @@ fn lost_broker() -> impl TypedValueParser<Value = LostBroker> {
     })
 }
 
-/// What producers send, counted either way.
+/// The produce rate, in bytes or in messages.
 #[derive(Clone, Copy, Debug)]
 pub enum Ingest {
     BytesPerS(u64),
     MessagesPerS(u64),
 }
 
-/// A rate without what only a run has: its own maximum.
+/// Parses an absolute rate. `max` and percentages are rejected, because only a run knows its maximum.
 fn ingest(text: &str) -> Result<Ingest, String> {
     match text.parse() {
         Ok(Rate::Bytes(bytes_per_s)) => Ok(Ingest::BytesPerS(bytes_per_s)),
@@ -171,7 +171,7 @@ impl DemandArgs {
             framing_factor: Sourced::new(1.0, Source::Derived),
             write_path: chosen(self.write_path, &measured.write_path, WritePath::AckBuffer),
             lost_broker: Sourced::flag_or(self.lost_broker, LostBroker::Wait),
-            copies: Sourced::flag_or(self.copies, COPIES),
+            replication_factor: Sourced::flag_or(self.replication_factor, REPLICATION_FACTOR),
             racks: Sourced::flag_or(self.racks, RACKS),
             retention_s: Sourced::flag_or(seconds("retention", self.retention)?, RETENTION_S),
             reader_groups: readers,

@@ -1,4 +1,4 @@
-//! What reports of runs tell about a broker: what its disk writes, and what producing and reading cost it.
+//! Derives sizing inputs from reports: a broker's disk write rate, and the CPU cost of producing and fetching.
 
 use std::path::PathBuf;
 
@@ -13,10 +13,10 @@ use super::provenance::{Machine, Provenance};
 use super::reported::{Reported, median, median_with_zeros};
 use super::run_report::RunReport;
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
-use crate::commands::unit_costs::CopyCost;
+use crate::commands::unit_costs::ReplicaCost;
 use crate::results::report::LimitKind;
 
-/// A read of which less came from the disk tells little of reading cold.
+/// A read counts as cold only if at least this fraction of its bytes came from disk.
 const COLD_FROM_DISK: f64 = 0.9;
 
 const TLS_INCLUDED: &str =
@@ -163,9 +163,9 @@ fn add_machine(measured: &mut Measured, reports: &Reported) {
     }
 }
 
-/// One sentence for each main figure that the reports lack.
+/// Returns one sentence for each main input that the reports lack.
 fn missing(measured: &Measured) -> Vec<String> {
-    let figures = [
+    let inputs = [
         (
             &measured.disk_bytes_per_s,
             "the disk's write rate (no O_DIRECT disk baseline)",
@@ -179,13 +179,13 @@ fn missing(measured: &Measured) -> Vec<String> {
             "c_fetch (no read of the newest records)",
         ),
     ];
-    let lacking = figures.iter().filter(|(figure, _)| figure.is_none());
+    let lacking = inputs.iter().filter(|(input, _)| input.is_none());
     lacking
         .map(|(_, what)| format!("The reports do not contain {what}."))
         .collect()
 }
 
-/// What reports of unit costs tell; it comes before what reports of runs tell, where requests are in the costs of bytes.
+/// Extracts the inputs from unit-cost reports. They take precedence over run reports, whose per-byte costs include the per-request costs.
 fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured {
     let request_bytes = demand.sized_request_bytes();
     let of_segment = |what: &str, segments: fn(&Costs) -> &[Segment], of: fn(&Segment) -> f64| {
@@ -203,17 +203,17 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured 
         .iter()
         .filter_map(|(_, report)| report.disk_share())
         .fold(f64::INFINITY, f64::min);
-    let of_copy = |what: &str, unit, of: &dyn Fn(CopyCost) -> f64| {
+    let replica_median = |what: &str, unit, of: &dyn Fn(ReplicaCost) -> f64| {
         let what = format!(
             "{what}, {} per request",
             notation::bytes(request_bytes as f64)
         );
-        median_with_zeros(units, &what, unit, |it| it.copy_cost(request_bytes).map(of))
+        median_with_zeros(units, &what, unit, |it| it.replica_cost(request_bytes).map(of))
     };
     let mut measured = Measured {
-        send_ns_per_gb: of_copy("leader CPU per follower", 1e9, &|it| it.send_cpu_s_per_gb),
-        follow_ns_per_gb: of_copy("follower CPU", 1e9, &|it| it.follow_cpu_s_per_gb),
-        wire_bytes_per_mb: of_copy("network bytes per follower", 1e6, &|cost| {
+        send_ns_per_gb: replica_median("leader CPU per follower", 1e9, &|it| it.send_cpu_s_per_gb),
+        follow_ns_per_gb: replica_median("follower CPU", 1e9, &|it| it.follow_cpu_s_per_gb),
+        wire_bytes_per_mb: replica_median("network bytes per follower", 1e6, &|cost| {
             // A follower receives at least the record batches.
             (cost.wire_per_byte / cost.framed_per_byte).max(1.0) * demand.framing_factor.value
         }),

@@ -58,7 +58,7 @@ fn saturated_millicores(runs: &[(PathBuf, RunReport)], demand: &Demand) -> Optio
     }
     let millicores = median(runs, "", 1e3, RunReport::busy_cores)?.value;
     let is_alone = |run: &RunReport| run.provenance.broker_count() == 1 && !run.is_replicated();
-    if demand.copies.value > 1 && runs.iter().all(|(_, run)| is_alone(run)) {
+    if demand.replication_factor.value > 1 && runs.iter().all(|(_, run)| is_alone(run)) {
         return Some(millicores.saturating_sub(CLUSTER_MEMBER_MILLICORES).max(1));
     }
     Some(millicores)

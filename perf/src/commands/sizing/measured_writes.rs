@@ -60,7 +60,7 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
             bytes(size as f64)
         );
         median(&reports.units, &what, 1e6, |units| {
-            let cost = units.copy_cost(size)?;
+            let cost = units.replica_cost(size)?;
             Some(cost.written_per_byte / cost.framed_per_byte * demand.framing_factor.value)
         })
     };

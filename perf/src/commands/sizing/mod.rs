@@ -42,7 +42,7 @@ pub use self::error::SizeError;
 pub use self::flags::{REFERENCE_FLAGS, SizeArgs};
 pub use self::outcome::Sizing;
 
-use self::broker_flags::{BrokerArgs, check_copies};
+use self::broker_flags::{BrokerArgs, check_replication_factor};
 use self::measured_load::MeasuredLoad;
 use self::outcome::{Side, Sides};
 use self::report_files::Found;
@@ -83,13 +83,13 @@ impl Sizing {
         format!("{}\n{derivation}", self.short_text(columns))
     }
 
-    /// A page that needs nothing else.
+    /// Renders a self-contained HTML page.
     pub fn html(&self) -> String {
         page::of(self)
     }
 }
 
-/// Sizes what the flags describe.
+/// Sizes the cluster that the flags describe.
 pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     arguments.broker.check_disks()?;
     let mut list = arguments
@@ -130,7 +130,7 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     })
 }
 
-/// What `size --reference --from REPORT` prints.
+/// The result of `size --reference --from REPORT`.
 pub fn reference_from(report: &Path) -> Result<Sizing, SizeError> {
     for_each_side(&[report.to_owned()], None, |reports| {
         reference(reports, UTILISATION_MAX, &TieringArgs::default())
@@ -193,7 +193,7 @@ fn estimate(
     reports: &Reported,
 ) -> Result<Estimate, SizeError> {
     let (demand, mut measured) = inputs(arguments, reports)?;
-    check_copies(&demand, machine.brokers)?;
+    check_replication_factor(&demand, machine.brokers)?;
     // The disks of a listed machine are of an unknown kind, so the measured rates are not multiplied for them.
     if let Some(disks) = machine.disks().filter(|_| arguments.machines.is_none()) {
         measured.scale_to_disks(disks);

@@ -1,4 +1,4 @@
-//! A sizing as a page.
+//! The HTML report of `size`.
 
 use corelog_sizing::constraint::Constraint;
 use corelog_sizing::curves::{NeededBrokers, constraints_at};
@@ -24,7 +24,7 @@ use crate::output::page::series::{Known, Series};
 use crate::output::page::{answer, charts, page, remarks, row};
 use crate::output::plural::counted;
 
-/// Constraints beside the count that one would buy: the ones that ask for the most.
+/// The number of constraints that the chart shows in addition to the recommended count. It picks those that need the most brokers.
 const CONSTRAINT_CURVES: usize = 4;
 
 /// A cloud's price list has hundreds of machines.
@@ -239,7 +239,7 @@ fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Markup {
     }
 }
 
-/// What one would buy, then the constraints that ask for the most; those that ask for the same share a line.
+/// Returns the recommended count, then the constraints that need the most brokers. Constraints with equal needs share a curve.
 fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     let at = |ingest| constraints_at(estimate, ingest);
     let mut curves = vec![needed_curve(estimate, "brokers needed")];
@@ -280,7 +280,7 @@ fn series_of(resource: Resource) -> Series {
         Resource::DiskSpace,
         Resource::Memory,
         Resource::NetworkOut,
-        Resource::Copies,
+        Resource::ReplicationFactor,
         Resource::BrokerThroughput,
         Resource::Cpu,
     ];

@@ -1,4 +1,4 @@
-//! A sizing on the terminal.
+//! The text report of `size`.
 
 use std::fmt::{self, Write};
 
@@ -16,7 +16,7 @@ pub const SYMBOLS: &str = "U is the peak ingest, I the same after compression, L
      R the replication factor, F the consumer groups, C those that read \
      from disk, Q the Produce requests per second, T the retention time and P the partitions.";
 
-/// Name, value and where it comes from.
+/// A name, a value and the value's source.
 pub type Row = (&'static str, String, String);
 
 pub fn estimate(estimate: &Estimate, columns: Columns) -> String {
@@ -31,7 +31,7 @@ pub fn walkthrough(walkthrough: &Walkthrough, columns: Columns) -> String {
     columns.fit(&out)
 }
 
-/// What is asked.
+/// The rows that describe the load.
 pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
     let demand = &estimate.demand;
     let row = |name, value: String, source: &Source| (name, value, source.to_string());
@@ -74,8 +74,8 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
         ),
         row(
             "replication factor",
-            count(demand.copies.value),
-            &demand.copies.source,
+            count(demand.replication_factor.value),
+            &demand.replication_factor.source,
         ),
         row("racks", count(demand.racks.value), &demand.racks.source),
         row(
@@ -145,7 +145,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
     rows.into_iter().chain(tiering).collect()
 }
 
-/// What one broker gives.
+/// The rows that describe one broker's capacity.
 pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
     let broker = &estimate.broker;
     let costs = &broker.cost;
@@ -269,7 +269,7 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
         .collect()
 }
 
-/// The counts, by how careful one is.
+/// The broker count for each safety margin.
 pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
     let brokers = &estimate.brokers;
     let headroom = estimate.headroom_percent;
@@ -289,18 +289,18 @@ pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
     rows
 }
 
-/// What follows from the chosen number of brokers: what, the figure and what to know about it.
+/// The consequences of the chosen broker count. Each row has a name, a value and a remark.
 pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
-    let refill = &estimate.refill;
+    let rebuild = &estimate.rebuild;
     let group = &estimate.consumer_group;
     let database = &estimate.database_model;
     let retention = seconds(estimate.demand.retention_s.value as f64);
-    let than_kept = if refill.longer_than_retention {
+    let than_kept = if rebuild.longer_than_retention {
         format!("LONGER than the retention of {retention}")
     } else {
         format!("within the retention of {retention}")
     };
-    let beside = match refill.seconds_beside_new_writes {
+    let beside = match rebuild.seconds_beside_new_writes {
         Some(time) => format!("{} while the broker also takes new writes", seconds(time)),
         None => "it never finishes while the broker also takes new writes".to_owned(),
     };
@@ -346,11 +346,11 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
         ),
         (
             "time to rebuild a broker",
-            seconds(refill.seconds),
+            seconds(rebuild.seconds),
             format!(
                 "{} at {}, {than_kept}; {beside}",
-                bytes(refill.broker_bytes),
-                bytes_per_s(refill.bytes_per_s as f64)
+                bytes(rebuild.broker_bytes),
+                bytes_per_s(rebuild.bytes_per_s as f64)
             ),
         ),
         (
@@ -399,7 +399,7 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     writeln!(
         out,
         "{}",
-        columns.table(&[Column::Name, Column::Figure], counts)
+        columns.table(&[Column::Name, Column::Number], counts)
     )?;
     writeln!(out, "Utilization of the fullest of {brokers}")?;
     let head = ["all up", "broker lost", "rack lost", "healed"].map(str::to_owned);
@@ -462,13 +462,13 @@ fn write_constraints(
     estimate: &Estimate,
     head: &[String],
     columns: Columns,
-    figures: impl Fn(&ConstraintReport) -> Vec<String>,
+    cells_of: impl Fn(&ConstraintReport) -> Vec<String>,
 ) -> fmt::Result {
     let laid_out = [vec![Column::Name], vec![Column::Range; head.len()]].concat();
     let head = [vec![String::new()], head.to_vec()].concat();
     let rows = estimate.constraints.iter().map(|constraint| {
         let name = format!("  {}", constraint.resource.name());
-        [vec![name], figures(constraint)].concat()
+        [vec![name], cells_of(constraint)].concat()
     });
     writeln!(
         out,
@@ -482,7 +482,7 @@ fn write_rows(out: &mut String, rows: &[Row], columns: Columns) -> fmt::Result {
         let (value, source) = (value.clone(), source.clone());
         vec![format!("  {name}"), value, source]
     });
-    let laid_out = [Column::Name, Column::Figure, Column::Prose];
+    let laid_out = [Column::Name, Column::Number, Column::Prose];
     write!(out, "{}", columns.table(&laid_out, rows))
 }
 
@@ -535,6 +535,6 @@ fn write_lines(out: &mut String, lines: &[Line], columns: Columns) -> fmt::Resul
         };
         vec![format!("  {}", line.label), line.shown.clone(), formula]
     });
-    let laid_out = [Column::Name, Column::Figure, Column::Prose];
+    let laid_out = [Column::Name, Column::Number, Column::Prose];
     write!(out, "{}", columns.table(&laid_out, rows))
 }

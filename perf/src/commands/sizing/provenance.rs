@@ -82,7 +82,7 @@ impl Provenance {
         Some(size != "0")
     }
 
-    /// Of all shards together.
+    /// The total size of the ack buffers of all shards.
     pub fn ack_buffers_bytes(&self) -> Option<f64> {
         let settings = self.broker.as_ref()?.settings.as_ref()?;
         let number = |name: &str| settings.get(name)?.as_str()?.parse::<f64>().ok();

@@ -30,7 +30,7 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
             cells.push(ranked.limited_by.name().to_owned());
             cells
         });
-        let layout = [&[Column::Name][..], &[Column::Figure; 5], &[Column::Name]].concat();
+        let layout = [&[Column::Name][..], &[Column::Number; 5], &[Column::Name]].concat();
         let table = columns.table(
             &layout,
             std::iter::once(header.map(String::from).to_vec()).chain(rows),

@@ -9,7 +9,7 @@ use super::run_report::RunReport;
 use super::unit_cost_report::UnitCostReport;
 use crate::results::report::{Schema, StoredReport};
 
-/// What must be the same in all reports of one kind, or they did not measure the same thing.
+/// Fields that must match in all reports of one kind. Otherwise the reports measured different things.
 const SAME_IN_ALL: [&str; 10] = [
     "/provenance/machine/cpu_model",
     "/provenance/machine/cores",
@@ -23,7 +23,7 @@ const SAME_IN_ALL: [&str; 10] = [
     "/provenance/broker/security_protocol",
 ];
 
-/// What must be the same in reports of both kinds.
+/// Fields that must also match between run reports and unit-cost reports.
 const SAME_IN_BOTH: [&str; 4] = [
     SAME_IN_ALL[0],
     SAME_IN_ALL[1],
@@ -81,29 +81,29 @@ impl Reported {
     }
 }
 
-/// The median of the reports that have the figure, in `unit`s; a figure that is not more than 0 was too small to measure.
+/// The median over the reports that have the value, in `unit`s. Values of 0 or less are skipped as too small to measure.
 pub fn median<R>(
     reports: &[(PathBuf, R)],
     what: &str,
     unit: f64,
-    figure: impl Fn(&R) -> Option<f64>,
+    value_of: impl Fn(&R) -> Option<f64>,
 ) -> Option<Sourced<u64>> {
-    let measurable = |report: &R| figure(report).filter(|value| *value > 0.0);
+    let measurable = |report: &R| value_of(report).filter(|value| *value > 0.0);
     let mut median = median_with_zeros(reports, what, unit, measurable)?;
     median.value = median.value.max(1);
     Some(median)
 }
 
-/// The same where nothing is a finding too: what is not seen costs nothing.
+/// Like `median`, but 0 is a valid result: a cost too small to measure counts as free.
 pub fn median_with_zeros<R>(
     reports: &[(PathBuf, R)],
     what: &str,
     unit: f64,
-    figure: impl Fn(&R) -> Option<f64>,
+    value_of: impl Fn(&R) -> Option<f64>,
 ) -> Option<Sourced<u64>> {
     let mut found: Vec<(f64, &PathBuf)> = reports
         .iter()
-        .filter_map(|(path, report)| Some((figure(report)?, path)))
+        .filter_map(|(path, report)| Some((value_of(report)?, path)))
         .collect();
     let files = found.iter().map(|(_, path)| (*path).clone()).collect();
     found.sort_by(|(a, _), (b, _)| a.total_cmp(b));

@@ -1,4 +1,4 @@
-//! A run's report as sizing reads it: the figures in it.
+//! Reads the values that sizing needs from a run's report.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ const PAGE_BYTES: f64 = 4096.0;
 const WRITE_SHARE_MIN: f64 = 0.9;
 const READ_SHARE_MIN: f64 = 0.25;
 
-/// A report of schema version 1, as far as sizing reads it.
+/// The fields of a report of schema version 1 that sizing uses.
 #[derive(Deserialize)]
 pub struct RunReport {
     pub provenance: Provenance,
@@ -106,11 +106,11 @@ struct Step {
     produce_requests_per_s: Option<f64>,
     seconds: Option<f64>,
     consumed_mb_per_s: f64,
-    /// What these cost the broker is in its CPU and is not known apart.
+    /// Replays, backlogs and transactions add to the broker's CPU time, and their share cannot be separated.
     replay_mb_per_s: Option<f64>,
     backlog: Option<IgnoredAny>,
     transactions: Option<IgnoredAny>,
-    /// Of all replicas together, including journal writes.
+    /// Summed over all replicas, including journal writes.
     write_amplification: Option<f64>,
     cpu: Cpu,
 }
@@ -391,7 +391,7 @@ impl RunReport {
         Some(2.0 * with_framing + shards * PAGE_BYTES / self.request_bytes()?)
     }
 
-    /// CPU-s/GB of reading what is still in memory.
+    /// The CPU-s/GB of fetching records that are still in memory.
     pub fn fetch_s_per_gb(&self) -> Option<f64> {
         let is_recent = |read: &&Read| read.kind == "recent" && read.failure.is_none();
         let cost = self.reads.iter().find(is_recent)?.cpu.steady_s_per_gb()?;

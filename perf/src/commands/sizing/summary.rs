@@ -266,7 +266,7 @@ fn limiting_resource(estimate: &Estimate) -> String {
     let Some(constraint) = constraints.find(|constraint| constraint.resource == binding) else {
         return format!(
             "Limiting resource: {}. Each replica needs its own broker.",
-            Resource::Copies.name()
+            Resource::ReplicationFactor.name()
         );
     };
     let assumed = match estimate.broker.source_of(binding) {
@@ -315,7 +315,7 @@ fn tiered(estimate: &Estimate) -> Option<String> {
         seconds(estimate.demand.local_retention_s() as f64),
         bytes(bucket.bytes),
         number(bucket.cost_per_month.total),
-        seconds(estimate.refill.seconds)
+        seconds(estimate.rebuild.seconds)
     ))
 }
 
@@ -323,7 +323,7 @@ fn replicas_and_readers(estimate: &Estimate) -> String {
     let demand = &estimate.demand;
     format!(
         "replication factor {}, {}",
-        demand.copies.value,
+        demand.replication_factor.value,
         counted(demand.reader_groups.value, "consumer group")
     )
 }
@@ -353,7 +353,7 @@ fn reserve(estimate: &Estimate) -> String {
 fn lost_disk(estimate: &Estimate) -> Option<String> {
     let disks = estimate.disks.as_ref()?;
     let replicas = counted(count(disks.replicas_max), "replica");
-    if estimate.demand.copies.value == 1 {
+    if estimate.demand.replication_factor.value == 1 {
         return Some(format!(
             "Lost disk: the records of up to {replicas} are lost."
         ));
@@ -373,7 +373,7 @@ fn lost_broker(estimate: &Estimate) -> Option<String> {
     let answer = &estimate.answer;
     let waits = "Lost broker: the plan waits for a replacement";
     let Some(healed) = answer.healed else {
-        let has_replicas = estimate.demand.copies.value > 1;
+        let has_replicas = estimate.demand.replication_factor.value > 1;
         return has_replicas.then(|| format!("{waits}, because no broker is spare."));
     };
     let used = format!(

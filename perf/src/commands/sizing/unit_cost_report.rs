@@ -1,11 +1,11 @@
-//! A report of unit costs as sizing reads it: the figures in it.
+//! Reads the values that sizing needs from a unit-cost report.
 
 use serde::Deserialize;
 
 use super::provenance::Provenance;
-use crate::commands::unit_costs::{CopyCost, WriteFactor};
+use crate::commands::unit_costs::{ReplicaCost, WriteFactor};
 
-/// A report of schema version 1, as far as sizing reads it.
+/// The fields of a report of schema version 1 that sizing uses.
 #[derive(Deserialize)]
 pub struct UnitCostReport {
     pub provenance: Provenance,
@@ -18,11 +18,12 @@ pub struct UnitCostReport {
     #[serde(default)]
     pub write_factors: Vec<WriteFactor>,
     #[serde(default)]
-    stretches: Vec<Stretch>,
+    #[serde(rename = "stretches")]
+    measurements: Vec<Measurement>,
 }
 
 #[derive(Deserialize)]
-struct Stretch {
+struct Measurement {
     produced_mb_per_s: f64,
 }
 
@@ -33,7 +34,7 @@ pub struct Tls {
 
 #[derive(Deserialize)]
 struct Replication {
-    costs: Vec<CopyCost>,
+    costs: Vec<ReplicaCost>,
 }
 
 #[derive(Deserialize)]
@@ -43,7 +44,7 @@ pub struct Costs {
     pub fetch: Vec<Segment>,
 }
 
-/// What a GB and a request cost among requests from this size on; from large ones to small ones.
+/// The cost per GB and per request, for requests of at least `request_bytes_min`. Lists are sorted from large to small requests.
 #[derive(Deserialize)]
 pub struct Segment {
     request_bytes_min: u64,
@@ -51,7 +52,7 @@ pub struct Segment {
     pub request_cpu_s: f64,
 }
 
-/// The segment that requests of this size belong to; beyond the ends it is the nearest.
+/// Returns the segment for this request size, or the nearest segment if the size is out of range.
 pub fn segment_of(segments: &[Segment], request_bytes: u64) -> Option<&Segment> {
     let within = segments
         .iter()
@@ -73,14 +74,14 @@ struct Read {
 }
 
 impl UnitCostReport {
-    pub fn copy_cost(&self, request_bytes: u64) -> Option<CopyCost> {
-        CopyCost::at(&self.replication.as_ref()?.costs, request_bytes)
+    pub fn replica_cost(&self, request_bytes: u64) -> Option<ReplicaCost> {
+        ReplicaCost::at(&self.replication.as_ref()?.costs, request_bytes)
     }
 
     /// The rate at which the costs were measured: all but a few runs have it.
     pub fn mb_per_s(&self) -> Option<f64> {
         let mut rates: Vec<f64> = self
-            .stretches
+            .measurements
             .iter()
             .map(|run| run.produced_mb_per_s)
             .collect();
@@ -97,7 +98,7 @@ impl UnitCostReport {
         self.cold().map(|read| read.broker_cpu_s_per_gb)
     }
 
-    /// Bytes from the disk for each byte of the cold read.
+    /// The bytes read from disk per byte of the cold read.
     pub fn disk_share(&self) -> Option<f64> {
         self.cold().map(|read| read.from_disk)
     }
@@ -106,7 +107,7 @@ impl UnitCostReport {
         self.reads.iter().find(|read| read.what == "start")
     }
 
-    /// What a partition holds that is used.
+    /// The memory of a partition in use.
     pub fn partition_memory_bytes(&self) -> f64 {
         let memory = &self.partitions;
         memory.written_memory_bytes.max(memory.idle_memory_bytes) as f64

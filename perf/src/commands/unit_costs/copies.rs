@@ -1,24 +1,24 @@
-//! What replication costs. What a topic of three copies costs more than one of one, both as the cluster places them, is c_send and c_follow
-//! together. To part them one broker leads all partitions, alone and then with two followers; these are busier than a cluster's brokers
-//! at that rate, and pay less for a byte, so only the proportion is taken.
+//! Measures the cost of replication. The extra cost of replication factor 3 over 1, with normal placement, gives the sum of c_send and
+//! c_follow. To split that sum, one broker leads all partitions, first alone and then with two followers. Those brokers are busier than
+//! usual at that rate and so pay less per byte, which is why only the proportion is used.
 
-use super::copy_cost::CopyCost;
+use super::copy_cost::ReplicaCost;
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
 use super::report::ReplicationCosts;
-use super::stretch::{self, Shape, Stretch};
+use super::stretch::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::security;
 use crate::probe::broker_metrics::MetricsUrl;
 use crate::results::report::Report;
 
-const COPIES: u16 = 3;
-const FOLLOWERS: f64 = COPIES as f64 - 1.0;
+const REPLICATION_FACTOR: u16 = 3;
+const FOLLOWERS: f64 = REPLICATION_FACTOR as f64 - 1.0;
 
-pub struct Copies<'a> {
+pub struct ReplicationRuns<'a> {
     /// With the leader as the bootstrap and the first metrics page, which makes it the first broker of each report.
     flags: UnitCostsArgs,
     interrupt: &'a Interrupt,
@@ -27,10 +27,10 @@ pub struct Copies<'a> {
     brokers: Vec<i32>,
     /// Of the runs in which one broker leads all partitions.
     led_bytes_per_s_max: u64,
-    stretches: Vec<Stretch>,
+    measurements: Vec<Measurement>,
 }
 
-/// Of one run, for each GB of payload.
+/// The resource use of one run, per GB of payload.
 struct Used {
     first_cpu_s: f64,
     others_cpu_s: f64,
@@ -39,7 +39,7 @@ struct Used {
     framed_gb: f64,
 }
 
-impl<'a> Copies<'a> {
+impl<'a> ReplicationRuns<'a> {
     /// None: there are too few brokers, only one is watched, or their metrics pages do not name their nodes. `cluster_bytes_per_s`: a rate that the
     /// cluster takes with ease.
     pub fn of(
@@ -50,7 +50,7 @@ impl<'a> Copies<'a> {
     ) -> Result<Option<Self>, UnitCostsError> {
         let cluster = Cluster::connect(&flags.bootstrap)?;
         let (brokers, addresses): (Vec<_>, Vec<_>) = cluster.brokers()?.into_iter().unzip();
-        if brokers.len() < COPIES.into() || flags.broker_pid.is_some() {
+        if brokers.len() < REPLICATION_FACTOR.into() || flags.broker_pid.is_some() {
             return Ok(None);
         }
         let (mut broker_metrics, mut led_bytes_per_s_max) =
@@ -75,25 +75,25 @@ impl<'a> Copies<'a> {
             quiet,
             cluster,
             brokers,
-            stretches: Vec::new(),
+            measurements: Vec::new(),
         }))
     }
 
-    /// Three runs for each of `fitted`, from large batches to small ones, and one of `mixed`. `known`: what a load without copies costs.
+    /// Makes three runs for each shape in `fitted`, from large to small batches, and one for `mixed`. `known` has the costs without replication.
     pub fn measure(
         mut self,
         fitted: &[Shape],
         mixed: &Shape,
         known: &Costs,
-    ) -> Result<(ReplicationCosts, Vec<Stretch>), UnitCostsError> {
+    ) -> Result<(ReplicationCosts, Vec<Measurement>), UnitCostsError> {
         let costs = fitted
             .iter()
             .map(|it| self.cost_of(it, known))
             .collect::<Result<Vec<_>, _>>()?;
-        let cost = CopyCost::at(&costs, mixed.batch_bytes).expect("several sizes are measured");
-        let (used, stretch) = self.run_spread(mixed)?;
-        let mut parts = known.parts(&stretch.load());
-        let copied_gb_per_s = FOLLOWERS * stretch.load().produced_gb_per_s;
+        let cost = ReplicaCost::at(&costs, mixed.batch_bytes).expect("several sizes are measured");
+        let (used, measurement) = self.run_spread(mixed)?;
+        let mut parts = known.parts(&measurement.load());
+        let copied_gb_per_s = FOLLOWERS * measurement.load().produced_gb_per_s;
         parts.extend(
             [
                 ("sent to followers", cost.send_cpu_s_per_gb),
@@ -107,11 +107,11 @@ impl<'a> Copies<'a> {
         let replication = ReplicationCosts {
             brokers: self.brokers.len(),
             costs,
-            check: Check::of_parts(parts, stretch.broker_cores),
+            check: Check::of_parts(parts, measurement.broker_cores),
             byte_checks: [
                 ByteCheck::of(
                     "written",
-                    f64::from(COPIES) * cost.written_per_byte,
+                    f64::from(REPLICATION_FACTOR) * cost.written_per_byte,
                     used.written_gb,
                 ),
                 ByteCheck::of(
@@ -121,51 +121,51 @@ impl<'a> Copies<'a> {
                 ),
             ],
         };
-        Ok((replication, self.stretches))
+        Ok((replication, self.measurements))
     }
 
-    fn cost_of(&mut self, shape: &Shape, known: &Costs) -> Result<CopyCost, UnitCostsError> {
+    fn cost_of(&mut self, shape: &Shape, known: &Costs) -> Result<ReplicaCost, UnitCostsError> {
         let (alone, followed) = (
             self.run_led_by_one(shape, 1)?,
-            self.run_led_by_one(shape, COPIES)?,
+            self.run_led_by_one(shape, REPLICATION_FACTOR)?,
         );
         let send = (followed.first_cpu_s - alone.first_cpu_s).max(0.0);
         let follow = (followed.others_cpu_s - alone.others_cpu_s).max(f64::MIN_POSITIVE);
-        let (spread, stretch) = self.run_spread(shape)?;
-        let more_cores = (stretch.broker_cores - known.cores(&stretch.load())).max(0.0);
-        let both = more_cores / stretch.load().produced_gb_per_s / FOLLOWERS;
-        Ok(CopyCost {
+        let (spread, measurement) = self.run_spread(shape)?;
+        let more_cores = (measurement.broker_cores - known.cores(&measurement.load())).max(0.0);
+        let both = more_cores / measurement.load().produced_gb_per_s / FOLLOWERS;
+        Ok(ReplicaCost {
             batch_bytes: shape.batch_bytes,
             send_cpu_s_per_gb: both * (send / (send + follow)),
             follow_cpu_s_per_gb: both * (follow / (send + follow)),
-            written_per_byte: spread.written_gb / f64::from(COPIES),
+            written_per_byte: spread.written_gb / f64::from(REPLICATION_FACTOR),
             wire_per_byte: spread.between_brokers_gb / FOLLOWERS,
             framed_per_byte: spread.framed_gb,
         })
     }
 
-    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Stretch), UnitCostsError> {
+    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Measurement), UnitCostsError> {
         self.quiet.wait()?;
         let used = self.run(&Shape {
-            name: format!("{}, replication factor {COPIES}", shape.name),
-            copies: COPIES,
+            name: format!("{}, replication factor {REPLICATION_FACTOR}", shape.name),
+            replication_factor: REPLICATION_FACTOR,
             ..shape.clone()
         })?;
-        Ok((used, self.stretches.last().expect("it has run").clone()))
+        Ok((used, self.measurements.last().expect("it has run").clone()))
     }
 
-    fn run_led_by_one(&mut self, shape: &Shape, copies: u16) -> Result<Used, UnitCostsError> {
+    fn run_led_by_one(&mut self, shape: &Shape, replication_factor: u16) -> Result<Used, UnitCostsError> {
         self.quiet.wait()?;
         let topic = format!("corelog-perf-copies-{:08x}", rand::random::<u32>());
         self.cluster
-            .create_topic_on(&topic, shape.partitions, &self.brokers[..copies.into()])?;
+            .create_topic_on(&topic, shape.partitions, &self.brokers[..replication_factor.into()])?;
         let used = self.run(&Shape {
-            name: format!("{}, one leader, {} followers", shape.name, copies - 1),
+            name: format!("{}, one leader, {} followers", shape.name, replication_factor - 1),
             topic: Some(topic.clone()),
             rate_bytes_per_s: shape
                 .rate_bytes_per_s
                 .map(|rate| rate.min(self.led_bytes_per_s_max)),
-            copies,
+            replication_factor,
             ..shape.clone()
         });
         let deleted = self.cluster.delete_topic(&topic);
@@ -173,8 +173,8 @@ impl<'a> Copies<'a> {
     }
 
     fn run(&mut self, shape: &Shape) -> Result<Used, UnitCostsError> {
-        let (stretch, report) = stretch::run(&self.flags, shape, self.interrupt)?;
-        self.stretches.push(stretch);
+        let (measurement, report) = stretch::run(&self.flags, shape, self.interrupt)?;
+        self.measurements.push(measurement);
         Used::of(&report, self.brokers.len()).ok_or(UnitCostsError::NoCpu)
     }
 }

@@ -1,8 +1,8 @@
-//! The model: a broker's CPU is what it does times what each unit costs.
+//! The cost model: a broker's CPU use is the sum of each kind of work times its unit cost.
 
 use serde::Serialize;
 
-/// What a broker does.
+/// The work that a broker does.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
     pub partitions: f64,
@@ -16,14 +16,14 @@ impl Load {
         self.produced_gb_per_s * 1e9 / self.produce_requests_per_s
     }
 
-    /// Produce requests whose records consumers read, each as often as it is read.
+    /// The rate of Produce requests whose records consumers read. A request counts once for each time it is read.
     pub fn requests_read_per_s(&self) -> f64 {
         self.produce_requests_per_s * self.consumed_gb_per_s / self.produced_gb_per_s
     }
 }
 
-/// What a GB and a request cost among requests from this size on, up to that of the segment before. A request costs less
-/// the more there are of them, so that one line does not hold for all sizes.
+/// The cost per GB and per request, for request sizes from `request_bytes_min` up to the previous segment. Requests get cheaper as their
+/// rate rises, so a single linear fit does not hold for all sizes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Segment {
     pub request_bytes_min: u64,
@@ -31,19 +31,19 @@ pub struct Segment {
     pub request_cpu_s: f64,
 }
 
-/// What each unit costs, in CPU-seconds; of what goes on all the time, in cores.
+/// The unit costs, in CPU-seconds. Continuous costs are in cores.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Costs {
-    /// Of all brokers without a load.
+    /// The CPU use of all brokers without load.
     pub idle_cores: f64,
     pub partition_cores: f64,
-    /// Taking what producers send, from large requests to small ones.
+    /// The cost of handling Produce requests, from large to small requests.
     pub produce: Vec<Segment>,
-    /// Sending it to consumers at the log's end, by the requests that it came in.
+    /// The cost of serving tailing consumers, by the size of the Produce requests that carried the data.
     pub fetch: Vec<Segment>,
 }
 
-/// The segment that requests of this size belong to; beyond the ends it is the nearest.
+/// Returns the segment for this request size, or the nearest segment if the size is out of range.
 fn segment_of(segments: &[Segment], bytes_per_request: f64) -> Segment {
     let within = segments
         .iter()
@@ -63,7 +63,7 @@ pub struct Part {
 }
 
 impl Costs {
-    /// What the load costs, in cores, term by term.
+    /// The terms of the load's predicted cost, in cores.
     pub fn parts(&self, load: &Load) -> Vec<Part> {
         let part = |what, cores| Part { what, cores };
         let produce = segment_of(&self.produce, load.bytes_per_request());
@@ -92,16 +92,16 @@ impl Costs {
     }
 }
 
-/// How far a measured load may be from its prediction.
+/// The largest accepted relative difference between a load's measured and predicted cost.
 pub const DIFFERENCE_ALLOWED: f64 = 0.15;
 
-/// A load that was in no fit, predicted and measured.
+/// Validates the model: the predicted and measured cost of a load that was not used for fitting.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
     pub predicted_cores: f64,
     pub parts: Vec<Part>,
     pub measured_cores: f64,
-    /// Measured against predicted: 0.1 is 10 % more.
+    /// The relative difference: 0.1 means that the measurement is 10 % above the prediction.
     pub difference: f64,
     pub difference_allowed: f64,
     pub holds: bool,
@@ -128,7 +128,7 @@ impl Check {
 
 pub const BYTES_DIFFERENCE_ALLOWED: f64 = 0.03;
 
-/// The same of bytes, for each byte of payload.
+/// Like `Check`, but for bytes per payload byte.
 #[derive(Clone, Debug, Serialize)]
 pub struct ByteCheck {
     pub what: &'static str,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_cost_what_those_of_their_size_do_and_beyond_the_ends_the_nearest() {
+    fn a_request_uses_the_segment_of_its_size_or_the_nearest_segment() {
         let of = |bytes_per_request| segment_of(&costs().produce, bytes_per_request).request_cpu_s;
         assert_eq!(
             [1e6, 200e3, 199e3, 50e3, 1e3].map(of),

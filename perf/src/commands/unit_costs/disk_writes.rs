@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
-use super::stretch::{self, Measures, Shape, Stretch, run_arguments};
+use super::stretch::{self, Measures, Shape, Measurement, run_arguments};
 use super::write_factor::WriteFactor;
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
@@ -45,7 +45,7 @@ pub type WriteFactors = Result<Vec<WriteFactor>, String>;
 
 impl DiskWrites<'_> {
     /// The table and its runs.
-    pub fn measure(&self) -> Result<(WriteFactors, Vec<Stretch>), UnitCostsError> {
+    pub fn measure(&self) -> Result<(WriteFactors, Vec<Measurement>), UnitCostsError> {
         let name = format!("corelog-perf-writes-{:08x}", rand::random::<u32>());
         let cluster = Cluster::connect(&self.flags.bootstrap)?;
         self.quiet.wait()?;
@@ -65,7 +65,7 @@ impl DiskWrites<'_> {
         &self,
         cluster: &Cluster,
         name: &str,
-    ) -> Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError> {
+    ) -> Result<(Vec<WriteFactor>, Vec<Measurement>), UnitCostsError> {
         let topic = cluster.await_topic(name, self.partitions())?;
         let brokers = cluster.brokers()?;
         let settings = brokers
@@ -82,7 +82,7 @@ impl DiskWrites<'_> {
         };
         // The first write to a partition creates its files, which is not part of the factor.
         write_all()?;
-        let (mut table, mut stretches) = (Vec::new(), Vec::new());
+        let (mut table, mut measurements) = (Vec::new(), Vec::new());
         for batch_bytes in BATCH_BYTES {
             let shape = Shape {
                 name: format!("write factor: batches of {}", Bytes(batch_bytes)),
@@ -93,20 +93,20 @@ impl DiskWrites<'_> {
             };
             let arguments = run_arguments(self.flags, &shape)?;
             let (ran, used) = run::metered(&arguments, &self.flags.bootstrap, || {
-                let (stretch, report) = stretch::run(self.flags, &shape, self.interrupt)?;
-                Ok::<_, UnitCostsError>((stretch, acked_bytes(&report), write_all()?))
+                let (measurement, report) = stretch::run(self.flags, &shape, self.interrupt)?;
+                Ok::<_, UnitCostsError>((measurement, acked_bytes(&report), write_all()?))
             })?;
-            let (stretch, payload_bytes, flush_bytes) = ran?;
+            let (measurement, payload_bytes, flush_bytes) = ran?;
             let written_bytes = used.broker.and_then(|broker| broker.disk_written_bytes);
             table.push(WriteFactor {
                 batch_bytes,
                 written_per_byte: factor(written_bytes.unwrap_or(0), flush_bytes, payload_bytes),
                 partitions: shape.partitions,
-                produced_mb_per_s: stretch.produced_mb_per_s,
+                produced_mb_per_s: measurement.produced_mb_per_s,
             });
-            stretches.push(stretch);
+            measurements.push(measurement);
         }
-        Ok((table, stretches))
+        Ok((table, measurements))
     }
 
     /// One batch for each partition, and one more because the last batch of a run may not be full.
@@ -123,7 +123,7 @@ impl DiskWrites<'_> {
             partitions: self.partitions(),
             topic: Some(topic.to_owned()),
             reads_back: false,
-            copies: 1,
+            replication_factor: 1,
             measures: Measures::DiskWrites,
         }
     }
@@ -153,7 +153,7 @@ impl DiskWrites<'_> {
     }
 }
 
-/// Of the whole run, including the acks that arrived after its measured window.
+/// The acknowledged payload of the whole run, including acks that arrived after the measured window.
 fn acked_bytes(report: &Report) -> u64 {
     report.audit.records_acked * report.workload.message_size as u64
 }
@@ -181,10 +181,10 @@ fn factor(written_bytes: u64, flush_bytes: u64, payload_bytes: u64) -> f64 {
 
 /// A failed flush spoils only the write factors, so the costs that were measured before it are still reported.
 fn outcome(
-    measured: Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError>,
-) -> Result<(WriteFactors, Vec<Stretch>), UnitCostsError> {
+    measured: Result<(Vec<WriteFactor>, Vec<Measurement>), UnitCostsError>,
+) -> Result<(WriteFactors, Vec<Measurement>), UnitCostsError> {
     match measured {
-        Ok((table, stretches)) => Ok((if_complete(table), stretches)),
+        Ok((table, measurements)) => Ok((if_complete(table), measurements)),
         Err(error @ UnitCostsError::FlushIncomplete { .. }) => {
             Ok((Err(error.to_string()), Vec::new()))
         }

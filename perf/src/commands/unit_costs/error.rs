@@ -1,4 +1,4 @@
-//! Why there are no unit costs.
+//! The errors of `corelog-perf unit-costs`.
 
 use corelog_client::security::SecurityConfigError;
 
@@ -67,7 +67,7 @@ pub enum UnitCostsError {
 }
 
 impl UnitCostsError {
-    /// Whether nobody could run what was asked for.
+    /// Whether the arguments are at fault.
     pub fn is_usage(&self) -> bool {
         match self {
             Self::Zero { .. }

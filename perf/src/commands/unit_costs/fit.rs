@@ -1,8 +1,8 @@
-//! A plane through measured points: what each unit of two amounts costs.
+//! Fits two unit costs to measured points by least squares.
 
 use serde::Serialize;
 
-/// Two amounts, and what they cost together.
+/// The amounts of two kinds of work, and their total cost.
 #[derive(Clone, Copy, Debug)]
 pub struct Point {
     pub amounts: [f64; 2],
@@ -12,17 +12,17 @@ pub struct Point {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Fit {
     pub unit_costs: [f64; 2],
-    /// How far the fit is from the point that it meets worst, as a share of the point's cost.
+    /// The largest error at any point, as a fraction of that point's cost.
     pub residual_max: f64,
 }
 
-/// The unit costs with the least sum of squared relative errors. None is negative: an amount that seems to save something
-/// costs nothing, and the other is fitted alone. None if the points do not tell two costs apart, or cost nothing.
+/// Finds the unit costs with the least sum of squared relative errors. If one cost would be negative, it is set to 0 and the other is
+/// fitted alone. Returns None if the points cannot separate the two costs, or if a point has no positive cost.
 pub fn fit(points: &[Point]) -> Option<Fit> {
     if points.len() < 2 || points.iter().any(|point| point.cost <= 0.0) {
         return None;
     }
-    // Each point divided by its cost, so that its error is a share and cheap points count as much as dear ones.
+    // Divide each point by its cost, so that errors are relative and cheap points weigh as much as expensive points.
     let shares: Vec<[f64; 2]> = points
         .iter()
         .map(|point| point.amounts.map(|amount| amount / point.cost))
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn what_seems_to_save_costs_nothing() {
+    fn a_negative_cost_is_clamped_to_zero() {
         let mut points = AMOUNTS.map(|amounts| point(amounts, [1.5, 0.0]));
         points[2].cost *= 0.9;
         let fit = fit(&points).unwrap();
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn points_that_do_not_tell_the_costs_apart_give_none() {
+    fn points_that_cannot_separate_the_costs_give_no_fit() {
         let alike = [[0.05, 50.0], [0.1, 100.0]];
         assert_eq!(
             fit(&alike.map(|amounts| point(amounts, [1.5, 40e-6]))),

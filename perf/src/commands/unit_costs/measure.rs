@@ -1,9 +1,9 @@
-//! The order of the runs, and what comes of them.
+//! Performs the runs in order and derives the unit costs from them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::copies::Copies;
+use super::copies::ReplicationRuns;
 use super::cost::{Check, Costs, Load, Segment};
 use super::disk_writes::{DiskWrites, WriteFactors};
 use super::error::UnitCostsError;
@@ -15,7 +15,7 @@ use super::report::{
     Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
     SCHEMA_VERSION, UnitCostsReport,
 };
-use super::stretch::{self, Measures, Shape, Stretch};
+use super::stretch::{self, Measures, Shape, Measurement};
 use super::tls::{self, TlsCost};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
@@ -23,36 +23,36 @@ use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::{ReadKind, ReadReport, Report};
 
-/// Batches of the fitted runs, large to small: what a request costs shows between them.
+/// The batch sizes of the fitted runs, from large to small. Their differences reveal the cost per request.
 const BATCH_BYTES: [u64; 3] = [1_000_000, 131_072, 32_768];
-/// Of the check: in no fit.
+/// The batch size of the validation run, which is not used for fitting.
 const CHECK_BATCH_BYTES: u64 = 65_536;
 
-/// Bytes a second, where the broker takes enough.
+/// The default rate in bytes per second, if the broker is fast enough.
 const RATE_DEFAULT: u64 = 50_000_000;
 
-/// Of what the broker takes as fast as it goes: more is taken only in its best moments.
+/// The highest accepted `--rate`, as a fraction of the broker's maximum. A broker cannot sustain more reliably.
 const ASKED_SHARE_MAX: f64 = 0.9;
 const DEFAULT_SHARE_MAX: f64 = 0.5;
 
-/// A broker that takes less is not measured but starved.
+/// A broker whose maximum is lower is starved of resources, so a measurement would be meaningless.
 const TAKES_MB_PER_S_MIN: f64 = 2.0;
 
-/// Long enough to see what a broker takes.
+/// The duration of the run that finds the broker's maximum rate.
 const PROBE_DURATION: Duration = Duration::from_secs(2);
 
-/// A log written for so many times the duration is larger than what a broker holds by itself, as far as seen.
+/// The default fill time, as a multiple of `--duration`. In our runs, this made the log larger than the broker's cache.
 const FILL_DURATIONS: u32 = 2;
 
-/// A read of which less came from the disk tells little of reading cold.
+/// A read counts as cold only if at least this fraction of its bytes came from disk.
 const COLD_FROM: f64 = 0.9;
 
-/// The kernel tells CPU time in such steps. What is lost in the noise of a run is taken to cost one; the check says whether that will do.
+/// The resolution of the kernel's CPU times. A cost that is lost in the noise counts as one such step, and the validation run checks this.
 const CPU_SEEN_S_MIN: f64 = 0.01;
-/// Others that used more of the machine may have changed the costs.
+/// The report warns if other programs used more than this fraction of the machine, because that may change the costs.
 const OTHERS_NOTED: f64 = 0.1;
 
-/// Runs everything: about nineteen times the duration, and a second or two more for each of fifteen runs; on a cluster ten runs more.
+/// Performs all runs. They take about 19 times `--duration`, plus one or two seconds for each of the 15 runs. A cluster needs 10 more runs.
 pub fn measure(
     flags: &UnitCostsArgs,
     interrupt: &Interrupt,
@@ -85,7 +85,7 @@ pub fn measure(
         partitions: flags.partitions,
         topic: None,
         reads_back: false,
-        copies: 1,
+        replication_factor: 1,
         measures: Measures::Cpu,
     };
     let run = |shape: &Shape| {
@@ -123,10 +123,10 @@ pub fn measure(
     let check = Check::of(&costs, &mixed.load(), mixed.broker_cores);
     let at_large_batches = at_large_batches(&costs, &produced[0], &consumed[0]);
     let reads: Vec<ReadCost> = fill.reads.iter().filter_map(read_cost).collect();
-    let mut stretches = vec![written, filled];
-    stretches.extend(produced);
-    stretches.extend(consumed);
-    stretches.push(mixed);
+    let mut measurements = vec![written, filled];
+    measurements.extend(produced);
+    measurements.extend(consumed);
+    measurements.push(mixed);
     let mut tls = None;
     if let Some(tls_flags) = tls_flags {
         let (cost, more) = tls::measure(
@@ -136,19 +136,19 @@ pub fn measure(
             interrupt,
         )?;
         tls = Some(cost);
-        stretches.extend(more);
+        measurements.extend(more);
     }
-    let of_copies = BATCH_BYTES.map(|it| paced(it, false));
-    let (replication, more) = Copies::of(
+    let replication_shapes = BATCH_BYTES.map(|it| paced(it, false));
+    let (replication, more) = ReplicationRuns::of(
         flags,
         interrupt,
         &quiet,
         max_bytes_per_s * DEFAULT_SHARE_MAX,
     )?
-    .map(|it| it.measure(&of_copies, &of_check, &costs))
+    .map(|it| it.measure(&replication_shapes, &of_check, &costs))
     .transpose()?
     .unzip();
-    stretches.extend(more.into_iter().flatten());
+    measurements.extend(more.into_iter().flatten());
     let disk_writes = DiskWrites {
         flags,
         interrupt,
@@ -156,7 +156,7 @@ pub fn measure(
         rate_bytes_per_s: rate,
     };
     let (write_factors, more) = disk_writes.measure()?;
-    stretches.extend(more);
+    measurements.extend(more);
     quiet.wait()?;
     Ok(whole(
         flags,
@@ -170,7 +170,7 @@ pub fn measure(
             replication,
             tls,
             write_factors,
-            stretches,
+            measurements,
         },
         last,
     ))
@@ -210,7 +210,7 @@ fn probe(flags: &UnitCostsArgs) -> Shape {
         partitions: flags.partitions,
         topic: None,
         reads_back: false,
-        copies: 1,
+        replication_factor: 1,
         measures: Measures::Cpu,
     }
 }
@@ -232,7 +232,7 @@ fn paced_rate(
     Ok((rate, probe.produced_mb_per_s * 1e6))
 }
 
-/// What was asked for, if it leaves the broker room, or else what does.
+/// Returns the requested rate, or an error if it is too close to the broker's maximum. Without a request, it picks a safe rate.
 fn rate_of(asked: Option<u64>, preferred: u64, takes_mb_per_s: f64) -> Result<u64, UnitCostsError> {
     if takes_mb_per_s < TAKES_MB_PER_S_MIN {
         return Err(UnitCostsError::TakesTooLittle { takes_mb_per_s });
@@ -251,7 +251,7 @@ fn rate_of(asked: Option<u64>, preferred: u64, takes_mb_per_s: f64) -> Result<u6
     }
 }
 
-/// What the report is put together from.
+/// The inputs of the report.
 struct Parts {
     costs: Costs,
     fits: Fits,
@@ -262,14 +262,14 @@ struct Parts {
     replication: Option<ReplicationCosts>,
     tls: Option<TlsCost>,
     write_factors: WriteFactors,
-    stretches: Vec<Stretch>,
+    measurements: Vec<Measurement>,
 }
 
-/// Costs of producing from the runs without a consumer, then those of reading from what a consumer adds.
+/// Fits the produce costs to the runs without a consumer, and then the fetch costs to the extra cost of the runs with a consumer.
 fn fitted(
     partitions: &PartitionCosts,
-    produced: &[Stretch],
-    consumed: &[Stretch],
+    produced: &[Measurement],
+    consumed: &[Measurement],
 ) -> Result<(Costs, Fits), UnitCostsError> {
     let mut costs = Costs {
         idle_cores: partitions.before.broker_cores,
@@ -286,15 +286,15 @@ fn fitted(
     Ok((costs, Fits { produce, fetch }))
 }
 
-/// A line from each run to the one with the next smaller batches.
+/// Fits one segment between each run and the run with the next smaller batches.
 fn segments(
     known: &Costs,
     what: &str,
-    stretches: &[Stretch],
+    measurements: &[Measurement],
     amounts: impl Fn(&Load) -> [f64; 2],
 ) -> Result<Vec<Segment>, UnitCostsError> {
     let smaller = &BATCH_BYTES[1..];
-    let pairs = stretches.windows(2).zip(smaller);
+    let pairs = measurements.windows(2).zip(smaller);
     pairs
         .map(|(pair, &request_bytes_min)| {
             let [cpu_s_per_gb, request_cpu_s] = fit_over(known, what, pair, &amounts)?.unit_costs;
@@ -307,19 +307,19 @@ fn segments(
         .collect()
 }
 
-/// Fits what the runs cost beyond what `known` explains.
+/// Fits the part of the runs' cost that `known` does not explain.
 fn fit_over(
     known: &Costs,
     what: &str,
-    stretches: &[Stretch],
+    measurements: &[Measurement],
     amounts: impl Fn(&Load) -> [f64; 2],
 ) -> Result<Fit, UnitCostsError> {
-    let points: Vec<Point> = stretches
+    let points: Vec<Point> = measurements
         .iter()
-        .map(|stretch| Point {
-            amounts: amounts(&stretch.load()),
-            cost: (stretch.broker_cores - known.cores(&stretch.load()))
-                .max(CPU_SEEN_S_MIN / stretch.seconds),
+        .map(|measurement| Point {
+            amounts: amounts(&measurement.load()),
+            cost: (measurement.broker_cores - known.cores(&measurement.load()))
+                .max(CPU_SEEN_S_MIN / measurement.seconds),
         })
         .collect();
     fit(&points).ok_or_else(|| UnitCostsError::NotValid {
@@ -328,7 +328,7 @@ fn fit_over(
     })
 }
 
-fn at_large_batches(costs: &Costs, produced: &Stretch, consumed: &Stretch) -> AtLargeBatches {
+fn at_large_batches(costs: &Costs, produced: &Measurement, consumed: &Measurement) -> AtLargeBatches {
     let lead = produced.broker_cores - costs.idle_cores;
     let both = consumed.broker_cores - costs.idle_cores;
     let lead_cpu_s_per_gb = lead / produced.load().produced_gb_per_s;
@@ -344,13 +344,13 @@ fn read_cost(read: &ReadReport) -> Option<ReadCost> {
     if read.failure.is_some() {
         return None;
     }
-    // Where they are not told, `whole` says that nobody knows where the bytes came from.
+    // If the disk reads are unknown, `whole` adds a remark that the source of the bytes is unknown.
     let disk_read_bytes = read.cpu.broker.as_ref()?.disk_read_bytes.unwrap_or(0);
     Some(ReadCost {
         what: match read.kind {
             ReadKind::Recent => ReadFrom::Memory,
             ReadKind::Backlog => ReadFrom::Start,
-            // Only of a topic that was there before.
+            // Only runs on an existing topic have a replay.
             ReadKind::Replay => return None,
         },
         mb_per_s: read.mb_per_s,
@@ -391,9 +391,9 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         Some(_) => {}
     }
     let others = parts
-        .stretches
+        .measurements
         .iter()
-        .map(|stretch| stretch.others)
+        .map(|measurement| measurement.others)
         .fold(0.0, f64::max);
     if others > OTHERS_NOTED && !last.provenance.broker.is_remote {
         remarks.push(format!(
@@ -438,7 +438,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         absent,
         fits: parts.fits,
         check: parts.check,
-        stretches: parts.stretches,
+        measurements: parts.measurements,
         remarks,
     }
 }
@@ -460,7 +460,7 @@ mod tests {
         Costs {
             idle_cores: 0.02,
             partition_cores: 1e-5,
-            // Where they meet, at 128 KiB, both lines cost the same.
+            // Both segments give the same cost at their boundary, 128 KiB.
             produce: segments([
                 (131_072, 1.0, 4e-4),
                 (32_768, 1.0 + 2e-4 * 1e9 / 131_072.0, 2e-4),
@@ -473,10 +473,10 @@ mod tests {
     }
 
     /// A run on a broker that costs exactly what `known` says.
-    fn stretch(batch_bytes: u64, has_consumer: bool) -> Stretch {
+    fn measurement(batch_bytes: u64, has_consumer: bool) -> Measurement {
         let mb_per_s = 50.0;
         let requests_per_s = mb_per_s * 1e6 / batch_bytes as f64;
-        let mut stretch = Stretch {
+        let mut measurement = Measurement {
             name: String::new(),
             argv: Vec::new(),
             seconds: 5.0,
@@ -494,8 +494,8 @@ mod tests {
             broker_rss_bytes: 0,
             others: 0.0,
         };
-        stretch.broker_cores = known().cores(&stretch.load());
-        stretch
+        measurement.broker_cores = known().cores(&measurement.load());
+        measurement
     }
 
     fn partitions() -> PartitionCosts {
@@ -517,8 +517,8 @@ mod tests {
 
     #[test]
     fn runs_on_a_broker_of_known_costs_give_them_back() {
-        let produced = BATCH_BYTES.map(|bytes| stretch(bytes, false));
-        let consumed = BATCH_BYTES.map(|bytes| stretch(bytes, true));
+        let produced = BATCH_BYTES.map(|bytes| measurement(bytes, false));
+        let consumed = BATCH_BYTES.map(|bytes| measurement(bytes, true));
         let (costs, fits) = fitted(&partitions(), &produced, &consumed).unwrap();
         let close = |found: f64, known: f64| (found / known - 1.0).abs() < 1e-6;
         assert!(close(costs.idle_cores, 0.02) && close(costs.partition_cores, 1e-5));
@@ -535,7 +535,7 @@ mod tests {
             );
         }
         assert!(fits.produce.residual_max > 0.05, "one line holds for all");
-        let mixed = stretch(CHECK_BATCH_BYTES, true);
+        let mixed = measurement(CHECK_BATCH_BYTES, true);
         assert!(Check::of(&costs, &mixed.load(), mixed.broker_cores).holds);
     }
 
@@ -561,10 +561,10 @@ mod tests {
     fn at_large_batches_the_requests_are_in_the_cost_of_a_gb() {
         let large = at_large_batches(
             &known(),
-            &stretch(1_000_000, false),
-            &stretch(1_000_000, true),
+            &measurement(1_000_000, false),
+            &measurement(1_000_000, true),
         );
-        // 1.0 and 0.5 with 1,000 requests a GB, and 16 partitions, which are in both.
+        // 1.0 and 0.5 at 1,000 requests per GB. Both costs also include the 16 partitions.
         assert!(
             (large.lead_cpu_s_per_gb - 1.4 - 16e-5 / 0.05).abs() < 1e-9,
             "{large:?}"
@@ -573,7 +573,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_seem_to_save_cost_nothing() {
+    fn a_negative_partition_cost_is_clamped_to_zero() {
         let mut saving = partitions();
         saving.idle.broker_cores = 0.01;
         assert_eq!(saving.cores_each(), 0.0);

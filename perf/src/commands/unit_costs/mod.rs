@@ -1,8 +1,7 @@
-//! Unit costs: what a byte, a request and a partition cost a broker in CPU and memory, from short runs of known loads, and whether
-//! a mixed load costs what they add up to. Also the bytes written to disk per payload byte, by batch size.
+//! `corelog-perf unit-costs`: measures a broker's CPU and memory cost per byte, request and partition in short runs, and checks that they
+//! predict a mixed load. It also measures the bytes written to disk per payload byte, by batch size.
 //!
-//! Owns: which loads are run, the model fitted to them, and its check. Must never know: how a run measures. Runs on: the main
-//! thread; the runs' load has its own.
+//! This module chooses the loads, fits the model and validates it, but does not know how a run measures. It runs on the main thread.
 
 mod copies;
 mod copy_cost;
@@ -21,7 +20,7 @@ mod stretch;
 mod tls;
 mod write_factor;
 
-pub use self::copy_cost::CopyCost;
+pub use self::copy_cost::ReplicaCost;
 pub use self::flags::UnitCostsArgs;
 pub use self::measure::measure;
 pub use self::page::page;

@@ -1,8 +1,8 @@
-//! Unit costs as a page.
+//! The HTML report of `unit-costs`.
 
 use maud::{Markup, html};
 
-use super::print::{copy_verdicts, cost_rows, text, verdict};
+use super::print::{replication_verdicts, cost_rows, text, verdict};
 use super::report::UnitCostsReport;
 use crate::output::columns::Columns;
 use crate::output::page::bars::{Prediction, predicted_against_measured};
@@ -12,7 +12,7 @@ use crate::results::report::number;
 
 pub fn page(report: &UnitCostsReport) -> String {
     let machine = &report.provenance.machine;
-    let runs_argv = report.stretches.iter();
+    let runs_argv = report.measurements.iter();
     let runs_argv = runs_argv.map(|run| format!("# {}\n{}", run.name, run.argv.join(" ")));
     let body = html! {
         (answer(&sentence(report)))
@@ -31,7 +31,7 @@ pub fn page(report: &UnitCostsReport) -> String {
         h2 { "Check" }
         p class=[(!report.check.holds).then_some("bad")] { "CPU for a mixed load that was not used to fit the model: " (verdict(&report.check)) "." }
         @for part in &report.check.parts { (row(part.what, &format!("{} cores", number(part.cores)), "")) }
-        @for line in report.replication.iter().flat_map(copy_verdicts) { p { (line) "." } }
+        @for line in report.replication.iter().flat_map(replication_verdicts) { p { (line) "." } }
         (runs(report))
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
         (command_lines([report.provenance.argv.join(" ")].into_iter().chain(runs_argv)))
@@ -77,16 +77,16 @@ fn runs(report: &UnitCostsReport) -> Markup {
                 th class="number" { "read MB/s" } th class="number" { "fetches/s" } th class="number" { "broker cores" }
                 th class="number" { "RSS MB" } th class="number" { "CPU of other processes" }
             }
-            @for stretch in &report.stretches {
+            @for measurement in &report.measurements {
                 tr {
-                    td { (stretch.name) }
-                    td class="number" { (number(stretch.produced_mb_per_s)) }
-                    td class="number" { (number(stretch.produce_requests_per_s)) }
-                    td class="number" { (number(stretch.consumed_mb_per_s)) }
-                    td class="number" { (number(stretch.fetches_per_s)) }
-                    td class="number" { (number(stretch.broker_cores)) }
-                    td class="number" { (number(stretch.broker_rss_bytes as f64 / 1e6)) }
-                    td class="number" { (format!("{:.0} %", stretch.others * 100.0)) }
+                    td { (measurement.name) }
+                    td class="number" { (number(measurement.produced_mb_per_s)) }
+                    td class="number" { (number(measurement.produce_requests_per_s)) }
+                    td class="number" { (number(measurement.consumed_mb_per_s)) }
+                    td class="number" { (number(measurement.fetches_per_s)) }
+                    td class="number" { (number(measurement.broker_cores)) }
+                    td class="number" { (number(measurement.broker_rss_bytes as f64 / 1e6)) }
+                    td class="number" { (format!("{:.0} %", measurement.others * 100.0)) }
                 }
             }
         } }

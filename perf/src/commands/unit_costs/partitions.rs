@@ -1,21 +1,21 @@
-//! What partitions cost that nobody uses, and what memory they hold once they were written to.
+//! Measures the cost of idle partitions, and their memory after the first write.
 
 use std::time::Duration;
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::report::{IdleWindow, PartitionCosts};
-use super::stretch::{self, Measures, Shape, Stretch, run_arguments};
+use super::stretch::{self, Measures, Shape, Measurement, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::output::plural::counted;
 use crate::setup::run_flags::RunArgs;
 
-/// From the creation of partitions to the window: the broker has then done what creation asks for.
+/// The wait between creating the partitions and measuring them, so that the broker finishes the creation first.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// So that every partition gets some within a second or two.
+/// Small enough that every partition gets a batch within a second or two.
 const BATCH_BYTES: u64 = 16_384;
 
 pub struct Partitions<'a> {
@@ -24,15 +24,15 @@ pub struct Partitions<'a> {
 }
 
 impl Partitions<'_> {
-    /// Creates partitions, watches them, writes to them and deletes them, whatever comes between.
-    pub fn measure(&self) -> Result<(PartitionCosts, Stretch), UnitCostsError> {
+    /// Creates partitions, measures them idle, writes to them, and deletes them even after an error.
+    pub fn measure(&self) -> Result<(PartitionCosts, Measurement), UnitCostsError> {
         let topic = format!("corelog-perf-idle-{:08x}", rand::random::<u32>());
         let written = Shape {
             name: format!(
                 "writing to {}",
                 counted(self.flags.idle_partitions, "partition")
             ),
-            // Only that every partition is reached matters, not how fast.
+            // The rate does not matter, as long as every partition gets a write.
             rate_bytes_per_s: None,
             duration: self.flags.duration,
             batch_bytes: BATCH_BYTES,
@@ -40,7 +40,7 @@ impl Partitions<'_> {
             partitions: self.flags.idle_partitions,
             topic: Some(topic.clone()),
             reads_back: false,
-            copies: 1,
+            replication_factor: 1,
             measures: Measures::Cpu,
         };
         let arguments = run_arguments(self.flags, &written)?;
@@ -49,7 +49,7 @@ impl Partitions<'_> {
         cluster.create_topic(&topic, self.flags.idle_partitions, 1, &[])?;
         let measured = self.with_topic(&cluster, &topic, &arguments, &written);
         let deleted = cluster.delete_topic(&topic);
-        let (idle, stretch) = measured?;
+        let (idle, measurement) = measured?;
         deleted?;
         let count = self.flags.idle_partitions;
         let each =
@@ -58,11 +58,11 @@ impl Partitions<'_> {
             count,
             before,
             idle,
-            written_rss_bytes: stretch.broker_rss_bytes,
+            written_rss_bytes: measurement.broker_rss_bytes,
             idle_memory_bytes: each(idle.broker_rss_bytes),
-            written_memory_bytes: each(stretch.broker_rss_bytes),
+            written_memory_bytes: each(measurement.broker_rss_bytes),
         };
-        Ok((costs, stretch))
+        Ok((costs, measurement))
     }
 
     fn with_topic(
@@ -71,7 +71,7 @@ impl Partitions<'_> {
         topic: &str,
         arguments: &RunArgs,
         written: &Shape,
-    ) -> Result<(IdleWindow, Stretch), UnitCostsError> {
+    ) -> Result<(IdleWindow, Measurement), UnitCostsError> {
         cluster.await_topic(topic, written.partitions)?;
         self.window(
             "waiting for the new partitions to settle",
@@ -80,8 +80,8 @@ impl Partitions<'_> {
         )?;
         let name = counted(written.partitions, "idle partition");
         let idle = self.window(&name, arguments, self.flags.duration)?;
-        let (stretch, _) = stretch::run(self.flags, written, self.interrupt)?;
-        Ok((idle, stretch))
+        let (measurement, _) = stretch::run(self.flags, written, self.interrupt)?;
+        Ok((idle, measurement))
     }
 
     fn window(
@@ -106,7 +106,7 @@ impl Partitions<'_> {
 }
 
 impl PartitionCosts {
-    /// Of each idle partition. What is too little to be seen is 0.
+    /// The CPU use of one idle partition. It is 0 if it is too small to measure.
     pub fn cores_each(&self) -> f64 {
         let more = self.idle.broker_cores - self.before.broker_cores;
         more.max(0.0) / f64::from(self.count)

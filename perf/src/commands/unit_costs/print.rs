@@ -1,8 +1,8 @@
-//! Unit costs for a reader at a terminal.
+//! The text report of `unit-costs`.
 
 use std::fmt::Write;
 
-use super::copy_cost::CopyCost;
+use super::copy_cost::ReplicaCost;
 use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
 use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::input::quantity::Bytes;
@@ -10,7 +10,7 @@ use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 use crate::results::report::number;
 
-/// Name, value and where it comes from.
+/// A name, a value and the value's source.
 pub type Row = (&'static str, String, String);
 
 pub fn text(report: &UnitCostsReport, columns: Columns) -> String {
@@ -130,7 +130,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             ),
         )
     }));
-    rows.extend(copy_rows(report));
+    rows.extend(replication_rows(report));
     rows.extend(report.tls.iter().map(|tls| {
         let note = format!(
             "per GB received or sent; {} cores with TLS and {} without",
@@ -149,12 +149,12 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
     rows
 }
 
-fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
-    let rows = |name, unit: &str, whose: &str, figure: fn(&CopyCost) -> f64| {
+fn replication_rows(report: &UnitCostsReport) -> Vec<Row> {
+    let rows = |name, unit: &str, whose: &str, value_of: fn(&ReplicaCost) -> f64| {
         let row = |it| {
             (
                 name,
-                format!("{:.3} {unit}", figure(it)),
+                format!("{:.3} {unit}", value_of(it)),
                 format!("{whose}, with batches of {}", Bytes(it.batch_bytes)),
             )
         };
@@ -182,8 +182,8 @@ fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
     .concat()
 }
 
-/// The check with copies, a sentence for each figure.
-pub fn copy_verdicts(replication: &ReplicationCosts) -> Vec<String> {
+/// Describes the validation run with replication, in one sentence per value.
+pub fn replication_verdicts(replication: &ReplicationCosts) -> Vec<String> {
     let bytes = replication.byte_checks.iter().map(|it| format!("Bytes {} per payload byte: predicted {:.3}, measured {:.3}: {:+.1} %, {} the limit of {:.0} %", it.what, it.predicted, it.measured, it.difference * 100.0, within(it.holds), BYTES_DIFFERENCE_ALLOWED * 100.0));
     let cpu = format!(
         "Check with replication on {} brokers: {}",
@@ -214,31 +214,31 @@ fn write_all(out: &mut String, report: &UnitCostsReport, columns: Columns) -> st
     let costs = cost_rows(report)
         .into_iter()
         .map(|(name, value, source)| vec![format!("  {name}"), value, source]);
-    let laid_out = [Column::Name, Column::Figure, Column::Prose];
+    let laid_out = [Column::Name, Column::Number, Column::Prose];
     writeln!(out, "{}", columns.table(&laid_out, costs))?;
     writeln!(out, "Runs")?;
     let head = ["", "MB/s", "req/s", "read MB/s", "fetches/s", "cores"];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(report.stretches.iter().map(|stretch| {
-        let figures = [
-            stretch.produced_mb_per_s,
-            stretch.produce_requests_per_s,
-            stretch.consumed_mb_per_s,
-            stretch.fetches_per_s,
-            stretch.broker_cores,
+    rows.extend(report.measurements.iter().map(|measurement| {
+        let values = [
+            measurement.produced_mb_per_s,
+            measurement.produce_requests_per_s,
+            measurement.consumed_mb_per_s,
+            measurement.fetches_per_s,
+            measurement.broker_cores,
         ];
-        let name = std::iter::once(stretch.name.clone());
-        name.chain(figures.map(number)).collect()
+        let name = std::iter::once(measurement.name.clone());
+        name.chain(values.map(number)).collect()
     }));
     let laid_out: Vec<Column> = std::iter::once(Column::Prose)
-        .chain([Column::Figure; 5])
+        .chain([Column::Number; 5])
         .collect();
     write!(out, "{}", columns.table(&laid_out, rows))?;
     writeln!(out, "\nCheck: {}", verdict(&report.check))?;
     for part in &report.check.parts {
         writeln!(out, "  {:<26} {:>8} cores", part.what, number(part.cores))?;
     }
-    for line in report.replication.iter().flat_map(copy_verdicts) {
+    for line in report.replication.iter().flat_map(replication_verdicts) {
         writeln!(out, "{line}")?;
     }
     for remark in &report.remarks {

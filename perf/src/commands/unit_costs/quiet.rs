@@ -1,4 +1,4 @@
-//! Waiting for brokers to be idle again. They remove the files of a run's topic long after it, and the next run would pay for that.
+//! Waits until the brokers are idle again. They delete a topic's files long after its run, which would add to the next run's cost.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use crate::input::interrupt::Interrupt;
 use crate::setup::run_flags::RunArgs;
 
 const LOOK: Duration = Duration::from_millis(400);
-/// After so many the next run begins all the same.
+/// After this many checks, the next run starts even if the brokers are still busy.
 const LOOKS_MAX: usize = 50;
-/// Beyond the wake-ups of brokers that have had no load yet. These tell in a moment what CPU time, in steps of 10 ms, does not.
+/// The allowed rise in wake-ups over the idle level. Wake-ups reveal activity faster than CPU time, which advances in steps of 10 ms.
 const MORE_WAKE_UPS_PER_S: f64 = 100.0;
 /// Metrics pages have no wake-ups. There each broker may use one step of CPU time more.
 const CPU_STEP_S: f64 = 0.01;
@@ -32,7 +32,7 @@ struct Activity {
 }
 
 impl<'a> Quiet<'a> {
-    /// Before the `first` run.
+    /// Measures the brokers' idle level. Call it before the `first` run.
     pub fn learn(
         flags: &'a UnitCostsArgs,
         first: &Shape,

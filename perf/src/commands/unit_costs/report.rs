@@ -3,10 +3,10 @@
 
 use serde::Serialize;
 
-use super::copy_cost::CopyCost;
+use super::copy_cost::ReplicaCost;
 use super::cost::{ByteCheck, Check, Costs};
 use super::fit::Fit;
-use super::stretch::Stretch;
+use super::stretch::Measurement;
 use super::tls::TlsCost;
 use super::write_factor::WriteFactor;
 use crate::results::report::WorkloadReport;
@@ -20,14 +20,14 @@ pub struct UnitCostsReport {
     pub schema: &'static str,
     pub schema_version: u32,
     pub complete: bool,
-    /// False if the check does not hold: then the costs are not to be used.
+    /// False if the validation run missed its prediction. The costs must then not be used.
     pub valid: bool,
     pub reason: Option<String>,
     pub provenance: Provenance,
-    /// Of the check's run.
+    /// The workload of the validation run.
     pub workload: WorkloadReport,
     pub costs: Costs,
-    /// With large batches, requests included: what one sees who does not ask for parts.
+    /// The total costs per GB with large batches, including the per-request costs.
     pub at_large_batches: AtLargeBatches,
     pub reads: Vec<ReadCost>,
     pub partitions: PartitionCosts,
@@ -39,7 +39,8 @@ pub struct UnitCostsReport {
     pub absent: Vec<Absent>,
     pub fits: Fits,
     pub check: Check,
-    pub stretches: Vec<Stretch>,
+    #[serde(rename = "stretches")]
+    pub measurements: Vec<Measurement>,
     pub remarks: Vec<String>,
 }
 
@@ -50,14 +51,14 @@ pub struct AtLargeBatches {
     pub fetch_cpu_s_per_gb: f64,
 }
 
-/// One line through all batch sizes, of GB and of requests: its residual tells how far from a line they are.
+/// A single fit of the per-GB and per-request costs over all batch sizes. Its residual shows how nonlinear the costs are.
 #[derive(Clone, Debug, Serialize)]
 pub struct Fits {
     pub produce: Fit,
     pub fetch: Fit,
 }
 
-/// Reading as fast as the broker gives it.
+/// The cost of reading at the maximum rate.
 #[derive(Clone, Debug, Serialize)]
 pub struct ReadCost {
     pub what: ReadFrom,
@@ -65,20 +66,20 @@ pub struct ReadCost {
     pub seconds: f64,
     pub broker_cpu_s_per_gb: f64,
     pub disk_read_bytes: u64,
-    /// Bytes that the broker had read from its disk for each byte of payload that it sent.
+    /// The bytes that the broker read from disk per payload byte that it sent.
     pub from_disk: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadFrom {
-    /// The newest records over and over.
+    /// Reads the newest records repeatedly.
     Memory,
-    /// A log from its start: from the disk, as far as `from_disk` says so.
+    /// Reads a log from its start. `from_disk` shows how much came from disk.
     Start,
 }
 
-/// A stretch without a load.
+/// A measurement without load.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct IdleWindow {
     pub seconds: f64,
@@ -91,21 +92,21 @@ pub struct IdleWindow {
 pub struct PartitionCosts {
     pub count: u32,
     pub before: IdleWindow,
-    /// With the partitions, which nobody has written to.
+    /// Measured after the partitions were created, before any write.
     pub idle: IdleWindow,
     /// After every partition was written to.
     pub written_rss_bytes: u64,
-    /// What one holds in memory that nobody has written to, and that somebody has.
+    /// The memory per partition before and after its first write.
     pub idle_memory_bytes: u64,
     pub written_memory_bytes: u64,
 }
 
 #[derive(Clone, Debug, Serialize)]
 pub struct ReplicationCosts {
-    /// Whose CPU is added up, in all runs of the report.
+    /// The number of brokers whose CPU time is summed in all runs of the report.
     pub brokers: usize,
     /// From large batches to small ones.
-    pub costs: Vec<CopyCost>,
+    pub costs: Vec<ReplicaCost>,
     pub check: Check,
     pub byte_checks: [ByteCheck; 2],
 }

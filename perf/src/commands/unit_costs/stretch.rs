@@ -12,10 +12,10 @@ use crate::input::interrupt::Interrupt;
 use crate::results::report::{AuditOutcome, Report};
 use crate::setup::run_flags::RunArgs;
 
-/// Batches wait until they are full, so that a request's size is what it is to be.
+/// Long enough that every batch fills, so that requests have the intended size.
 const LINGER_MS: u64 = 10_000;
 
-/// A paced load below this share of its rate was more than the broker takes.
+/// A fixed-rate run that reaches less than this fraction of its rate has overloaded the broker.
 const RATE_MET: f64 = 0.97;
 
 /// One stall of the disk can make a short run miss its rate. After this many misses the command fails with `RateMissed`.
@@ -24,7 +24,7 @@ const RATE_ATTEMPTS_MAX: usize = 5;
 /// One such record with its framing fits a batch of 1 KiB.
 pub const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
-/// What a run is for.
+/// The purpose of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measures {
     /// Each request carries one batch, and the run must reach its rate.
@@ -33,28 +33,28 @@ pub enum Measures {
     DiskWrites,
 }
 
-/// What is asked of a run.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Shape {
     pub name: String,
-    /// None: as fast as it goes.
+    /// None means the maximum rate.
     pub rate_bytes_per_s: Option<u64>,
     pub duration: Duration,
     pub batch_bytes: u64,
     pub has_consumer: bool,
     pub partitions: u32,
-    /// None: a topic of its own.
+    /// None creates a temporary topic.
     pub topic: Option<String>,
     pub reads_back: bool,
-    pub copies: u16,
+    pub replication_factor: u16,
     pub measures: Measures,
 }
 
-/// What one run told. The figures are the broker's, over the measured window.
+/// The broker's results in the measured window of one run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Stretch {
+pub struct Measurement {
     pub name: String,
-    /// The `corelog-perf run` that does the same.
+    /// The equivalent `corelog-perf run` command line.
     pub argv: Vec<String>,
     pub seconds: f64,
     pub partitions: u32,
@@ -64,13 +64,13 @@ pub struct Stretch {
     pub fetches_per_s: f64,
     pub broker_cpu_s: f64,
     pub broker_cores: f64,
-    /// At the end of the window.
+    /// The broker's resident memory at the end of the window.
     pub broker_rss_bytes: u64,
     /// Share of the machine's cores that other programs used.
     pub others: f64,
 }
 
-impl Stretch {
+impl Measurement {
     pub fn load(&self) -> Load {
         Load {
             partitions: f64::from(self.partitions),
@@ -81,7 +81,7 @@ impl Stretch {
     }
 }
 
-/// The arguments of a run that touches this cluster and writes nothing.
+/// Builds the arguments of a run against this cluster that writes no report files.
 pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, UnitCostsError> {
     let mut argv: Vec<String> = ["corelog-perf", "run", "1-topic-1-partition-1kb"]
         .map(str::to_owned)
@@ -129,8 +129,8 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     );
     flag("audit", "watermark".to_owned());
     flag("baseline-seconds", "0s".to_owned());
-    if shape.copies > 1 {
-        flag("replication-factor", shape.copies.to_string());
+    if shape.replication_factor > 1 {
+        flag("replication-factor", shape.replication_factor.to_string());
         flag("acks", "all".to_owned());
     }
     if !shape.reads_back {
@@ -153,12 +153,12 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     Ok(run)
 }
 
-/// Runs the load and extracts the broker's figures. A run that misses its rate is repeated.
+/// Runs the load and extracts the broker's results. A run that misses its rate is repeated.
 pub fn run(
     flags: &UnitCostsArgs,
     shape: &Shape,
     interrupt: &Interrupt,
-) -> Result<(Stretch, Report), UnitCostsError> {
+) -> Result<(Measurement, Report), UnitCostsError> {
     for _ in 1..RATE_ATTEMPTS_MAX {
         match run_once(flags, shape, interrupt) {
             Err(UnitCostsError::RateMissed { .. }) => {
@@ -174,7 +174,7 @@ fn run_once(
     flags: &UnitCostsArgs,
     shape: &Shape,
     interrupt: &Interrupt,
-) -> Result<(Stretch, Report), UnitCostsError> {
+) -> Result<(Measurement, Report), UnitCostsError> {
     let name = shape.name.clone();
     eprintln!("{name}");
     let arguments = run_arguments(flags, shape)?;
@@ -182,11 +182,11 @@ fn run_once(
         name: name.clone(),
         source,
     })?;
-    let stretch = stretch(shape, &finished.report)?;
-    Ok((stretch, finished.report))
+    let measurement = measurement(shape, &finished.report)?;
+    Ok((measurement, finished.report))
 }
 
-fn stretch(shape: &Shape, report: &Report) -> Result<Stretch, UnitCostsError> {
+fn measurement(shape: &Shape, report: &Report) -> Result<Measurement, UnitCostsError> {
     let not_valid = |reason: String| UnitCostsError::NotValid {
         name: shape.name.clone(),
         reason,
@@ -219,7 +219,7 @@ fn stretch(shape: &Shape, report: &Report) -> Result<Stretch, UnitCostsError> {
         });
     }
     let used = step.cpu.broker.as_ref().ok_or(UnitCostsError::NoCpu)?;
-    Ok(Stretch {
+    Ok(Measurement {
         name: shape.name.clone(),
         argv: report.provenance.argv.clone(),
         seconds: step.seconds,
@@ -260,7 +260,7 @@ mod tests {
             partitions: 4,
             topic: None,
             reads_back: false,
-            copies: 1,
+            replication_factor: 1,
             measures: Measures::Cpu,
         }
     }
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_none_is_a_usage_error_before_anything_runs() {
+    fn an_invalid_address_is_a_usage_error_before_anything_runs() {
         let refused = run_arguments(&flags(&["--bootstrap", "nowhere:"]), &shape());
         assert!(refused.err().unwrap().is_usage());
     }
@@ -315,7 +315,7 @@ mod tests {
     fn a_run_that_misses_its_rate_is_of_no_use() {
         let (mut report, _) = sample::report();
         report.steps.remove(0);
-        let reason = |report: &Report| stretch(&shape(), report).unwrap_err().to_string();
+        let reason = |report: &Report| measurement(&shape(), report).unwrap_err().to_string();
         assert!(reason(&report).contains("cannot measure the broker's CPU and memory"));
         report.steps[0].acked_mb_per_s = 5.0;
         assert!(reason(&report).contains("5.0 of 10.0 MB/s"));

@@ -1,4 +1,4 @@
-//! What TLS adds to a broker's CPU per GB: the same load through a plaintext and a TLS listener, in alternating runs.
+//! Measures the CPU cost of TLS per GB: the same load through a plaintext and a TLS listener, in alternating runs.
 
 use corelog_client::security::SecurityArguments;
 use serde::Serialize;
@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
-use super::stretch::{self, Shape, Stretch};
+use super::stretch::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
@@ -47,7 +47,7 @@ pub fn measure(
     shape: &Shape,
     quiet: &Quiet<'_>,
     interrupt: &Interrupt,
-) -> Result<(TlsCost, Vec<Stretch>), UnitCostsError> {
+) -> Result<(TlsCost, Vec<Measurement>), UnitCostsError> {
     let mut runs = [Vec::new(), Vec::new()];
     for _ in 0..RUN_COUNT {
         for ((flags, how), runs) in listeners.iter().zip(["without", "with"]).zip(&mut runs) {
@@ -63,8 +63,8 @@ pub fn measure(
 }
 
 impl TlsCost {
-    fn of(plaintext: &[Stretch], tls: &[Stretch]) -> Self {
-        let mean = |runs: &[Stretch], of: fn(&Stretch) -> f64| {
+    fn of(plaintext: &[Measurement], tls: &[Measurement]) -> Self {
+        let mean = |runs: &[Measurement], of: fn(&Measurement) -> f64| {
             runs.iter().map(of).sum::<f64>() / runs.len() as f64
         };
         let plaintext_cores = mean(plaintext, |run| run.broker_cores);

@@ -1,16 +1,16 @@
-//! How far another machine's clock is from this one's.
+//! Estimates the offset between another machine's clock and the local clock.
 
-/// One question and its answer.
+/// One request for the remote time, and its response.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockExchange {
-    /// On this machine's clock.
+    /// The send and receive times, on the local clock.
     pub asked_ns: u64,
     pub answered_ns: u64,
-    /// On the other's, somewhere in between.
+    /// The remote clock's time, read between `asked_ns` and `answered_ns`.
     pub theirs_ns: u64,
 }
 
-/// `theirs = ours + offset`, right to within the uncertainty whatever the two ways took.
+/// `theirs = ours + offset`. The error is at most `uncertainty_ns`, however asymmetric the network delays are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockOffset {
     pub offset_ns: i64,
@@ -18,7 +18,7 @@ pub struct ClockOffset {
 }
 
 impl ClockOffset {
-    /// As NTP does it: the fastest of the exchanges leaves the least room, half of its time to either side.
+    /// Like NTP, this uses the fastest exchange. The uncertainty is half of its round-trip time.
     pub fn of(exchanges: &[ClockExchange]) -> Option<Self> {
         let took_ns = |it: &ClockExchange| it.answered_ns.saturating_sub(it.asked_ns);
         let fastest = exchanges.iter().min_by_key(|it| took_ns(it))?;
@@ -30,7 +30,7 @@ impl ClockOffset {
         })
     }
 
-    /// An instant of ours on their clock.
+    /// Converts a local time to the remote clock.
     pub fn theirs_ns(&self, ours_ns: u64) -> u64 {
         ours_ns.saturating_add_signed(self.offset_ns)
     }

@@ -5,7 +5,7 @@ use super::message::ToolVersion;
 use super::wire::WireError;
 use crate::load::ledger_part::DamagedLedger;
 
-/// What goes wrong with a worker, as the coordinator sees it.
+/// A worker's failure, as the coordinator sees it.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
     #[error("cannot connect to a worker at {address}: {source}")]
@@ -27,7 +27,7 @@ pub enum WorkerError {
     #[error("lost worker {address}: {source}")]
     Lost { address: String, source: WireError },
     #[error("worker {address} sent an unexpected message")]
-    OutOfTurn { address: String },
+    UnexpectedMessage { address: String },
     #[error("worker {address}: {source}")]
     Ledger {
         address: String,
@@ -35,7 +35,7 @@ pub enum WorkerError {
     },
 }
 
-/// What keeps a worker from serving.
+/// Why a worker cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     #[error("cannot listen on {address}: {source}")]

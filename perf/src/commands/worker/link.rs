@@ -14,14 +14,14 @@ use super::wire::{
     FRAME_BYTES_MAX, FrameWriter, GREETING_BYTES_MAX, Heartbeat, SILENCE_MAX, WireError, split,
 };
 use crate::kafka::client::connection::security;
-use crate::load::crew::{CrewNews, LoadOrder};
+use crate::load::crew::{LoadEvent, LoadOrder};
 use crate::load::ledger_part::LedgerParts;
 use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The clocks are compared so often, and the fastest answer counts.
+/// The number of exchanges per clock measurement. The fastest exchange is used.
 const CLOCK_EXCHANGES: usize = 20;
 
 /// How long a worker may take to connect its producers.
@@ -34,12 +34,12 @@ pub struct Link {
     host: WorkerHost,
     clock: Clock,
     writer: FrameWriter,
-    /// With the instant of our clock at which it came in.
+    /// The received messages, each with its arrival time on the local clock.
     incoming: Receiver<Incoming>,
     _heartbeat: Heartbeat,
 }
 
-/// Ends a worker's load from another thread. A worker that is not there any more needs no telling.
+/// Controls a worker's load from another thread. Send errors are ignored, because a lost worker needs no commands.
 #[derive(Clone)]
 pub struct LinkControl(FrameWriter);
 
@@ -63,7 +63,7 @@ impl LinkControl {
 }
 
 impl Link {
-    /// Takes the worker for this run.
+    /// Connects to the worker and reserves it for this run.
     pub fn open(address: &str, clock: Clock) -> Result<Self, WorkerError> {
         Self::open_in_group(address, clock, None)
     }
@@ -147,27 +147,27 @@ impl Link {
         LinkControl(self.writer.clone())
     }
 
-    /// While no load is on.
+    /// Measures the worker's clock offset. Call it only while no load runs.
     pub fn measure_clock(&mut self) -> Result<ClockOffset, WorkerError> {
         let mut exchanges = Vec::with_capacity(CLOCK_EXCHANGES);
         for _ in 0..CLOCK_EXCHANGES {
             let asked_ns = self.clock.now_ns();
-            self.tell(&ToWorker::Clock)?;
+            self.send_message(&ToWorker::Clock)?;
             match self.next(SILENCE_MAX)? {
                 (answered_ns, FromWorker::Clock { at_ns }) => exchanges.push(ClockExchange {
                     asked_ns,
                     answered_ns,
                     theirs_ns: at_ns,
                 }),
-                _ => return Err(self.out_of_turn()),
+                _ => return Err(self.unexpected_message()),
             }
         }
         Ok(ClockOffset::of(&exchanges).expect("there was an exchange"))
     }
 
-    /// Asks the worker to connect its producers; `await_ready` hears whether it could.
+    /// Asks the worker to connect its producers. `await_ready` receives the result.
     pub fn prepare(&self, order: LoadOrder, offset: ClockOffset) -> Result<(), WorkerError> {
-        self.tell(&ToWorker::Prepare {
+        self.send_message(&ToWorker::Prepare {
             order: Box::new(order),
             origin_unix_ns: self.clock.origin_unix_ns() - offset.offset_ns,
             security_protocol: security().protocol().name().to_owned(),
@@ -181,25 +181,24 @@ impl Link {
                 address: self.address.clone(),
                 reason,
             }),
-            _ => Err(self.out_of_turn()),
+            _ => Err(self.unexpected_message()),
         }
     }
 
-    /// Begins at `start_ns` of our clock. Returns when the worker has ended its load and handed over what it
-    /// measured, or is lost.
+    /// Starts the load at `start_ns` on the local clock. Returns when the worker has sent its results or is lost.
     pub fn work(
         &mut self,
         start_ns: u64,
         offset: ClockOffset,
-        mut tell: impl FnMut(CrewNews),
+        mut on_event: impl FnMut(LoadEvent),
     ) -> Result<Ended, WorkerError> {
-        self.tell(&ToWorker::Begin {
+        self.send_message(&ToWorker::Begin {
             start_ns: offset.theirs_ns(start_ns),
         })?;
         let mut ledgers = LedgerParts::default();
         let mut scans = Vec::new();
         loop {
-            // Its signs of life are watched by the thread that reads.
+            // No timeout is needed here: the reader thread watches the worker's heartbeats.
             match self
                 .received(
                     self.incoming
@@ -208,7 +207,7 @@ impl Link {
                 )?
                 .1
             {
-                FromWorker::News(news) => tell(news),
+                FromWorker::News(news) => on_event(news),
                 FromWorker::Ledger(part) => {
                     ledgers.add(part).map_err(|source| WorkerError::Ledger {
                         address: self.address.clone(),
@@ -221,18 +220,18 @@ impl Link {
                     ended.load.ledgers = ledgers.into_ledgers();
                     return Ok(*ended);
                 }
-                _ => return Err(self.out_of_turn()),
+                _ => return Err(self.unexpected_message()),
             }
         }
     }
 
-    fn tell(&self, message: &ToWorker) -> Result<(), WorkerError> {
+    fn send_message(&self, message: &ToWorker) -> Result<(), WorkerError> {
         self.writer
             .write(message)
             .map_err(|source| self.lost(source))
     }
 
-    /// The next message that is no sign of life.
+    /// Returns the next message that is not a heartbeat.
     fn next(&self, timeout: Duration) -> Result<(u64, FromWorker), WorkerError> {
         self.received(self.incoming.recv_timeout(timeout))
     }
@@ -255,8 +254,8 @@ impl Link {
         }
     }
 
-    fn out_of_turn(&self) -> WorkerError {
-        WorkerError::OutOfTurn {
+    fn unexpected_message(&self) -> WorkerError {
+        WorkerError::UnexpectedMessage {
             address: self.address.clone(),
         }
     }

@@ -1,14 +1,14 @@
-//! What a coordinator and a worker say to each other.
+//! The messages between a coordinator and a worker.
 //!
-//! The coordinator greets, the worker answers. Then, for every load step: `Clock` back and forth, `Prepare` and
-//! `Ready`, `Begin`, news until `Ended`. A change of any message raises [`PROTOCOL_VERSION`].
+//! The coordinator sends a greeting and the worker answers. Each load step then has `Clock` exchanges, `Prepare` and `Ready`, `Begin`, and
+//! `News` until `Ended`. Any change to a message must raise [`PROTOCOL_VERSION`].
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
-use crate::load::crew::{CrewNews, LoadOrder, LoadYield};
+use crate::load::crew::{LoadEvent, LoadOrder, LoadResult};
 use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};
@@ -16,7 +16,7 @@ use crate::results::report::provenance::{Machine, Tool};
 
 pub const PROTOCOL_VERSION: u32 = 9;
 
-/// Which build this is. Only the same builds work together, for records and figures mean the same only to them.
+/// Identifies a build. Coordinator and worker must be the same build, so that their records and results have the same meaning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ToolVersion {
     pub version: String,
@@ -58,16 +58,16 @@ pub struct Greeting {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GreetingAnswer {
     pub worker: ToolVersion,
-    /// What keeps it from taking the coordinator's orders.
+    /// The reason, if the worker rejects the coordinator.
     pub refused: Option<String>,
 }
 
-/// Where the worker runs; its third frame, once it has accepted.
+/// Describes the worker's machine. This is the third frame, sent if the worker accepts the coordinator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WorkerHost {
     pub hostname: String,
     pub machine: Machine,
-    /// What its wall clock showed at the zero of its clock.
+    /// The worker's wall-clock time at the origin of its monotonic clock.
     pub origin_unix_ns: i64,
 }
 
@@ -76,8 +76,8 @@ pub enum ToWorker {
     Alive,
     /// Asks for the time.
     Clock,
-    /// Connects the producers of this load. Records are stamped as if the wall clock had shown `origin_unix_ns`
-    /// at the zero of the worker's clock, so that all workers stamp by the coordinator's.
+    /// Connects the producers of this load. The worker stamps records as if its clock had started at `origin_unix_ns`, so that all workers
+    /// use the coordinator's wall clock.
     Prepare {
         order: Box<LoadOrder>,
         origin_unix_ns: i64,
@@ -88,7 +88,7 @@ pub enum ToWorker {
     Begin {
         start_ns: u64,
     },
-    /// The load goes on in another way.
+    /// Switches the load to another stage.
     Enter {
         stage: LoadStage,
     },
@@ -99,7 +99,7 @@ pub enum ToWorker {
 #[derive(Debug, Serialize, Deserialize)]
 pub enum FromWorker {
     Alive,
-    /// The instant on the worker's clock at which it answered.
+    /// The time of this response on the worker's clock.
     Clock {
         at_ns: u64,
     },
@@ -108,7 +108,7 @@ pub enum FromWorker {
     CannotPrepare {
         reason: String,
     },
-    News(CrewNews),
+    News(LoadEvent),
     Ledger(LedgerPart),
     Scan(Box<Scan>),
     /// All threads have ended, and all ledgers and scans were sent.
@@ -118,8 +118,8 @@ pub enum FromWorker {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ended {
     /// Without its ledgers and scans.
-    pub load: LoadYield,
-    /// None where the process could not be read.
+    pub load: LoadResult,
+    /// None if the worker could not read its own process statistics.
     pub cpu: Option<CpuUse>,
     pub machine: MachineShare,
 }

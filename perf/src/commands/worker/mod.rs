@@ -1,10 +1,9 @@
-//! Load from other machines: a worker carries out the load orders of a coordinator, which is the run.
+//! Generates load from other machines. The process of the run is the coordinator, and it sends load orders to workers.
 //!
-//! Owns: the protocol between the two, a worker's listener and sessions, the coordinator's links, how far clocks
-//! are apart. Must never know: topics, rates and reports. Runs on: at the worker, a thread for each connection
-//! and one for its crew; at the coordinator, a thread for each link that reads.
+//! This module has the protocol, the worker's listener and sessions, the coordinator's links and the clock offsets. It knows nothing about
+//! topics, rates or reports. A worker has a thread per connection and one for the running load. The coordinator has a reader thread per link.
 //!
-//! A worker trusts its network: whoever reaches its port can make it put load on any address.
+//! A worker trusts its network: any client that reaches its port can direct load at any address.
 
 mod clock_offset;
 mod error;
@@ -32,15 +31,15 @@ use message::ToolVersion;
 use occupancy::Occupancy;
 use session::{Session, say};
 
-/// How soon a Ctrl-C is noticed.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The interval between checks for Ctrl-C.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct Worker {
     address: SocketAddr,
 }
 
 impl Worker {
-    /// Listens and serves from now on. With port 0 the system chooses one.
+    /// Starts the worker. Port 0 picks a free port.
     pub fn start(address: SocketAddr) -> Result<Self, ServeError> {
         let failed = |source| ServeError::Listen { address, source };
         let listener = TcpListener::bind(address).map_err(failed)?;
@@ -50,7 +49,7 @@ impl Worker {
             for stream in listener.incoming().flatten() {
                 let occupancy = occupancy.clone();
                 let serving = thread::Builder::new().name("session".to_owned());
-                // Without a thread the stream is dropped, which the coordinator sees.
+                // If the thread cannot start, the stream is dropped and the coordinator sees a closed connection.
                 let _refused = serving.spawn(move || serve(stream, &occupancy));
             }
         };
@@ -69,10 +68,10 @@ impl Worker {
         ToolVersion::this()
     }
 
-    /// Returns at Ctrl-C.
+    /// Blocks until Ctrl-C.
     pub fn run(&self, interrupt: &Interrupt) {
         while !interrupt.is_asked() {
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -80,7 +79,7 @@ impl Worker {
 fn serve(stream: TcpStream, occupancy: &Occupancy) {
     let name = match stream.peer_addr() {
         Ok(address) => address.to_string(),
-        // It is gone already.
+        // The peer has already disconnected.
         Err(_) => return,
     };
     match Session::serve(stream, &name, occupancy) {
@@ -89,7 +88,7 @@ fn serve(stream: TcpStream, occupancy: &Occupancy) {
     }
 }
 
-/// One address of a machine, as a name may have several.
+/// Connects to the first reachable address that the name resolves to.
 fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
     use std::net::ToSocketAddrs;
     let mut last_error = None;

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long one run waits for the end of another.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Whose run it is.
+/// Tracks which run has reserved the worker.
 #[derive(Clone, Default)]
 pub struct Occupancy(Arc<Mutex<Option<Holder>>>);
 
@@ -26,24 +26,24 @@ pub struct Occupied {
     by: String,
 }
 
-/// Free again when it is dropped.
+/// A reservation of the worker. Dropping it releases the worker.
 #[derive(Debug)]
 pub struct Place<'a>(&'a Mutex<Option<Holder>>);
 
 impl Occupancy {
-    /// The run before may just be ending.
+    /// Reserves the worker. Waits up to `WAIT_MAX`, because the previous run may be about to end.
     pub fn take(&self, name: &str, group: Option<u64>) -> Result<Place<'_>, Occupied> {
         let until = Instant::now() + WAIT_MAX;
         loop {
             match self.try_take(name, group) {
-                Err(_) if Instant::now() < until => thread::sleep(LOOK_EVERY),
+                Err(_) if Instant::now() < until => thread::sleep(POLL_INTERVAL),
                 place => return place,
             }
         }
     }
 
     fn try_take(&self, name: &str, group: Option<u64>) -> Result<Place<'_>, Occupied> {
-        // A session that panicked has left its place.
+        // Poisoning is harmless: a session that panicked has released its reservation.
         let mut holder = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match &mut *holder {
             Some(holder) if group.is_some() && holder.group == group => holder.run_count += 1,

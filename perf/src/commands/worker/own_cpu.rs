@@ -1,9 +1,9 @@
-//! What this process and its machine have used up to one instant.
+//! A snapshot of the CPU use of this process and its machine.
 
 use crate::probe::cpu::{CpuSnapshot, CpuUse, MachineCpu, MachineShare, Pid};
 
 pub struct OwnCpu {
-    /// None where it cannot be read.
+    /// None if the process statistics cannot be read.
     process: Option<CpuSnapshot>,
     machine: MachineCpu,
 }

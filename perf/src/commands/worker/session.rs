@@ -1,4 +1,4 @@
-//! A coordinator's connection, at the worker.
+//! The worker's side of a connection from a coordinator.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -15,7 +15,7 @@ use super::wire::{
     FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, Heartbeat, WireError, split,
 };
 use crate::kafka::client::connection::security;
-use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder};
+use crate::load::crew::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder};
 use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
 use crate::output::plural::counted;
@@ -30,17 +30,17 @@ pub enum SessionEnd {
     #[error("run aborted: {0}")]
     Wire(#[from] WireError),
     #[error("run aborted: the coordinator sent an unexpected message")]
-    OutOfTurn,
+    UnexpectedMessage,
     #[error("cannot set up the session: {0}")]
     System(#[from] std::io::Error),
 }
 
-/// What the coordinator has asked for so far.
+/// The state of the session's load.
 enum Stage {
     Idle,
-    Prepared(Box<Crew>),
+    Prepared(Box<ThreadGroup>),
     AtWork {
-        control: CrewControl,
+        control: ThreadGroupControl,
         thread: JoinHandle<()>,
         has_ended: Arc<AtomicBool>,
     },
@@ -55,7 +55,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Serves one coordinator until it goes away. `name`: what it is called on the terminal.
+    /// Serves one coordinator until it disconnects. `name` identifies the coordinator in terminal output.
     pub fn serve(stream: TcpStream, name: &str, occupancy: &Occupancy) -> Result<(), SessionEnd> {
         let (mut reader, writer) = split(stream)?;
         let greeting: Greeting = reader.read(GREETING_BYTES_MAX)?;
@@ -146,7 +146,7 @@ impl Session {
     }
 
     fn prepare(&mut self, order: LoadOrder, origin_unix_ns: i64) -> Result<(), SessionEnd> {
-        // The crew before has sent its end, so this does not wait.
+        // The previous load has already sent `Ended`, so this does not block.
         self.end_load();
         let length = match order.has_backlog {
             true => "until the backlog is drained and measured".to_owned(),
@@ -163,9 +163,9 @@ impl Session {
             ),
         );
         let clock = self.clock.with_origin_unix_ns(origin_unix_ns);
-        let answer = match Crew::gather(order, clock) {
-            Ok(crew) => {
-                self.stage = Stage::Prepared(Box::new(crew));
+        let answer = match ThreadGroup::gather(order, clock) {
+            Ok(thread_group) => {
+                self.stage = Stage::Prepared(Box::new(thread_group));
                 FromWorker::Ready
             }
             Err(error) => {
@@ -179,14 +179,14 @@ impl Session {
     }
 
     fn begin(&mut self, start_ns: u64) -> Result<(), SessionEnd> {
-        let Stage::Prepared(crew) = std::mem::replace(&mut self.stage, Stage::Idle) else {
-            return Err(SessionEnd::OutOfTurn);
+        let Stage::Prepared(thread_group) = std::mem::replace(&mut self.stage, Stage::Idle) else {
+            return Err(SessionEnd::UnexpectedMessage);
         };
-        let control = crew.control();
+        let control = thread_group.control();
         let (writer, name) = (self.writer.clone(), self.name.clone());
         let has_ended = Arc::new(AtomicBool::new(false));
         let ended = Arc::clone(&has_ended);
-        let body = move || work(*crew, start_ns, &writer, &name, &ended);
+        let body = move || work(*thread_group, start_ns, &writer, &name, &ended);
         let thread = thread::Builder::new().name("crew".to_owned()).spawn(body)?;
         self.stage = Stage::AtWork {
             control,
@@ -200,7 +200,7 @@ impl Session {
         matches!(&self.stage, Stage::AtWork { has_ended, .. } if !has_ended.load(Relaxed))
     }
 
-    /// Nobody is there any more who would stop it.
+    /// Stops a running load and waits for its thread, so that no load outlives its coordinator.
     fn end_load(&mut self) {
         if let Stage::AtWork {
             control, thread, ..
@@ -208,25 +208,25 @@ impl Session {
         {
             control.stop();
             control.release();
-            thread.join().expect("a crew does not panic");
+            thread.join().expect("the load does not panic");
         }
     }
 }
 
-/// Tells as the crew works, then what it brings back. If nobody listens any more, the session finds out.
-fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: &AtomicBool) {
+/// Runs the load, and sends its progress and then its results. Write errors are ignored, because the session detects a lost coordinator.
+fn work(thread_group: ThreadGroup, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: &AtomicBool) {
     let mut totals = Totals::default();
     let (mut opened, mut closed) = (OwnCpu::read(), OwnCpu::read());
-    let mut news = |news: CrewNews| {
+    let mut news = |news: LoadEvent| {
         match &news {
-            CrewNews::WindowOpens => opened = OwnCpu::read(),
-            CrewNews::WindowCloses => closed = OwnCpu::read(),
-            CrewNews::CatchingUp(now) => totals = *now,
-            CrewNews::Second(_) | CrewNews::Count(_) => {}
+            LoadEvent::WindowOpens => opened = OwnCpu::read(),
+            LoadEvent::WindowCloses => closed = OwnCpu::read(),
+            LoadEvent::CatchingUp(now) => totals = *now,
+            LoadEvent::Second(_) | LoadEvent::Count(_) => {}
         }
         let _ = writer.write(&FromWorker::News(news));
     };
-    let mut load = crew.work(start_ns, &mut news);
+    let mut load = thread_group.work(start_ns, &mut news);
     has_ended.store(true, Relaxed);
     say(
         name,
@@ -254,7 +254,7 @@ fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: 
     }
 }
 
-/// One line on the terminal, which may be gone.
+/// Prints one line, and ignores a closed stdout.
 pub fn say(name: &str, what: &str) {
     let _ = writeln!(std::io::stdout(), "{name}: {what}");
 }

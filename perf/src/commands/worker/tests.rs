@@ -17,7 +17,7 @@ use crate::kafka::client::fake_broker::{Appended, FakeBroker, Reaction};
 use crate::kafka::compression::Compression;
 use crate::kafka::null_broker::NullBroker;
 use crate::load::audit::{Anomaly, AuditFindings, PartitionAudit};
-use crate::load::crew::{CrewNews, LoadOrder, LoadYield, ProducerOrder};
+use crate::load::crew::{LoadEvent, LoadOrder, LoadResult, ProducerOrder};
 use crate::load::keys::KeyDistributor;
 use crate::load::keys::KeyPlan;
 use crate::load::payload::PayloadPool;
@@ -33,7 +33,7 @@ const RUN: RunId = RunId(11);
 const RECORDS_PER_SECOND: f64 = 1000.0;
 const END_NS: u64 = 1_000_000_000;
 
-/// One second of a producer for each topic, which each has one leader.
+/// An order for one second of load, with one producer and one leader per topic.
 fn order(leaders: &[&str]) -> LoadOrder {
     let producer = |topic| ProducerOrder {
         number: ProducerNumber(topic as u32),
@@ -92,7 +92,7 @@ fn worker() -> String {
     worker.address().to_string()
 }
 
-/// It takes connections until it is dropped.
+/// Starts a null broker, which accepts connections until it is dropped.
 fn null_broker() -> (NullBroker, String) {
     let any_port = "127.0.0.1:0".parse().expect("an address");
     let broker = NullBroker::start(any_port, 2).expect("it listens");
@@ -100,7 +100,7 @@ fn null_broker() -> (NullBroker, String) {
     (broker, address)
 }
 
-/// What each of the workers brings back from its part of the order.
+/// Distributes the order over the workers and returns their results.
 fn work(workers: &[String], order: LoadOrder) -> Vec<Result<Ended, WorkerError>> {
     let clock = Clock::start();
     let mut links = Vec::new();
@@ -118,7 +118,7 @@ fn work(workers: &[String], order: LoadOrder) -> Vec<Result<Ended, WorkerError>>
             thread::spawn(move || {
                 let control = link.control();
                 link.work(start_ns, offset, |news| {
-                    if matches!(news, CrewNews::CatchingUp(_)) {
+                    if matches!(news, LoadEvent::CatchingUp(_)) {
                         control.release();
                     }
                 })
@@ -131,11 +131,11 @@ fn work(workers: &[String], order: LoadOrder) -> Vec<Result<Ended, WorkerError>>
         .collect()
 }
 
-fn merged(ended: Vec<Result<Ended, WorkerError>>) -> LoadYield {
+fn merged(ended: Vec<Result<Ended, WorkerError>>) -> LoadResult {
     ended
         .into_iter()
         .map(|ended| ended.expect("it worked to the end").load)
-        .reduce(LoadYield::merged_with)
+        .reduce(LoadResult::merged_with)
         .expect("there are workers")
 }
 
@@ -163,8 +163,8 @@ fn rates_of_two_workers_add_up_and_the_merged_histogram_holds_every_record() {
     assert!(acked > 0 && acked <= records, "{acked}");
 }
 
-/// The log of each topic, audited with the ledgers that came from the workers.
-fn audit(load: &LoadYield, logs: &[Vec<Appended>]) -> AuditFindings {
+/// Audits each topic's log with the ledgers from the workers.
+fn audit(load: &LoadResult, logs: &[Vec<Appended>]) -> AuditFindings {
     let mut findings = AuditFindings::default();
     for (topic, log) in logs.iter().enumerate() {
         let ledgers: Vec<Ledger> = load
@@ -201,7 +201,7 @@ fn the_audit_covers_every_record_of_all_workers_and_finds_a_loss_at_one_of_them(
         (records, records)
     );
 
-    // Its last batch: no hole in the offsets tells of it, only the worker's ledger.
+    // Drop the last batch. That leaves no gap in the offsets, so only the worker's ledger reveals the loss.
     let lost = logs[1].pop().expect("the second worker's records");
     let lost_records = i32::from_be_bytes(lost.records[57..61].try_into().expect("four bytes"));
     let findings = audit(&all, &logs);
@@ -271,7 +271,7 @@ fn a_second_coordinator_is_refused_and_served_when_the_first_is_gone() {
 }
 
 #[test]
-fn what_is_no_worker_is_told_from_one() {
+fn a_server_that_is_not_a_worker_is_detected() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let address = listener.local_addr().expect("it is bound").to_string();
     thread::spawn(move || {
@@ -284,7 +284,7 @@ fn what_is_no_worker_is_told_from_one() {
     ));
 }
 
-/// Answers as a worker of this version would, then does what the test says.
+/// Starts a fake worker that completes the handshake with `version` and then runs `script`.
 fn scripted_worker(
     version: ToolVersion,
     script: impl FnOnce(FrameReader, FrameWriter) + Send + 'static,
@@ -311,7 +311,7 @@ fn scripted_worker(
     address
 }
 
-/// Takes an order, begins, and dies.
+/// Starts a fake worker that accepts an order and disconnects when the load begins.
 fn dying_worker() -> String {
     scripted_worker(ToolVersion::this(), |mut reader, writer| {
         loop {
@@ -363,7 +363,7 @@ fn a_load_whose_coordinator_is_gone_is_stopped() {
     thread::spawn(move || link.work(clock.now_ns(), offset, |_| {}));
     requests.recv().expect("the load has begun");
     control.hang_up();
-    // The worker is free again only after its crew has ended, an hour before it would have by itself.
+    // The worker becomes free only after its load has stopped, and the load was scheduled to run for an hour.
     assert!(wait_until_free(&address));
 }
 
@@ -379,7 +379,7 @@ fn wait_until_free(address: &str) -> bool {
 }
 
 #[test]
-fn every_producer_is_dealt_to_one_crew() {
+fn every_producer_is_assigned_to_one_thread_group() {
     let dealt = order(&["a:1"; 5]).deal(2);
     let numbers: Vec<Vec<u32>> = dealt
         .iter()

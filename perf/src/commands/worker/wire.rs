@@ -1,6 +1,6 @@
 //! Frames between a coordinator and a worker: four bytes of length, big endian, then one message as JSON.
 //!
-//! Both sides send `Alive` every second, so that silence means that the other side is gone.
+//! Both sides send `Alive` every second, so silence means that the peer is gone.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -12,16 +12,16 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The largest frame that is sent or taken.
+/// The largest frame that is sent or accepted.
 pub const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 const _: () = assert!(crate::load::ledger_part::PART_BYTES_MAX <= FRAME_BYTES_MAX);
 
-/// The largest first frame of a connection: whoever is not of this protocol is found out by it.
+/// The size limit of a connection's first frame. It exposes a peer that speaks another protocol.
 pub const GREETING_BYTES_MAX: usize = 4096;
 
 const ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After such a silence the other side counts as gone.
+/// A peer that is silent for this long counts as lost.
 pub const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 const PREFIX_BYTES: usize = 4;
@@ -53,7 +53,7 @@ impl From<io::Error> for WireError {
     }
 }
 
-/// The two directions of a connection.
+/// Splits a connection into its reader and writer.
 pub fn split(stream: TcpStream) -> io::Result<(FrameReader, FrameWriter)> {
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(SILENCE_MAX))?;
@@ -65,7 +65,7 @@ pub fn split(stream: TcpStream) -> io::Result<(FrameReader, FrameWriter)> {
 pub struct FrameReader(BufReader<TcpStream>);
 
 impl FrameReader {
-    /// Waits for the next frame of at most `bytes_max`, and not longer than the other side may be silent.
+    /// Reads the next frame, of at most `bytes_max` bytes. Fails after `SILENCE_MAX` without data.
     pub fn read<M: DeserializeOwned>(&mut self, bytes_max: usize) -> Result<M, WireError> {
         let mut prefix = [0; PREFIX_BYTES];
         self.0.read_exact(&mut prefix)?;
@@ -82,15 +82,15 @@ impl FrameReader {
     }
 }
 
-/// Frames of several threads do not mix.
+/// A writer that several threads can share. Their frames do not interleave.
 #[derive(Clone)]
 pub struct FrameWriter(Arc<Mutex<TcpStream>>);
 
 impl FrameWriter {
-    /// Ends the connection in both directions, whoever else holds it.
+    /// Shuts the connection down in both directions, for all clones.
     pub fn close(&self) {
         let stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        // It may have ended by itself.
+        // The connection may already be closed.
         let _ = stream.shutdown(Shutdown::Both);
     }
 
@@ -105,16 +105,16 @@ impl FrameWriter {
             });
         }
         frame[..PREFIX_BYTES].copy_from_slice(&(got as u32).to_be_bytes());
-        // A thread that panicked here left at most half a frame, which the other side finds out.
+        // Poisoning is harmless: a panicked thread left at most a partial frame, which the peer detects.
         let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(stream.write_all(&frame)?)
     }
 }
 
-/// Says that this side is there, until it is dropped.
+/// Sends heartbeats until it is dropped.
 pub struct Heartbeat {
-    /// Its end ends the thread.
-    _life: mpsc::Sender<()>,
+    /// Dropping this sender stops the heartbeat thread.
+    _keep_alive: mpsc::Sender<()>,
 }
 
 impl Heartbeat {
@@ -123,17 +123,17 @@ impl Heartbeat {
         alive: M,
     ) -> io::Result<Self> {
         let writer = writer.clone();
-        let (life, ended) = mpsc::channel::<()>();
+        let (keep_alive, ended) = mpsc::channel::<()>();
         let body = move || {
             while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(ALIVE_INTERVAL) {
-                // The reading side finds out that the other one is gone.
+                // Ignore errors: the reader detects a lost peer.
                 let _ = writer.write(&alive);
             }
         };
         thread::Builder::new()
             .name("heartbeat".to_owned())
             .spawn(body)?;
-        Ok(Self { _life: life })
+        Ok(Self { _keep_alive: keep_alive })
     }
 }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_comes_out_as_it_went_in_and_an_end_is_told_from_it() {
+    fn a_frame_round_trips_and_a_closed_connection_is_detected() {
         let (near, far) = pair();
         let (_, writer) = split(near).expect("a stream");
         let (mut reader, far_writer) = split(far).expect("a stream");

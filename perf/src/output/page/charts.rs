@@ -1,4 +1,4 @@
-//! Charts as SVG. Colours are readable on light and dark paper; the text takes the page's own colour.
+//! Draws charts as SVG. The colours work on light and dark backgrounds, and the text uses the page's text colour.
 
 use std::ops::Range;
 
@@ -41,11 +41,11 @@ enum Dots {
 pub struct Axes<'a> {
     pub x: &'a str,
     pub y: &'a str,
-    /// Stretches of x behind which the paper is shaded.
+    /// The x ranges that get a shaded background.
     pub shaded: &'a [Range<f64>],
 }
 
-/// Lines over linear axes that begin at zero. Nothing where there are no points.
+/// Draws lines on linear axes that begin at zero. Returns empty markup if there are no points.
 pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
     let (x_max, y_max) = maxima(lines);
     let svg = |svg: &mut String| {
@@ -79,7 +79,7 @@ pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Mar
     drawn(caption, lines, svg)
 }
 
-/// Latency by percentile, HdrHistogram's way: the axis goes by how many nines the percentile has. Points are (quantile, ms).
+/// Draws latency by percentile as HdrHistogram does: the x axis counts the percentile's nines. Points are (quantile, ms).
 pub fn percentiles(caption: &str, lines: &[Line]) -> Markup {
     let by_nines: Vec<Line> = lines
         .iter()
@@ -114,12 +114,12 @@ pub fn percentiles(caption: &str, lines: &[Line]) -> Markup {
     drawn(caption, lines, svg)
 }
 
-/// 0.9 has one, 0.999 three.
+/// Counts a quantile's nines: 0.9 has one, and 0.999 has three.
 fn nines(quantile: f64) -> f64 {
     -(1.0 - quantile).max(1e-9).log10()
 }
 
-/// What a logarithmic axis must show; it has no zero.
+/// The range of a logarithmic y axis, which cannot include zero.
 fn by_decades(lines: &[Line]) -> Range<f64> {
     let (_, y_max) = maxima(lines);
     let points = lines.iter().flat_map(|line| &line.points);
@@ -226,7 +226,7 @@ fn draw<Y>(
     draw().expect("drawing into a string does not fail");
 }
 
-/// As short as a label can be.
+/// Formats an axis label with at most three decimals and no trailing zeros.
 fn number(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()

@@ -1,8 +1,8 @@
-//! The frame of every page that is written: one HTML file that needs nothing else, by day and by night, on a phone too. No script,
-//! no network, charts as SVG inside.
+//! The template of all HTML reports. A page is one self-contained file with inline SVG charts and no scripts or network requests. It
+//! supports light and dark mode and phone screens.
 //!
-//! Owns: the style, the frame, and the parts that several pages have. Must never know: what a page is about. Runs on: the main
-//! thread, after everything was measured.
+//! This module has the style and the shared components, and knows nothing about a page's content. It runs on the main thread after the
+//! measurements.
 
 pub mod bars;
 pub mod charts;
@@ -46,7 +46,7 @@ pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Markup {
     }
 }
 
-/// One figure with its name, and below what there is to say about it.
+/// A named value with a note below it.
 pub fn row(name: &str, value: &str, note: &str) -> Markup {
     html! {
         div class="row" {
@@ -57,7 +57,7 @@ pub fn row(name: &str, value: &str, note: &str) -> Markup {
     }
 }
 
-/// What a reader must know before using the figures above.
+/// Caveats for the values above them.
 pub fn remarks(remarks: &[String]) -> Markup {
     html! { @for remark in remarks { p class="remark" { (remark) } } }
 }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_one_file_for_phones_and_for_the_night() {
+    fn a_page_is_self_contained_and_supports_phones_and_dark_mode() {
         let page = page("a", &html! { p { "b" } });
         assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>"));
         assert!(page.contains("prefers-color-scheme: dark") && page.contains("width=device-width"));

@@ -14,7 +14,7 @@ use crate::results::report::number;
 const NAME_CHARS_MAX: usize = 24;
 
 impl Comparison {
-    /// One for each side.
+    /// Returns one chart series per side.
     pub fn series(&self) -> Vec<Series> {
         let mut all = Series::clusters(self.sides.iter().map(|side| side.name.as_str()));
         let is_usable = |series: &Series| {
@@ -32,7 +32,7 @@ impl Comparison {
     fn throughput_of(&self, row: &Row, side: usize) -> Option<f64> {
         let mut rows = self.rows.iter();
         let row =
-            rows.find(|other| other.metric == Metric::Throughput && other.stretch == row.stretch)?;
+            rows.find(|other| other.metric == Metric::Throughput && other.phase == row.phase)?;
         Some(row.cells[side].as_ref()?.median)
     }
 
@@ -58,7 +58,7 @@ impl Comparison {
             .map(|row| ("throughput".to_owned(), row));
         let rate = rate.or_else(|| Some(("read rate".to_owned(), self.main_row(Metric::Fetch)?)));
         let latency = self.main_row(Metric::P99).map(|row| {
-            let rate = row.stretch.trim_start_matches("produce, ");
+            let rate = row.phase.trim_start_matches("produce, ");
             (format!("p99 latency at {rate}"), row)
         });
         let cpu = self

@@ -1,5 +1,5 @@
-//! The ratios of a comparison as bars, drawn as SVG: to the right of the line is more than on the first side, to the left less, on a
-//! logarithmic axis, so that twice and half are equally far.
+//! Draws a comparison's ratios as SVG bars. A bar points right if the value is above the first side's, and left if it is below. The axis is
+//! logarithmic, so double and half have the same length.
 
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
@@ -11,12 +11,12 @@ use crate::output::page::charts::GRID;
 const WIDTH: u32 = 440;
 const ROW_HEIGHT: u32 = 20;
 const AXIS_HEIGHT: u32 = 24;
-/// Left of the bars.
+/// The space left of the bars.
 const NAME_WIDTH: i32 = 130;
-/// Right of the bars.
+/// The space right of the bars.
 const VALUE_WIDTH: i32 = 60;
 const FONT: (&str, u32) = ("sans-serif", 16);
-/// Bars end here; the number beside them is the true one.
+/// Bars are clipped at this ratio. The label still shows the true value.
 const RATIO_MAX: f64 = 16.0;
 
 const BETTER: RGBColor = RGBColor(40, 160, 80);
@@ -30,7 +30,7 @@ struct Bar {
     difference: Option<Difference>,
 }
 
-/// The bars of one side against the first; None where nothing compares.
+/// Draws one side's ratios to the first side. None if no metric is comparable.
 pub fn ratios(comparison: &Comparison, side: usize) -> Option<String> {
     let mut bars = Vec::new();
     let mut step = None;
@@ -39,9 +39,9 @@ pub fn ratios(comparison: &Comparison, side: usize) -> Option<String> {
         if difference.is_none() {
             continue;
         }
-        if step.replace(&row.stretch) != Some(&row.stretch) {
+        if step.replace(&row.phase) != Some(&row.phase) {
             bars.push(Bar {
-                name: row.stretch.clone(),
+                name: row.phase.clone(),
                 difference: None,
             });
         }

@@ -33,7 +33,8 @@ pub struct Tally {
 /// The checks of one step over the runs of one side.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepChecks {
-    pub stretch: String,
+    #[serde(rename = "stretch")]
+    pub phase: String,
     #[serde(flatten)]
     pub tallies: BTreeMap<Check, Tally>,
     /// How many runs had each limit, other than the offered rate.
@@ -66,7 +67,7 @@ impl StepChecks {
             format!("limited by {} in {}", kind.name(), counted(runs, "run"))
         });
         let words: Vec<String> = limits.chain(words).collect();
-        format!("{}: {}", self.stretch, words.join("; "))
+        format!("{}: {}", self.phase, words.join("; "))
     }
 }
 

@@ -35,14 +35,15 @@ pub enum CompareError {
     NotMeasured { metric: Metric, missing: String },
 }
 
-/// One metric of one stretch, on every side that measured it.
+/// One metric of one step or read, on every side that measured it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// As the first side calls it.
-    pub stretch: String,
+    /// The first side's name for the step or read.
+    #[serde(rename = "stretch")]
+    pub phase: String,
     pub metric: Metric,
     pub unit: &'static str,
-    /// One for each side.
+    /// One cell per side.
     pub cells: Vec<Option<Cell>>,
 }
 
@@ -51,18 +52,18 @@ pub struct Cell {
     pub median: f64,
     pub min: f64,
     pub max: f64,
-    /// One for each run.
+    /// One value per run.
     pub values: Vec<f64>,
-    /// None on the first side, and where that has nothing to compare with.
+    /// None on the first side, and if the first side lacks the metric.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub against_first: Option<Difference>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Difference {
-    /// This side's median by the first side's.
+    /// This side's median divided by the first side's median.
     pub ratio: f64,
-    /// As a share of the first side's; negative if this side is better.
+    /// How much worse this side is, as a fraction of the first side's value. Negative if this side is better.
     pub worse_by: f64,
     pub verdict: Verdict,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -72,15 +73,15 @@ pub struct Difference {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The difference is no more than what runs of one side differ by.
+    /// The difference does not exceed the spread between the runs of one side.
     WithinSpread,
     Better,
     Worse,
-    /// Fewer than three runs of a side: nobody knows how much they differ by themselves.
+    /// A side has fewer than three runs, so its spread is unknown.
     SpreadUnknown,
 }
 
-/// A metric that got worse than it may.
+/// A metric that got worse by more than `--fail-on` allows.
 pub struct Failure<'a> {
     pub row: &'a Row,
     pub side: &'a str,
@@ -91,7 +92,7 @@ pub struct Failure<'a> {
 pub struct SideSummary {
     pub name: String,
     pub runs: usize,
-    /// Runs and latencies that are in no figure, and why.
+    /// The runs and latencies that were excluded, with the reasons.
     pub left_out: Vec<String>,
     /// Latencies that count although the load generator lagged.
     pub lagged: Vec<String>,
@@ -101,13 +102,13 @@ pub struct SideSummary {
 #[derive(Clone, Debug, Serialize)]
 pub struct Comparison {
     pub sides: Vec<SideSummary>,
-    /// Conditions in which a side differs from the first, or the runs of a side among themselves, in words.
+    /// Describes the conditions that differ from the first side, or between the runs of one side.
     pub differing: Vec<String>,
     pub rows: Vec<Row>,
 }
 
 impl Comparison {
-    /// Reads all sides; `anyway` lets those differ that do not compare.
+    /// Compares the sides. Fails if their conditions differ, unless `anyway` is set.
     pub(super) fn checked(sides: &[Side], anyway: bool) -> Result<Self, CompareError> {
         let (base, others) = sides.split_first().expect("the command line asks for two");
         let unlike = sides.iter().flat_map(|side| &side.unlike).next();
@@ -141,12 +142,12 @@ impl Comparison {
         let (base, others) = sides.split_first().expect("there is a side to compare");
         let within_a_side = sides.iter().flat_map(|side| side.unlike.iter().cloned());
         let across_sides = others.iter().flat_map(|other| {
-            let told = base.differs(other).into_iter().map(|disparity| Unlike {
+            let differences = base.differs(other).into_iter().map(|disparity| Unlike {
                 first: base.name.clone(),
                 other: other.name.clone(),
                 disparity,
             });
-            told.collect::<Vec<_>>()
+            differences.collect::<Vec<_>>()
         });
         let differing = within_a_side.chain(across_sides).map(|unlike| {
             let [of_first, of_other] = unlike.disparity.values;
@@ -159,11 +160,11 @@ impl Comparison {
         keys.sort();
         keys.dedup();
         let rows = keys.into_iter().map(|key| {
-            let (stretch, metric) = key;
+            let (phase, metric) = key;
             let named = sides.iter().find(|side| side.samples.contains_key(key));
             let of_base = base.samples.get(key);
             Row {
-                stretch: named.unwrap_or(base).name_of(stretch),
+                phase: named.unwrap_or(base).name_of(phase),
                 metric: *metric,
                 unit: metric.unit(),
                 cells: sides
@@ -193,7 +194,7 @@ impl Comparison {
         }
     }
 
-    /// A bound that nothing can exceed, because a side did not measure what it bounds: that is no success.
+    /// Fails if a side did not measure a bounded metric, because the bound would otherwise pass without being checked.
     pub fn check_bounds(&self, bounds: &[FailOn]) -> Result<(), CompareError> {
         bounds.iter().try_for_each(|bound| {
             let metric = bound.metric;
@@ -206,14 +207,14 @@ impl Comparison {
                 let side = row.cells.iter().position(Option::is_none)?;
                 Some(format!(
                     "{} has no value for '{}'",
-                    self.sides[side].name, row.stretch
+                    self.sides[side].name, row.phase
                 ))
             });
             missing.map_or(Ok(()), not_measured)
         })
     }
 
-    /// What exceeds a bound.
+    /// The metrics that exceed a bound.
     pub fn failures<'a>(&'a self, bounds: &'a [FailOn]) -> impl Iterator<Item = Failure<'a>> {
         self.rows.iter().flat_map(move |row| {
             let named = self.sides.iter().zip(&row.cells);
@@ -293,7 +294,7 @@ mod tests {
     use super::*;
     use crate::results::report::sample;
 
-    /// A report whose second step confirms after `p99_ms` at the 99th percentile.
+    /// Stores a report whose second step has a p99 publish latency of `p99_ms`.
     fn store(directory: &Path, name: &str, p99_ms: f64) -> String {
         let (report, _) = sample::report();
         let mut value = serde_json::to_value(&report).expect("a report is JSON");
@@ -303,9 +304,9 @@ mod tests {
         path.display().to_string()
     }
 
-    /// Of the second side.
+    /// The p99 ratio and verdict of the second side.
     fn p99(comparison: &Comparison) -> (f64, Verdict) {
-        let is_p99 = |it: &&Row| it.metric == Metric::P99 && it.stretch == "produce, 10.0 MB/s";
+        let is_p99 = |it: &&Row| it.metric == Metric::P99 && it.phase == "produce, 10.0 MB/s";
         let row = comparison.rows.iter().find(is_p99).expect("a p99");
         let cell = row.cells[1].as_ref().expect("the second side has it");
         let difference = cell.against_first.expect("the first side has it");
@@ -351,7 +352,7 @@ mod tests {
         assert_eq!(limits, ["produce, max: limited by an unknown cause"]);
         let page = super::super::page;
         crate::output::page::assert_layout(&page(&compared), "p99 latency against throughput");
-        compared.rows.retain(|row| row.stretch == "produce, max");
+        compared.rows.retain(|row| row.phase == "produce, max");
         crate::output::page::assert_layout(&page(&compared), "Medians");
     }
 
@@ -380,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn two_runs_of_a_side_do_not_tell_how_far_runs_lie_apart() {
+    fn two_runs_of_a_side_give_no_spread() {
         let directory = tempfile::tempdir().expect("a directory");
         let run = |name, p99_ms| store(directory.path(), name, p99_ms);
         let base = format!("{},{}", run("a0", 10.0), run("a1", 10.1));
@@ -433,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_on_what_a_side_has_not_measured_is_no_success() {
+    fn a_bound_on_an_unmeasured_metric_is_an_error() {
         let directory = tempfile::tempdir().expect("a directory");
         let run = |name| store(directory.path(), name, 10.0);
         let (base, other) = (run("a"), run("b"));
@@ -462,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_fails_on_what_got_worse_by_more_and_on_nothing_else() {
+    fn a_bound_fails_only_if_its_metric_got_worse_by_more() {
         let directory = tempfile::tempdir().expect("a directory");
         let reports = [
             store(directory.path(), "a", 10.0),
@@ -515,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_made_together_leave_out_what_was_not_valid_and_say_so() {
+    fn runs_made_together_exclude_and_report_invalid_results() {
         let directory = tempfile::tempdir().expect("a directory");
         let paths = ["a", "b", "c", "d"].map(|name| store(directory.path(), name, 10.0));
         let change = |path: &String, from: &str, to: &str| {
@@ -541,7 +542,7 @@ mod tests {
             let row = compared
                 .rows
                 .iter()
-                .find(|row| row.metric == metric && row.stretch == "produce, 10.0 MB/s");
+                .find(|row| row.metric == metric && row.phase == "produce, 10.0 MB/s");
             row.and_then(|row| row.cells[0].as_ref())
                 .map(|cell| cell.values.len())
         };

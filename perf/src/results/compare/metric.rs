@@ -1,4 +1,4 @@
-//! What is compared, and which way is better.
+//! The metrics of a comparison, and whether higher or lower is better for each.
 
 use std::fmt;
 
@@ -20,7 +20,7 @@ pub enum Metric {
     BrokerCpu,
     ClientCpu,
     WriteFactor,
-    /// Reading what is in memory, or from the start of the log.
+    /// The rate of a read benchmark, from memory or from the log start.
     Fetch,
     Commits,
     CommitP99,
@@ -86,7 +86,7 @@ impl Metric {
         )
     }
 
-    /// By how much `value` is worse than `base`, as a share of it; negative if it is better.
+    /// How much worse `value` is than `base`, as a fraction of `base`. Negative if `value` is better.
     pub fn worse_by(self, base: f64, value: f64) -> f64 {
         let change = value / base - 1.0;
         if self.more_is_better() {
@@ -109,7 +109,7 @@ impl fmt::Display for Metric {
     }
 }
 
-/// `p99:10%`: more than that much worse is a failure.
+/// A `--fail-on` bound such as `p99:10%`: the comparison fails if the metric is worse by more than that.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FailOn {
     pub metric: Metric,

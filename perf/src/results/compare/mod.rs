@@ -1,8 +1,7 @@
-//! Runs side by side: every metric, its difference, and whether that is more than the runs of one side differ among
-//! themselves.
+//! Compares runs: for every metric, the difference between the sides, and whether it exceeds the spread between the runs of one side.
 //!
-//! Owns: reading reports back, the metrics that compare, the verdict, how it is shown. Must never know: how they were
-//! measured. A report that another version wrote, or a run that is not valid, is refused.
+//! This module reads stored reports, and judges and renders their metrics. It does not know how they were measured. It rejects invalid runs
+//! and reports of another schema version.
 
 mod answer;
 mod chart;

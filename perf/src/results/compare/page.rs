@@ -1,4 +1,4 @@
-//! The comparison as a page, or as a part of one.
+//! Renders the comparison as an HTML page or as part of a page.
 
 use maud::{Markup, PreEscaped, html};
 
@@ -65,8 +65,8 @@ pub fn ratio_tables(comparison: &Comparison) -> Markup {
                     @if side > 0 { th { (letter(side)) "/A" } }
                 }
             }
-            @for step in comparison.rows.chunk_by(|one, other| one.stretch == other.stretch) {
-                tr { td class="step" colspan=(2 * comparison.sides.len()) { (step[0].stretch) } }
+            @for step in comparison.rows.chunk_by(|one, other| one.phase == other.phase) {
+                tr { td class="step" colspan=(2 * comparison.sides.len()) { (step[0].phase) } }
                 @for row in step { (table_row(row)) }
             }
         } }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// Two runs that happen to be alike say little about how far runs lie apart.
+/// Two runs can agree by chance, so a spread needs at least three.
 pub const SPREAD_RUNS_MIN: usize = 3;
 
 /// One value for each run.
@@ -68,7 +68,7 @@ impl Sample {
         self.values.iter().copied().fold(f64::MIN, f64::max)
     }
 
-    /// How far the runs lie apart, as a share of the median; None of fewer than three, which do not tell.
+    /// The range of the values as a fraction of their median. None with fewer than three runs.
     pub fn spread(&self) -> Option<f64> {
         (self.values.len() >= SPREAD_RUNS_MIN).then(|| (self.max() - self.min()) / self.median())
     }

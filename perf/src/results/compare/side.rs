@@ -1,4 +1,4 @@
-//! One side of a comparison: a run, or several runs of the same load whose medians stand for it.
+//! One side of a comparison: one run, or the medians of several runs of the same load.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,9 +13,9 @@ use crate::input::quantity::Bytes;
 use crate::results::collection::{COMMITS, UNIT_COSTS};
 use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
-/// Where a metric was measured: the steps of a run by their place, and its reads by their kind.
+/// The phase in which a metric was measured: a step, by index, or a read, by kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stretch {
+pub enum Phase {
     Step(usize),
     Read(String),
     /// A part of a report of `unit-costs` or `commits`.
@@ -37,13 +37,13 @@ const DISK_WRITE_RATES: [&str; 3] = [
     "/baseline_after/disk/measured/sustained_write/mb_per_s",
 ];
 
-pub type Key = (Stretch, Metric);
+pub type Key = (Phase, Metric);
 
 pub struct Side {
     pub name: String,
     pub run_count: usize,
     pub samples: BTreeMap<Key, Sample>,
-    /// What was offered in each step, as the report says it.
+    /// The offered rate of each step, as written in the report.
     pub rates: Vec<String>,
     /// Runs and steps that are not in the samples, and why.
     pub left_out: Vec<String>,
@@ -56,11 +56,11 @@ pub struct Side {
     limits: BTreeMap<usize, BTreeMap<LimitKind, usize>>,
     /// The pair of the run that is being added, if the sides ran in alternation.
     pair: Option<u32>,
-    /// What the side's own runs are unlike each other in.
+    /// The conditions in which this side's runs differ from each other.
     pub unlike: Vec<Unlike>,
-    /// What must be the same for figures to compare, from the first run.
+    /// The first run's conditions, which must match for results to be comparable.
     conditions: BTreeMap<&'static str, Value>,
-    /// Where the first run was read from.
+    /// The path of the first run's report.
     first: PathBuf,
 }
 
@@ -72,7 +72,7 @@ pub struct Unlike {
     pub disparity: Disparity,
 }
 
-/// What is compared with nothing else than itself: the name that a reader knows, and where it stands in a report.
+/// The conditions that must match between runs. Each has a display name and a JSON pointer into the report.
 const CONDITIONS: [(&str, &str); 25] = [
     ("CPU model", "/provenance/machine/cpu_model"),
     ("cores", "/provenance/machine/cores"),
@@ -166,7 +166,7 @@ impl Side {
     fn add_unit_costs(&mut self, report: &StoredReport) {
         let list = |pointer| report.at(pointer).as_array().into_iter().flatten();
         for run in list("/stretches") {
-            let stretch = Stretch::Named(run["name"].as_str().unwrap_or_default().to_owned());
+            let phase = Phase::Named(run["name"].as_str().unwrap_or_default().to_owned());
             let (rate, cores) = (
                 run["produced_mb_per_s"].as_f64(),
                 run["broker_cores"].as_f64(),
@@ -175,14 +175,14 @@ impl Side {
                 .filter(|rate| *rate > 0.0)
                 .zip(cores)
                 .map(|(rate, cores)| cores / rate * 1e3);
-            self.add(&stretch, Metric::Throughput, rate);
-            self.add(&stretch, Metric::BrokerCpu, cost);
+            self.add(&phase, Metric::Throughput, rate);
+            self.add(&phase, Metric::BrokerCpu, cost);
         }
         for row in list("/write_factors") {
             let size = Bytes(row["batch_bytes"].as_u64().unwrap_or(0));
-            let stretch = Stretch::Named(format!("write factor: batches of {size}"));
+            let phase = Phase::Named(format!("write factor: batches of {size}"));
             self.add(
-                &stretch,
+                &phase,
                 Metric::WriteFactor,
                 row["written_per_byte"].as_f64(),
             );
@@ -190,45 +190,45 @@ impl Side {
     }
 
     fn add_commits(&mut self, report: &StoredReport) {
-        let stretch = Stretch::Named("offset commits".to_owned());
+        let phase = Phase::Named("offset commits".to_owned());
         self.add(
-            &stretch,
+            &phase,
             Metric::Commits,
             report.at("/commits_per_s").as_f64(),
         );
         self.add(
-            &stretch,
+            &phase,
             Metric::CommitP99,
             report.at("/latency/p99_ms").as_f64(),
         );
     }
 
     fn add_run(&mut self, report: &StoredReport) -> Result<(), StoredError> {
-        let figures: Figures = report.fields()?;
-        if self.rates.len() < figures.steps.len() {
-            // A search has more steps than it was asked for; they are called by what they really offered.
-            let asked = figures.workload.producer_rates;
-            self.rates = match asked.len() == figures.steps.len() {
+        let stored: StoredResults = report.fields()?;
+        if self.rates.len() < stored.steps.len() {
+            // A search's steps do not match the requested rates, so they are named by the rates that they offered.
+            let asked = stored.workload.producer_rates;
+            self.rates = match asked.len() == stored.steps.len() {
                 true => asked,
-                false => figures.steps.iter().map(|step| step.rate.clone()).collect(),
+                false => stored.steps.iter().map(|step| step.rate.clone()).collect(),
             };
         }
         let subscriptions = checks::subscriptions(report.at(""));
-        for (number, step) in figures.steps.iter().enumerate() {
+        for (number, step) in stored.steps.iter().enumerate() {
             self.add_step(number, step);
             let consumed = subscriptions.map(|count| step.consumed_mb_per_s / count);
-            self.add(&Stretch::Step(number), Metric::Consumed, consumed);
+            self.add(&Phase::Step(number), Metric::Consumed, consumed);
         }
         self.add_checks(report);
         self.add(
-            &Stretch::Baseline,
+            &Phase::Baseline,
             Metric::DiskWrite,
             disk_write_mb_per_s(report),
         );
-        for read in &figures.reads {
-            let stretch = Stretch::Read(read.kind.clone());
-            self.add(&stretch, Metric::Fetch, Some(read.mb_per_s));
-            self.add(&stretch, Metric::BrokerCpu, read.cpu.broker_cpu_s_per_gb);
+        for read in &stored.reads {
+            let phase = Phase::Read(read.kind.clone());
+            self.add(&phase, Metric::Fetch, Some(read.mb_per_s));
+            self.add(&phase, Metric::BrokerCpu, read.cpu.broker_cpu_s_per_gb);
         }
         Ok(())
     }
@@ -257,7 +257,7 @@ impl Side {
 
     pub fn checks(&self) -> Vec<StepChecks> {
         let steps = self.tallies.iter().map(|(step, tallies)| StepChecks {
-            stretch: self.name_of(&Stretch::Step(*step)),
+            phase: self.name_of(&Phase::Step(*step)),
             tallies: tallies.clone(),
             limits: self.limits.get(step).cloned().unwrap_or_default(),
         });
@@ -265,21 +265,21 @@ impl Side {
     }
 
     fn add_step(&mut self, number: usize, step: &StoredStep) {
-        let stretch = Stretch::Step(number);
-        self.add(&stretch, Metric::Throughput, Some(step.acked_mb_per_s));
-        self.add(&stretch, Metric::BrokerCpu, step.cpu.broker_cpu_s_per_gb);
-        self.add(&stretch, Metric::ClientCpu, step.cpu.client_cpu_s_per_gb);
-        self.add(&stretch, Metric::WriteFactor, step.write_factor);
+        let phase = Phase::Step(number);
+        self.add(&phase, Metric::Throughput, Some(step.acked_mb_per_s));
+        self.add(&phase, Metric::BrokerCpu, step.cpu.broker_cpu_s_per_gb);
+        self.add(&phase, Metric::ClientCpu, step.cpu.client_cpu_s_per_gb);
+        self.add(&phase, Metric::WriteFactor, step.write_factor);
         if let Some(transactions) = &step.transactions {
-            self.add(&stretch, Metric::Commits, Some(transactions.commits_per_s));
+            self.add(&phase, Metric::Commits, Some(transactions.commits_per_s));
             let latency = transactions.commit_latency.as_ref();
             self.add(
-                &stretch,
+                &phase,
                 Metric::CommitP99,
                 latency.map(|latency| latency.p99_ms),
             );
         }
-        // A closed loop hides the waiting, so its latency is compared with nothing.
+        // A closed loop hides queueing delay, so its latency is not compared.
         let (Some(latency), Some(_open)) = (&step.publish_latency, step.offered_mb_per_s) else {
             return;
         };
@@ -301,42 +301,42 @@ impl Side {
             }
             self.lagged.push(note);
         }
-        self.add(&stretch, Metric::P50, Some(latency.p50_ms));
-        self.add(&stretch, Metric::P90, Some(latency.p90_ms));
-        self.add(&stretch, Metric::P99, Some(latency.p99_ms));
-        self.add(&stretch, Metric::P999, Some(latency.p999_ms));
-        self.add(&stretch, Metric::Max, Some(latency.max_ms));
+        self.add(&phase, Metric::P50, Some(latency.p50_ms));
+        self.add(&phase, Metric::P90, Some(latency.p90_ms));
+        self.add(&phase, Metric::P99, Some(latency.p99_ms));
+        self.add(&phase, Metric::P999, Some(latency.p999_ms));
+        self.add(&phase, Metric::Max, Some(latency.max_ms));
         let end_to_end = step.end_to_end_latency.as_ref();
         self.add(
-            &stretch,
+            &phase,
             Metric::EndToEndP50,
             end_to_end.map(|it| it.p50_ms),
         );
         self.add(
-            &stretch,
+            &phase,
             Metric::EndToEndP99,
             end_to_end.map(|it| it.p99_ms),
         );
     }
 
-    fn add(&mut self, stretch: &Stretch, metric: Metric, value: Option<f64>) {
-        // Zero is what was not measured; nothing is a share of it.
+    fn add(&mut self, phase: &Phase, metric: Metric, value: Option<f64>) {
+        // Zero means not measured, and cannot be the base of a ratio.
         if let Some(value) = value.filter(|value| *value > 0.0) {
-            let key = (stretch.clone(), metric);
+            let key = (phase.clone(), metric);
             self.samples.entry(key).or_default().push(value, self.pair);
         }
     }
 
-    /// How the side's reports call a stretch.
-    pub fn name_of(&self, stretch: &Stretch) -> String {
-        match stretch {
-            Stretch::Step(number) => match self.rates.get(*number) {
+    /// The name of a step or read in this side's reports.
+    pub fn name_of(&self, phase: &Phase) -> String {
+        match phase {
+            Phase::Step(number) => match self.rates.get(*number) {
                 Some(rate) => format!("produce, {rate}"),
                 None => format!("produce {}", number + 1),
             },
-            Stretch::Read(kind) => format!("fetch, {kind}"),
-            Stretch::Named(name) => name.clone(),
-            Stretch::Baseline => "without a broker".to_owned(),
+            Phase::Read(kind) => format!("fetch, {kind}"),
+            Phase::Named(name) => name.clone(),
+            Phase::Baseline => "without a broker".to_owned(),
         }
     }
 
@@ -389,7 +389,7 @@ pub struct Disparity {
     pub values: [String; 2],
 }
 
-/// Of a condition that has several parts, only the parts that differ.
+/// For a condition with several parts, returns only the parts that differ.
 fn disparities(name: &str, one: &Value, other: &Value) -> Vec<Disparity> {
     if one == other {
         return Vec::new();
@@ -413,7 +413,7 @@ fn disparities(name: &str, one: &Value, other: &Value) -> Vec<Disparity> {
 }
 
 #[derive(Deserialize)]
-struct Figures {
+struct StoredResults {
     workload: StoredWorkload,
     steps: Vec<StoredStep>,
     reads: Vec<StoredRead>,
@@ -481,17 +481,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_condition_with_parts_only_those_that_differ_are_told() {
+    fn only_the_differing_parts_of_a_condition_are_reported() {
         let (one, other) = (json!({"a": 1, "b": "x"}), json!({"a": 1, "b": "y"}));
-        let told = disparities("durability", &one, &other);
+        let differences = disparities("durability", &one, &other);
         let expected = Disparity {
             what: "durability: b".to_owned(),
             values: ["x".to_owned(), "y".to_owned()],
         };
-        assert_eq!(told, [expected]);
+        assert_eq!(differences, [expected]);
         let more = json!({"a": 1, "b": "x", "c": 2});
-        let told = disparities("durability", &one, &more);
-        assert_eq!(told[0].what, "durability: c");
+        let differences = disparities("durability", &one, &more);
+        assert_eq!(differences[0].what, "durability: c");
         assert!(disparities("cores", &json!(2), &json!(2)).is_empty());
     }
 }

@@ -10,7 +10,7 @@ pub fn text(comparison: &Comparison, columns: Columns) -> String {
     let mut head = String::new();
     write_head(&mut head, comparison).expect("writing to a string does not fail");
     let first = [Column::Name, Column::Name, Column::Range];
-    let other = [Column::Range, Column::Figure, Column::Prose];
+    let other = [Column::Range, Column::Number, Column::Prose];
     let others = comparison.sides.iter().skip(1).flat_map(|_| other);
     let laid_out: Vec<Column> = first.into_iter().chain(others).collect();
     let table = columns.table(&laid_out, rows(comparison));
@@ -41,7 +41,7 @@ fn write_head(out: &mut String, comparison: &Comparison) -> std::fmt::Result {
     writeln!(out)
 }
 
-/// Each stretch by its name, then its metrics: the first side's value, and for each other side value, ratio and verdict.
+/// Each step or read gets a heading, then a row per metric: the first side's value, and each other side's value, ratio and verdict.
 fn rows(comparison: &Comparison) -> Vec<Vec<String>> {
     let mut head = vec![String::new(), "unit".to_owned(), letter(0)];
     for side in 1..comparison.sides.len() {
@@ -50,8 +50,8 @@ fn rows(comparison: &Comparison) -> Vec<Vec<String>> {
     let mut rows = vec![head];
     let mut last = None;
     for row in &comparison.rows {
-        if last.replace(&row.stretch) != Some(&row.stretch) {
-            rows.push(vec![row.stretch.clone()]);
+        if last.replace(&row.phase) != Some(&row.phase) {
+            rows.push(vec![row.phase.clone()]);
         }
         let mut line = vec![format!("  {}", row.metric), row.unit.to_owned()];
         for (side, cell) in row.cells.iter().enumerate() {
@@ -86,7 +86,7 @@ fn against_first(cell: &Option<Cell>) -> [String; 2] {
     }
 }
 
-/// A, B, C ...; numbers beyond the alphabet.
+/// Labels the sides A, B, C and so on, and with numbers after Z.
 pub fn letter(side: usize) -> String {
     match u8::try_from(side).ok().filter(|side| *side < 26) {
         Some(side) => char::from(b'A' + side).to_string(),

@@ -1,4 +1,4 @@
-//! What became of a step's backlog, for a reader.
+//! The backlog section of the text report.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use super::{BacklogReport, Loop, StepReport, number};
 use crate::output::columns::{Column, Columns};
 use crate::probe::histogram::LatencySummary;
 
-/// One sentence.
+/// Summarizes the backlog in one sentence.
 pub fn sentence(step: &StepReport, backlog: &BacklogReport) -> String {
     let rate = step.rate;
     let size = number(backlog.asked_gb);
@@ -48,7 +48,7 @@ pub const QUANTILES: [(&str, Quantile); 4] = [
     ("max", |latency| latency.max_ms),
 ];
 
-/// The sentence, and each stage with its latency; that of a closed loop is left out, for it would be compared.
+/// Writes the summary and each stage. A closed loop's latency is omitted, because it is not comparable.
 pub fn write(out: &mut String, step: &StepReport, columns: Columns) -> std::fmt::Result {
     let Some(backlog) = &step.backlog else {
         return Ok(());
@@ -57,21 +57,21 @@ pub fn write(out: &mut String, step: &StepReport, columns: Columns) -> std::fmt:
     let head = ["  stage", "s", "produced MB/s", "consumed MB/s"].map(str::to_owned);
     let quantiles = QUANTILES.iter().map(|(name, _)| format!("{name} ms"));
     let mut rows = vec![head.into_iter().chain(quantiles).collect()];
-    for stretch in &backlog.stretches {
+    for stage_report in &backlog.stages {
         let mut row = vec![
-            format!("  {}", stretch.stage.name()),
-            number(stretch.seconds),
-            number(stretch.acked_mb_per_s),
-            number(stretch.consumed_mb_per_s),
+            format!("  {}", stage_report.stage.name()),
+            number(stage_report.seconds),
+            number(stage_report.acked_mb_per_s),
+            number(stage_report.consumed_mb_per_s),
         ];
-        let latency = stretch.publish_latency.filter(|_| step.load == Loop::Open);
+        let latency = stage_report.publish_latency.filter(|_| step.load == Loop::Open);
         row.extend(QUANTILES.iter().map(|(_, quantile)| {
             latency.map_or_else(|| "-".to_owned(), |it| number(quantile(&it)))
         }));
         rows.push(row);
     }
-    let figures = [Column::Figure; 3 + QUANTILES.len()];
-    let laid_out: Vec<Column> = std::iter::once(Column::Name).chain(figures).collect();
+    let numbers = [Column::Number; 3 + QUANTILES.len()];
+    let laid_out: Vec<Column> = std::iter::once(Column::Name).chain(numbers).collect();
     write!(out, "{}", columns.table(&laid_out, rows))
 }
 
@@ -79,10 +79,10 @@ pub fn write(out: &mut String, step: &StepReport, columns: Columns) -> std::fmt:
 mod tests {
     use super::*;
     use crate::load::load_stage::LoadStage;
-    use crate::results::report::{StretchReport, sample};
+    use crate::results::report::{StageReport, sample};
 
     fn drained() -> BacklogReport {
-        let stretch = |stage, seconds, consumed_mb_per_s| StretchReport {
+        let stage_report = |stage, seconds, consumed_mb_per_s| StageReport {
             stage,
             at_s: 2.0,
             seconds,
@@ -98,9 +98,9 @@ mod tests {
             drain_s: Some(2.5),
             drain_mb_per_s: Some(850.0),
             given_up_gb: None,
-            stretches: vec![
-                stretch(LoadStage::Building, 40.0, 0.0),
-                stretch(LoadStage::Draining, 2.5, 850.0),
+            stages: vec![
+                stage_report(LoadStage::Building, 40.0, 0.0),
+                stage_report(LoadStage::Draining, 2.5, 850.0),
             ],
         }
     }

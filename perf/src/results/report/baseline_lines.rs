@@ -1,4 +1,4 @@
-//! What the machine did without the broker, in lines of text.
+//! Formats the baselines as lines of text.
 
 use std::fmt::{self, Display, Formatter};
 

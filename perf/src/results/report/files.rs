@@ -1,4 +1,4 @@
-//! A report on disk: JSON for programs, text for people, raw histograms for whoever doubts the percentiles.
+//! Writes a report to disk: JSON for programs, text and HTML for people, and raw histograms for checking the percentiles.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -32,12 +32,12 @@ pub struct RawHistogram {
 }
 
 impl RawHistogram {
-    /// The tag of what step `step` measured under `name`; steps count from 0.
+    /// The tag of a step's histogram. Steps count from 0.
     pub fn tag_of(step: usize, name: &str) -> String {
         format!("step{step}-{name}")
     }
 
-    /// The same of a search's try.
+    /// The tag of a search trial's histogram.
     pub fn tag_of_try(number: usize, name: &str) -> String {
         format!("try{number}-{name}")
     }
@@ -71,7 +71,7 @@ pub enum OccupiedError {
     Io { path: PathBuf, source: io::Error },
 }
 
-/// Whether a report can go there without writing over anything: the directory is not there, or empty.
+/// Checks that the directory is missing or empty, so that the report overwrites nothing.
 pub fn check_free(directory: &Path) -> Result<(), OccupiedError> {
     match fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
         Ok(false) => Ok(()),
@@ -84,7 +84,7 @@ pub fn check_free(directory: &Path) -> Result<(), OccupiedError> {
     }
 }
 
-/// `results/<date>-<name>` from where the tool was started, or with a number behind it if that is there already; the date is UTC's.
+/// `results/<UTC date>-<name>` in the working directory, with a number suffix if that already exists.
 pub fn default_directory(name: &str) -> PathBuf {
     let date = jiff::Timestamp::now().strftime("%Y-%m-%d");
     let first = format!("results/{date}-{name}");
@@ -115,7 +115,7 @@ pub fn make_directory(directory: &Path) -> Result<(), WriteError> {
     })
 }
 
-/// Writes `report.json`, `report.txt` and `report.html`, whatever they are about.
+/// Writes `report.json`, `report.txt` and `report.html` for any kind of report.
 pub fn write_files(
     report: &impl serde::Serialize,
     text: &str,
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_goes_only_where_nothing_is() {
+    fn a_report_is_written_only_to_a_new_or_empty_directory() {
         let folder = tempfile::tempdir().expect("a directory");
         assert!(check_free(folder.path()).is_ok());
         assert!(check_free(&folder.path().join("new")).is_ok());

@@ -9,26 +9,26 @@ use crate::load::consumer::group::Consumption;
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 
-/// Of all groups together.
+/// The results of all groups together.
 #[derive(Clone, Debug, Serialize)]
 pub struct GroupsReport {
     pub groups: usize,
     pub members: usize,
-    /// That a member had at the end: the least and the most.
+    /// The smallest and largest assignment at the end of the step.
     pub partitions_per_member_min: usize,
     pub partitions_per_member_max: usize,
     /// Generations that groups entered during the load.
     pub rebalances: u64,
-    /// From when a member gave up its partitions to when it read again.
+    /// The time from giving up partitions in a rebalance to reading again.
     pub rebalance_pause: Option<LatencySummary>,
-    /// OffsetCommit requests that were confirmed.
+    /// Acknowledged OffsetCommit requests.
     pub commits: u64,
     pub commit_latency: Option<LatencySummary>,
-    /// What became of the records that lie in the log; None if its end is not known.
+    /// Which of the log's records the groups received. None if the log end offsets are unknown.
     pub consumption: Option<Consumption>,
 }
 
-/// How the consumers got their partitions, in words.
+/// Describes how the consumers got their partitions.
 pub fn assignment(protocol: Option<&str>, assignor: &str) -> String {
     match protocol {
         None => "consumers have fixed partitions and commit no offsets".to_owned(),
@@ -68,7 +68,7 @@ pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     )
 }
 
-/// Behind the audit of what the log holds.
+/// Writes the groups' consumption, which follows the log's audit in the report.
 pub fn write_consumption(out: &mut String, report: &Report) -> std::fmt::Result {
     let has_groups = report.steps.iter().any(|step| step.groups.is_some());
     match &report.audit.consumption {

@@ -1,4 +1,4 @@
-//! The few figures that are quoted, each beside what the machine could do in the same minutes.
+//! The headline results, each with the machine's baseline from the same run.
 
 use serde::Serialize;
 
@@ -7,31 +7,31 @@ use crate::baseline::Baseline;
 use crate::baseline::null_load::NullLoadBaseline;
 use crate::probe::histogram::LatencySummary;
 
-/// The same requests to a broker that keeps nothing.
+/// The baseline of the same requests against the null broker.
 const NULL_BROKER: &str = "null broker, same requests";
 
-/// What a broker that only wrote would take.
+/// The baseline latency of a broker that did nothing but write.
 const APPEND: &str = "a 16 KiB disk append";
 
-/// What a stretch reached is called by the stretch itself in `what`.
+/// For throughput, `what` holds only the name of the step or read, without this word.
 const THROUGHPUT: &str = "throughput";
 
-/// Programs look figures up by `what`, so JSON keeps this name. Readers see "concurrent replay".
+/// Programs look results up by `what`, so JSON keeps this name. Readers see "concurrent replay".
 const REPLAY: &str = "replay beside it";
 const BROKER_CPU: &str = "broker CPU";
 const BROKER_CPU_BEYOND: &str = "broker CPU beyond the null broker";
 
 type Quantile = fn(&LatencySummary) -> f64;
 
-/// A figure and what it is measured against. A bare figure of a shared machine says little.
+/// A result and its baseline. On a shared machine, a result alone says little.
 #[derive(Clone, Debug, Serialize)]
 pub struct Ratio {
     pub what: String,
-    /// The step or read, and what of it: `what` in two parts.
+    /// The two parts of `what`: the step or read, and the metric.
     #[serde(skip)]
-    pub stretch: String,
+    pub phase: String,
     #[serde(skip)]
-    pub figure: String,
+    pub metric: String,
     pub value: f64,
     pub unit: &'static str,
     pub baseline: Option<f64>,
@@ -40,22 +40,22 @@ pub struct Ratio {
 }
 
 impl Ratio {
-    /// What a stretch reached.
+    /// The throughput of a step or read.
     fn throughput(
-        stretch: &str,
+        phase: &str,
         value: f64,
         baseline_name: &'static str,
         baseline: Option<f64>,
     ) -> Self {
         Self {
-            what: stretch.to_owned(),
-            ..Self::new(stretch, THROUGHPUT, value, "MB/s", baseline_name, baseline)
+            what: phase.to_owned(),
+            ..Self::new(phase, THROUGHPUT, value, "MB/s", baseline_name, baseline)
         }
     }
 
     fn new(
-        stretch: &str,
-        figure: &str,
+        phase: &str,
+        metric: &str,
         value: f64,
         unit: &'static str,
         baseline_name: &'static str,
@@ -65,9 +65,9 @@ impl Ratio {
             .filter(|baseline| *baseline > 0.0)
             .map(|baseline| value / baseline);
         Self {
-            what: format!("{stretch}: {figure}"),
-            stretch: stretch.to_owned(),
-            figure: figure.replace(REPLAY, "concurrent replay"),
+            what: format!("{phase}: {metric}"),
+            phase: phase.to_owned(),
+            metric: metric.replace(REPLAY, "concurrent replay"),
             value,
             unit,
             baseline,
@@ -86,7 +86,7 @@ impl Ratio {
         }
     }
 
-    /// How many times the baseline, and the baseline in words; None where it was not measured.
+    /// The ratio to the baseline, and a description of the baseline. None if the baseline was not measured.
     pub fn against(&self) -> Option<(f64, String)> {
         let (ratio, baseline) = self.ratio.zip(self.baseline)?;
         let against = format!(
@@ -101,24 +101,25 @@ impl Ratio {
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Headline {
-    pub figures: Vec<Ratio>,
+    #[serde(rename = "figures")]
+    pub results: Vec<Ratio>,
     /// How much the disk's write baseline changed over the run: 0.1 is 10 % faster afterwards.
     pub disk_drift: Option<f64>,
     pub network_drift: Option<f64>,
 }
 
-/// The mean of a baseline before and after; one of them if only one was taken.
+/// Averages the baselines from before and after the load, or uses the only one that exists.
 struct Baselines<'a> {
     before: Option<&'a Baseline>,
     after: Option<&'a Baseline>,
 }
 
 impl Baselines<'_> {
-    fn mean(&self, figure: impl Fn(&Baseline) -> Option<f64>) -> Option<f64> {
+    fn mean(&self, metric: impl Fn(&Baseline) -> Option<f64>) -> Option<f64> {
         let taken: Vec<f64> = [self.before, self.after]
             .into_iter()
             .flatten()
-            .filter_map(figure)
+            .filter_map(metric)
             .collect();
         (!taken.is_empty()).then(|| taken.iter().sum::<f64>() / taken.len() as f64)
     }
@@ -134,8 +135,8 @@ impl Baselines<'_> {
         }
     }
 
-    fn drift(&self, figure: impl Fn(&Baseline) -> Option<f64>) -> Option<f64> {
-        let (before, after) = (figure(self.before?)?, figure(self.after?)?);
+    fn drift(&self, metric: impl Fn(&Baseline) -> Option<f64>) -> Option<f64> {
+        let (before, after) = (metric(self.before?)?, metric(self.after?)?);
         (before > 0.0).then(|| after / before - 1.0)
     }
 }
@@ -152,28 +153,28 @@ fn loopback(baseline: &Baseline) -> Option<f64> {
         .map(|rate| rate.mb_per_s)
 }
 
-/// A figure among the others of a report.
+/// One row of the headline table.
 pub struct HeadlineRow<'a> {
-    /// Of the first figure of a step or read.
-    pub stretch: Option<&'a str>,
-    /// None: the figure above, against another baseline. What the figure above is the begin of is not said again.
-    pub figure: Option<String>,
+    /// The name of the step or read, only in its first row.
+    pub phase: Option<&'a str>,
+    /// The metric's name, without a prefix that repeats the previous row's name. None: the previous metric against another baseline.
+    pub metric: Option<String>,
     pub ratio: &'a Ratio,
 }
 
 impl Headline {
-    /// For a reader: each step or read by its name, then its figures, each of them once.
+    /// The rows for display, grouped by step or read, without repeated names.
     pub fn rows(&self) -> impl Iterator<Item = HeadlineRow<'_>> {
-        let above = std::iter::once(None).chain(self.figures.iter().map(Some));
-        self.figures.iter().zip(above).map(|(ratio, above)| {
-            let above = above.filter(|above| above.stretch == ratio.stretch);
+        let above = std::iter::once(None).chain(self.results.iter().map(Some));
+        self.results.iter().zip(above).map(|(ratio, above)| {
+            let above = above.filter(|above| above.phase == ratio.phase);
             let rest = above
-                .and_then(|above| ratio.figure.strip_prefix(&above.figure))
+                .and_then(|above| ratio.metric.strip_prefix(&above.metric))
                 .filter(|rest| rest.is_empty() || rest.starts_with(' '));
             HeadlineRow {
-                stretch: above.is_none().then_some(&ratio.stretch),
-                figure: match rest {
-                    None => Some(ratio.figure.clone()),
+                phase: above.is_none().then_some(&ratio.phase),
+                metric: match rest {
+                    None => Some(ratio.metric.clone()),
                     Some("") => None,
                     Some(rest) => Some(format!(" {rest}")),
                 },
@@ -206,15 +207,15 @@ impl Headline {
                 wake_up.map(quantile)
             })
         };
-        let null_broker = |figure: fn(&NullLoadBaseline) -> f64| {
-            baselines.mean(|baseline| baseline.null_load().map(figure))
+        let null_broker = |metric: fn(&NullLoadBaseline) -> f64| {
+            baselines.mean(|baseline| baseline.null_load().map(metric))
         };
         let null_cost = null_broker(|null| null.null_broker_cpu_s_per_gb);
-        let mut figures = Vec::new();
+        let mut results = Vec::new();
         if let Some(search) = search
             && let Some(found_mb_per_s) = search.found_mb_per_s
         {
-            figures.push(Ratio::throughput(
+            results.push(Ratio::throughput(
                 &search.title(),
                 found_mb_per_s,
                 baselines.disk_write_name(),
@@ -223,7 +224,7 @@ impl Headline {
         }
         for step in steps {
             let name = format!("produce, {}", step.rate);
-            figures.push(match step.offered_mb_per_s {
+            results.push(match step.offered_mb_per_s {
                 Some(offered) => {
                     Ratio::throughput(&name, step.acked_mb_per_s, "offered", Some(offered))
                 }
@@ -235,14 +236,14 @@ impl Headline {
                 ),
             });
             if step.load == Loop::Closed {
-                figures.push(Ratio::throughput(
+                results.push(Ratio::throughput(
                     &name,
                     step.acked_mb_per_s,
                     NULL_BROKER,
                     null_broker(|null| null.mb_per_s),
                 ));
             }
-            // A closed loop's latency is left out: it would be compared.
+            // A closed loop's latency is omitted, because it is not comparable.
             if let (Loop::Open, Some(latency)) = (step.load, &step.publish_latency) {
                 let quantiles: [(&str, Quantile); 5] = [
                     ("p50", |of| of.p50_ms),
@@ -252,12 +253,12 @@ impl Headline {
                     ("max", |of| of.max_ms),
                 ];
                 for (quantile, of) in quantiles {
-                    let figure = format!("latency {quantile}");
+                    let metric = format!("latency {quantile}");
                     let (value, baseline) = (of(latency), append(of));
-                    figures.push(Ratio::new(&name, &figure, value, "ms", APPEND, baseline));
+                    results.push(Ratio::new(&name, &metric, value, "ms", APPEND, baseline));
                 }
                 if let Some(lag) = &step.generator.lag {
-                    figures.push(Ratio::new(
+                    results.push(Ratio::new(
                         &name,
                         "generator lag p99",
                         lag.p99_ms,
@@ -277,7 +278,7 @@ impl Headline {
             for (what, mb_per_s) in beside {
                 if let Some(mb_per_s) = mb_per_s {
                     let one_stream = baselines.mean(loopback);
-                    figures.push(Ratio::new(
+                    results.push(Ratio::new(
                         &name,
                         what,
                         mb_per_s,
@@ -288,9 +289,9 @@ impl Headline {
                 }
             }
             let wire = ("loopback, both ends", wire_cpu);
-            let mut cpu = |figure: &str, cost: Option<f64>, (against, baseline)| {
+            let mut cpu = |metric: &str, cost: Option<f64>, (against, baseline)| {
                 if let Some(cost) = cost {
-                    figures.push(Ratio::new(&name, figure, cost, "s/GB", against, baseline));
+                    results.push(Ratio::new(&name, metric, cost, "s/GB", against, baseline));
                 }
             };
             let (broker, client) = (step.cpu.broker_cpu_s_per_gb, step.cpu.client_cpu_s_per_gb);
@@ -298,7 +299,7 @@ impl Headline {
             cpu(BROKER_CPU, broker, wire);
             let beyond = broker.zip(null_cost).map(|(cost, null)| cost - null);
             cpu(BROKER_CPU_BEYOND, beyond, (NULL_BROKER, null_cost));
-            // Two baselines of one figure stand below each other.
+            // Keep the two baselines of one metric in adjacent rows.
             cpu("client CPU", client, wire);
             if null_client.is_some() {
                 cpu(
@@ -329,14 +330,14 @@ impl Headline {
                     )
                 }
             };
-            figures.push(Ratio::throughput(
+            results.push(Ratio::throughput(
                 &name,
                 read.mb_per_s,
                 baseline_name,
                 baseline,
             ));
             if let Some(cost) = read.cpu.broker_cpu_s_per_gb {
-                figures.push(Ratio::new(
+                results.push(Ratio::new(
                     &name,
                     BROKER_CPU,
                     cost,
@@ -347,7 +348,7 @@ impl Headline {
             }
         }
         Self {
-            figures,
+            results,
             disk_drift: baselines.drift(disk_write),
             network_drift: baselines.drift(loopback),
         }
@@ -366,12 +367,12 @@ mod tests {
     }
 
     #[test]
-    fn each_figure_stands_once_with_all_its_baselines_below_it() {
+    fn each_metric_is_named_once_above_all_its_baselines() {
         let cpu =
-            |figure, against| Ratio::new("produce, max", figure, 2.0, "s/GB", against, Some(1.0));
-        let latency = |figure| Ratio::new("produce, 1.0 MB/s", figure, 3.0, "ms", APPEND, None);
+            |metric, against| Ratio::new("produce, max", metric, 2.0, "s/GB", against, Some(1.0));
+        let latency = |metric| Ratio::new("produce, 1.0 MB/s", metric, 3.0, "ms", APPEND, None);
         let headline = Headline {
-            figures: vec![
+            results: vec![
                 Ratio::throughput("produce, max", 90.0, "disk", Some(100.0)),
                 Ratio::throughput("produce, max", 90.0, NULL_BROKER, Some(900.0)),
                 cpu(BROKER_CPU, "loopback"),
@@ -385,20 +386,20 @@ mod tests {
         };
         let rows: Vec<(Option<&str>, Option<String>)> = headline
             .rows()
-            .map(|row| (row.stretch, row.figure))
+            .map(|row| (row.phase, row.metric))
             .collect();
-        let figure = |text: &str| Some(text.to_owned());
+        let metric = |text: &str| Some(text.to_owned());
         assert_eq!(
             rows,
             [
-                (Some("produce, max"), figure("throughput")),
+                (Some("produce, max"), metric("throughput")),
                 (None, None),
-                (None, figure("broker CPU")),
-                (None, figure("  beyond the null broker")),
-                (None, figure("client CPU")),
+                (None, metric("broker CPU")),
+                (None, metric("  beyond the null broker")),
+                (None, metric("client CPU")),
                 (None, None),
-                (Some("produce, 1.0 MB/s"), figure("latency p99")),
-                (None, figure("latency p99.9")),
+                (Some("produce, 1.0 MB/s"), metric("latency p99")),
+                (None, metric("latency p99.9")),
             ]
         );
     }

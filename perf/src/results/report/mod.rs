@@ -62,9 +62,9 @@ pub const SCHEMA_VERSION: u32 = 1;
 pub struct Report {
     pub schema: &'static str,
     pub schema_version: u32,
-    /// False if the run was ended early; everything that is there was measured.
+    /// False if the run ended early. The values that are present are still valid.
     pub complete: bool,
-    /// What went wrong, if the run ended early by itself.
+    /// The error, if one ended the run early.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
     pub provenance: Provenance,
@@ -75,12 +75,12 @@ pub struct Report {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline_write: Option<SustainedWrite>,
     pub steps: Vec<StepReport>,
-    /// Only where the highest rate that holds was searched.
+    /// Present only for a rate search.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub search: Option<SearchReport>,
     pub reads: Vec<ReadReport>,
     pub audit: AuditReport,
-    /// The figures to quote, each against this run's baseline.
+    /// The main results, each against this run's baseline.
     pub headline: Headline,
     /// What limited the highest rate. `with_limits` fills it in, like those of the steps.
     pub limit: Option<Limit>,
@@ -114,7 +114,7 @@ pub struct WorkloadReport {
     pub group_protocol: Option<&'static str>,
     pub warmup_seconds: f64,
     pub test_duration_seconds: f64,
-    /// What was asked for: a rate of each step, or a search.
+    /// The requested rate of each step, or the search.
     pub producer_rates: Vec<String>,
     /// In units of 2^30 bytes of payload over all subscriptions, as the benchmark counts it.
     #[serde(
@@ -130,7 +130,7 @@ pub struct WorkloadReport {
     pub replay_from: Option<ReplayFrom>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_once: Option<bool>,
-    /// Absent where no driver file was given.
+    /// Absent without a driver file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
     /// What the run applied of `--command-config` and `--command-property`. `rerun` applies them again.
@@ -145,7 +145,7 @@ pub struct WorkloadReport {
     pub durability: Durability,
 }
 
-/// Runs of different durability do not compare.
+/// Runs with different durability are not comparable.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Durability {
     pub acks: i16,
@@ -153,7 +153,7 @@ pub struct Durability {
     pub min_insync_replicas: Option<String>,
     pub flush_messages: Option<String>,
     pub flush_ms: Option<String>,
-    /// Whether an ack waits for an fdatasync; None if the broker does not tell.
+    /// Whether an ack waits for an fdatasync. None if the broker's configs do not show it.
     pub synced_before_ack: Option<bool>,
 }
 
@@ -174,9 +174,9 @@ pub fn shown_config<'a>(name: &str, value: &'a str) -> &'a str {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Loop {
-    /// Records are sent by the clock: latency counts all waiting.
+    /// Records are sent on a fixed schedule, so latency includes all queueing delay.
     Open,
-    /// The next request waits for an answer: latency hides waiting, and only the rate means something.
+    /// Each request waits for an earlier response. Latency then hides queueing delay, so only the rate is meaningful.
     Closed,
 }
 
@@ -185,48 +185,48 @@ pub enum Loop {
 pub struct StepReport {
     pub rate: Rate,
     pub load: Loop,
-    /// Of the measured window, without the warm-up.
+    /// The length of the measured window, without the warm-up.
     pub seconds: f64,
     /// None in a closed loop.
     pub offered_mb_per_s: Option<f64>,
     pub sent_mb_per_s: f64,
-    /// Of whole Produce requests: keys, headers and framing included, after compression.
+    /// The rate of whole Produce requests after compression, including keys, headers and framing.
     pub wire_mb_per_s: f64,
     pub produce_requests_per_s: f64,
     pub acked_mb_per_s: f64,
     pub sent_records_per_s: f64,
     pub acked_records_per_s: f64,
     pub consumed_mb_per_s: f64,
-    /// Answers to the consumers, empty ones included.
+    /// Fetch responses per second, including empty responses.
     pub fetches_per_s: f64,
-    /// From the intended send time to the ack, of the records intended within the window.
+    /// The time from the intended send to the ack, for records intended within the window.
     pub publish_latency: Option<LatencySummary>,
-    /// From the intended send time to the consumer's hand.
+    /// The time from the intended send until a consumer receives the record.
     pub end_to_end_latency: Option<LatencySummary>,
-    /// By how much that may be wrong where different clocks took its two ends. Absent if one clock took both.
+    /// The largest error of the end-to-end latency if producers and consumers use different clocks. Absent with a single clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_to_end_uncertainty_ms: Option<f64>,
-    /// Absent where consumers are in no groups.
+    /// Absent without consumer groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupsReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<transactions::TransactionsReport>,
     pub generator: GeneratorReport,
-    /// Records that failed, by Kafka's name of the error or what else happened, warm-up included.
+    /// Failed records by Kafka error name or other cause, including the warm-up.
     pub errors: BTreeMap<String, u64>,
     pub consumer_errors: BTreeMap<String, u64>,
     /// Offsets that the broker deleted before a consumer reached them, over all subscriptions.
     pub consumer_missed_records: u64,
     /// Requests that consumers repeated while a leader or coordinator moved.
     pub consumer_retries: BTreeMap<String, u64>,
-    /// Records that were sent again, by the reason.
+    /// Retried records, by cause.
     pub resent: BTreeMap<String, u64>,
-    /// Records of the window that never got their turn: the broker did not keep up.
+    /// Records that were due in the window but never sent, because the broker did not keep up.
     pub unsent_records: u64,
-    /// Of record batches as they lie in the log; absent without consumers that replay it.
+    /// The replay consumers' rate, counted in stored batch bytes. Absent without replay consumers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_mb_per_s: Option<f64>,
-    /// Times that such a consumer came to the end.
+    /// How often a replay consumer reached the log end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_passes: Option<u64>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -235,7 +235,7 @@ pub struct StepReport {
     pub backlog: Option<BacklogReport>,
     pub cpu: CpuReport,
     pub limit: Option<Limit>,
-    /// Bytes that all brokers together wrote to disks for each byte of payload that was acked, copies included; None if they do not tell.
+    /// The bytes that all brokers wrote to disk per acknowledged payload byte, including all replicas. None if the disk writes are unknown.
     pub write_amplification: Option<f64>,
     /// With `--write-factor-dir`: bytes that the device wrote per replica and acked payload byte, warm-up and final sync included.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -243,12 +243,12 @@ pub struct StepReport {
     /// The share of the acknowledged records, warm-up included, that the busiest partition got.
     pub busiest_partition_share: f64,
     pub network: NetworkReport,
-    /// When acks stopped, and when errors came.
+    /// The periods without acks or with errors.
     pub outages: Vec<Outage>,
     /// Absent if the rate did not rise within the measured part.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
-    /// What each worker did of it, if workers did.
+    /// Each worker's part of the step. Empty without workers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workers: Vec<WorkerStepReport>,
     pub timeline: Vec<Second>,
@@ -258,22 +258,23 @@ pub struct StepReport {
 #[derive(Clone, Debug, Serialize)]
 pub struct BacklogReport {
     pub asked_gb: f64,
-    /// What was not read when the consumers went on; None: it never was enough.
+    /// The backlog's size when the consumers resumed. None if it never reached the requested size.
     pub built_gb: Option<f64>,
     pub build_s: Option<f64>,
     /// None: it was not drained.
     pub drain_s: Option<f64>,
-    /// What the consumers read while it was drained, and what came meanwhile with it.
+    /// The consumers' rate during the drain, including the records that were produced meanwhile.
     pub drain_mb_per_s: Option<f64>,
-    /// What was not read when it was given up, because at its pace it would have grown or drained for more than a day.
+    /// The backlog's size when the step gave up, because building or draining it would have taken more than a day.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub given_up_gb: Option<f64>,
-    pub stretches: Vec<StretchReport>,
+    #[serde(rename = "stretches")]
+    pub stages: Vec<StageReport>,
 }
 
-/// A step while its backlog was built or drained, or after that.
+/// One stage of a step with a backlog: building, draining or drained.
 #[derive(Clone, Debug, Serialize)]
-pub struct StretchReport {
+pub struct StageReport {
     pub stage: LoadStage,
     /// Since the step's start, warm-up included.
     pub at_s: f64,
@@ -282,51 +283,51 @@ pub struct StretchReport {
     pub consumed_mb_per_s: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_mb_per_s: Option<f64>,
-    /// From the intended send time to the ack, of the acks that came within the stretch.
+    /// The time from the intended send to the ack, for the acks that arrived in this stage.
     pub publish_latency: Option<LatencySummary>,
 }
 
-/// How good the generator itself was.
+/// How well the load generator kept its schedule.
 #[derive(Clone, Debug, Serialize)]
 pub struct GeneratorReport {
-    /// Per request: from when it was due and could be sent to when its sending began.
+    /// Per request: the time from when it was due and could be sent until the send began.
     pub lag: Option<LatencySummary>,
-    /// Per record: from its intended time to the begin of its sending, waiting for the broker included.
+    /// Per record: the time from the intended send to the actual send, including the wait for the broker.
     pub send_delay: Option<LatencySummary>,
     /// False if the generator's own lag would distort the latencies.
     pub valid: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What to do about it, if it is not valid.
+    /// Advice for the user if the generator is not valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
 }
 
-/// CPU time over a stretch of the run.
+/// The CPU use during a step or read.
 #[derive(Clone, Debug, Serialize)]
 pub struct CpuReport {
-    /// What the time is divided by.
+    /// The divisor of the per-GB values.
     pub payload_gb: f64,
-    /// None without a process or a metrics page of each broker.
+    /// None unless every broker has a local process or a metrics page.
     pub broker_cpu_s_per_gb: Option<f64>,
-    /// Of all workers together, if workers put the load on.
+    /// With workers, this covers all workers together.
     pub client_cpu_s_per_gb: Option<f64>,
-    /// Of all brokers together; None if one of them could not be measured.
+    /// The sum over all brokers. None if any broker could not be measured.
     pub broker: Option<CpuUse>,
     pub brokers: Vec<BrokerUse>,
-    /// None if workers put the load on: each has its own.
+    /// None with workers, which each report their own use.
     pub client: Option<CpuUse>,
     pub machine: MachineShare,
 }
 
-/// What one broker used.
+/// One broker's resource use.
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerUse {
     /// Its process, or the URL of its metrics page.
     pub source: String,
-    /// False for a metrics page beside the process that it tells of.
+    /// False for the metrics page of a local broker whose process is measured too, so that the broker is not counted twice.
     pub in_sum: bool,
-    /// Why there are no figures.
+    /// The reason why `used` is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_measured: Option<String>,
     #[serde(flatten)]
@@ -336,21 +337,21 @@ pub struct BrokerUse {
 /// Bytes that the load moved.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct NetworkReport {
-    /// Of this program's own sockets to brokers, without the headers of TCP and IP.
+    /// The bytes on this program's sockets to brokers, without TCP and IP headers.
     pub client_sent_bytes: u64,
     pub client_received_bytes: u64,
-    /// Everything that went through the interface of the bootstrap connection meanwhile.
+    /// All traffic on the bootstrap connection's network interface in the same period.
     pub interface: Option<InterfaceBytes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadKind {
-    /// The newest records again and again: what is still in memory.
+    /// Reads the newest records repeatedly, from memory.
     Recent,
-    /// From the beginning of the log.
+    /// Reads from the start of the log.
     Backlog,
-    /// Of a topic that was there, from a place in it to its end over and over.
+    /// Reads an existing topic repeatedly, from a start position to its end.
     Replay,
 }
 
@@ -375,18 +376,18 @@ pub struct ReadReport {
     pub reached_end: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Of a replay, whose rate is of record batches as they lie in the log.
+    /// Present only for a replay, whose rate counts stored batch bytes.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub replay: Option<ReplayReport>,
     pub cpu: CpuReport,
     pub network: NetworkReport,
 }
 
-/// What only a replay has.
+/// The results that are specific to a replay.
 #[derive(Clone, Debug, Serialize)]
 pub struct ReplayReport {
     pub from: ReplayFrom,
-    /// Times that a reader came to the end, over all readers.
+    /// How often a reader reached the log end, summed over all readers.
     pub passes: u64,
     pub errors: BTreeMap<String, u64>,
     pub timeline: Vec<ReplaySecond>,
@@ -406,7 +407,7 @@ pub enum AuditOutcome {
     Passed,
     Failed,
     NotRun,
-    /// Begun, but not ended: nothing is proven.
+    /// The audit began but did not finish, so it proves nothing.
     Incomplete,
 }
 
@@ -416,13 +417,13 @@ pub struct AuditReport {
     pub mode: &'static str,
     pub outcome: AuditOutcome,
     pub records_acked: u64,
-    /// Offsets between the log's end before the run and after it.
+    /// How far the log end offsets advanced during the run, in total.
     pub offsets_advanced: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub findings: Option<AuditFindings>,
-    /// Whether each subscription's group was handed every record, over all steps; absent without groups, or if it is not known.
+    /// Whether each group received every record, over all steps. Absent without groups, or if it is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumption: Option<Consumption>,
     /// The lowest limits of the run's topics. Only of a full audit.

@@ -1,4 +1,4 @@
-//! Where a report comes from: everything without which its figures mean nothing.
+//! The provenance of a report: the tool, machine, storage and cluster that are needed to interpret its results.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,10 +19,10 @@ pub struct Provenance {
     pub argv: Vec<String>,
     pub tool: Tool,
     pub machine: Machine,
-    /// Those that put the load on, if this process did not.
+    /// The workers that generated the load, if any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workers: Vec<WorkerReport>,
-    /// Of the directory that the disk baseline used.
+    /// The storage under the disk baseline's directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
     /// Of its directories on the broker's further disks.
@@ -31,7 +31,7 @@ pub struct Provenance {
     pub broker: Broker,
 }
 
-/// This program, as it was built.
+/// The build of this program.
 #[derive(Clone, Debug, Serialize)]
 pub struct Tool {
     pub version: &'static str,
@@ -104,7 +104,7 @@ impl Machine {
     }
 }
 
-/// The text behind `name :` in a /proc file; "unknown" if it is not there.
+/// Returns the text after `name :` in a /proc file, or "unknown".
 fn value_in(path: &str, name: &str) -> String {
     let text = fs::read_to_string(path).unwrap_or_default();
     let value = text.lines().find_map(|line| {
@@ -139,7 +139,7 @@ impl Storage {
     }
 }
 
-/// `scheduler` of the result holds the device number, by which the scheduler is found.
+/// Finds the mount of `directory`. The result's `scheduler` temporarily holds the device number, which the caller resolves.
 ///
 /// A line: `36 35 98:0 /root /mount/point options [optional ...] - type device super-options`.
 fn mount_of(directory: &Path, mountinfo: &str) -> Option<Storage> {
@@ -159,14 +159,14 @@ fn mount_of(directory: &Path, mountinfo: &str) -> Option<Storage> {
             scheduler: device_number.to_owned(),
         })
     };
-    // The last of equals lies on top.
+    // Of several mounts at the same point, the last hides the others. `max_by_key` returns the last.
     mountinfo
         .lines()
         .filter_map(mount)
         .max_by_key(|storage| storage.mount_point.len())
 }
 
-/// The one in brackets: `[none] mq-deadline`.
+/// Reads the active I/O scheduler, which sysfs shows in brackets: `[none] mq-deadline`.
 fn scheduler_of(device_number: &str) -> Option<String> {
     let block = Path::new("/sys/dev/block").join(device_number);
     // A partition has its queue one level up.
@@ -181,7 +181,7 @@ fn scheduler_of(device_number: &str) -> Option<String> {
 pub struct Broker {
     pub bootstrap: String,
     pub brokers: Vec<String>,
-    /// Of the load's connections. Absent for PLAINTEXT.
+    /// The security protocol of the load's connections. Absent for PLAINTEXT.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_protocol: Option<&'static str>,
     /// Whether the bootstrap broker is on another machine. `Provenance::machine` then describes only the load generator.
@@ -193,7 +193,7 @@ pub struct Broker {
     pub process: Option<BrokerProcess>,
     /// All brokers on this machine that are measured.
     pub processes: Vec<BrokerProcess>,
-    /// As DescribeConfigs tells them; None if it does not.
+    /// The configs from DescribeConfigs. None if that request failed.
     pub settings: Option<Settings>,
     pub topic_settings: Option<Settings>,
 }
@@ -208,7 +208,7 @@ pub struct BrokerProcess {
     pub cores: String,
 }
 
-/// A word of a command line without the value of a secret, such as that of `--set=ssl.key.password=...` or of a JVM's `-D` option.
+/// Hides the secret in a command-line argument, such as `--set=ssl.key.password=...` or a JVM's `-D` option.
 pub fn without_secret(word: &str) -> String {
     const SECRET_NAMES: [&str; 5] = ["password", "secret", "jaas.config", "keystore.key", "users"];
     let lowercase = word.to_ascii_lowercase();
@@ -268,8 +268,7 @@ impl Broker {
         }
     }
 
-    /// The directories that the broker keeps its logs in, if it is on this machine. A relative one is relative
-    /// to where it was started.
+    /// The log directories of a local broker. Relative paths are resolved against the broker's working directory.
     pub fn log_directories(&self) -> Vec<PathBuf> {
         let (Some(settings), Some(process)) = (&self.settings, &self.process) else {
             return Vec::new();

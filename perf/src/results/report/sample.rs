@@ -1,4 +1,4 @@
-//! A report with made-up figures, for tests of how reports are shown.
+//! A report with made-up results, for tests of the output formats.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::probe::cpu::MachineShare;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::provenance::{Broker, Machine, Provenance, Tool};
 
-/// A closed step, then open ones of 10 and 20 MB/s, without baselines.
+/// A closed-loop step, then open-loop steps of 10 and 20 MB/s, without baselines.
 pub fn report() -> (Report, Vec<RawHistogram>) {
     let mut latency = LatencyHistogram::new();
     for us in 1..=10_000 {
@@ -67,7 +67,7 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
     (report.with_limits(), histograms.collect())
 }
 
-/// The same as a search: the closed step, 20 MB/s that did not hold, 10 MB/s that did and is the only step left.
+/// The same data as a search: the closed loop, a failed trial at 20 MB/s, and 10 MB/s, which passed and is the report's only step.
 pub fn search_report() -> (Report, Vec<RawHistogram>) {
     let (mut report, mut histograms) = report();
     let tried = |kind, step: usize, held: Option<bool>| {

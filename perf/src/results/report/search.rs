@@ -1,4 +1,4 @@
-//! What a search of the highest rate tried and found.
+//! The trials and the result of a search for the highest sustainable rate.
 
 use std::fmt::Write;
 
@@ -14,17 +14,17 @@ use crate::setup::offer::Hold;
 #[derive(Clone, Debug, Serialize)]
 pub struct SearchReport {
     pub hold: Hold,
-    /// How far the lowest rate that did not hold may lie above the found one.
+    /// The search's precision: the lowest failed rate is at most this far above the found rate.
     pub within_percent: f64,
-    /// Of each try but the confirmations.
+    /// The warm-up and duration of each trial, except for the full-length runs.
     pub try_warmup_seconds: f64,
     pub try_duration_seconds: f64,
-    /// None if no rate was found that holds; `reason` says why.
+    /// None if no rate passed. `reason` then says why.
     pub found: Option<Rate>,
     pub found_mb_per_s: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The lowest rate above the found one that did not hold.
+    /// The lowest failed rate above the found rate.
     pub not_held: Option<Rate>,
     pub tries: Vec<TryReport>,
 }
@@ -32,19 +32,19 @@ pub struct SearchReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TryKind {
-    /// A short closed loop, which tells where to begin.
+    /// A short closed loop, which gives the starting rate.
     ClosedLoop,
     Try,
-    /// Of full length; the one that held is in `steps`.
+    /// A full-length run that verifies the found rate. If it passed, it is also in `steps`.
     Confirmation,
 }
 
-/// A step of the search, with the figures that decide.
+/// One trial of the search, with the values that decide its verdict.
 #[derive(Clone, Debug, Serialize)]
 pub struct TryReport {
     pub kind: TryKind,
     pub rate: Rate,
-    /// None where nothing was to hold: a closed loop, or a step that was ended early.
+    /// Whether the trial passed. None for a closed loop, or for a step that ended early.
     pub held: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -77,7 +77,7 @@ impl TryReport {
             offered_mb_per_s: step.offered_mb_per_s,
             acked_mb_per_s: step.acked_mb_per_s,
             consumed_mb_per_s: step.consumed_mb_per_s,
-            // A closed loop's latency would be compared with the others.
+            // A closed loop's latency is omitted, because it is not comparable.
             publish_latency: step.publish_latency.filter(|_| step.load == Loop::Open),
             unsent_records: step.unsent_records,
             generator_valid: step.generator.valid,
@@ -107,7 +107,7 @@ impl SearchReport {
         }
     }
 
-    /// In one sentence, for a reader.
+    /// Summarizes the search in one sentence.
     pub fn conclusion(&self) -> String {
         let title = self.title();
         match (self.found, self.not_held) {
@@ -161,8 +161,8 @@ pub fn write(out: &mut String, search: &SearchReport, columns: Columns) -> std::
             tried.verdict(),
         ]);
     }
-    let figure = Column::Figure;
-    let laid_out = [Column::Name, figure, figure, figure, figure, Column::Prose];
+    let numeric = Column::Number;
+    let laid_out = [Column::Name, numeric, numeric, numeric, numeric, Column::Prose];
     writeln!(out, "{}", columns.table(&laid_out, rows))
 }
 
@@ -172,7 +172,7 @@ mod tests {
     use crate::results::report::{StoredReport, sample, text, write_json};
 
     #[test]
-    fn the_text_names_what_was_found_and_why_each_other_try_did_not_hold() {
+    fn the_text_names_the_found_rate_and_why_each_other_trial_failed() {
         let (report, _) = sample::search_report();
         let text = text(&report, Columns::WIDE);
         for line in [
@@ -181,13 +181,13 @@ mod tests {
         ] {
             assert!(text.contains(line), "{text}");
         }
-        let first = &report.headline.figures[0];
+        let first = &report.headline.results[0];
         assert_eq!(first.what, "highest rate with p99 <= 5 ms");
         assert_eq!(first.value, 10.0);
     }
 
     #[test]
-    fn a_search_without_a_find_has_its_reason_and_no_figure() {
+    fn a_search_that_finds_no_rate_has_a_reason_and_no_headline() {
         let (mut report, _) = sample::search_report();
         let search = report.search.as_mut().expect("a search");
         (search.found, search.found_mb_per_s) = (None, None);
@@ -199,11 +199,11 @@ mod tests {
         );
         let headline =
             crate::results::report::Headline::of(None, None, &[], report.search.as_ref(), &[]);
-        assert!(headline.figures.is_empty());
+        assert!(headline.results.is_empty());
     }
 
     #[test]
-    fn a_try_whose_generator_was_late_makes_the_report_no_less_valid() {
+    fn generator_lag_in_a_trial_does_not_invalidate_the_report() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("report.json");
         let (mut report, _) = sample::search_report();

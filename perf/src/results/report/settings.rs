@@ -1,4 +1,4 @@
-//! The settings that were in force, for a reader.
+//! The settings section of the text report.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -6,7 +6,7 @@ use std::fmt::Write;
 use super::groups::assignment;
 use super::{WorkloadReport, number, shown_config};
 
-/// Everything that was in force, wherever it came from.
+/// Writes all effective settings, whatever their source.
 pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     let (warmup_s, duration_s) = (load.warmup_seconds, load.test_duration_seconds);
     let driver = load.driver.as_deref().unwrap_or("none");

@@ -1,4 +1,4 @@
-//! A report, read back.
+//! Reads a stored report.
 
 use std::fmt;
 use std::io;
@@ -29,7 +29,7 @@ pub enum StoredError {
     NotValid { path: PathBuf, reason: String },
 }
 
-/// What a report is of.
+/// The kind and version of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Schema {
     pub name: &'static str,
@@ -57,7 +57,7 @@ pub struct StoredReport {
 }
 
 impl StoredReport {
-    /// The report of a run in a file, or the `report.json` of a directory.
+    /// Reads a run's report from a file, or from the `report.json` in a directory.
     pub fn read(path: &Path) -> Result<Self, StoredError> {
         Self::read_one_of(path, &[Schema::RUN])
     }
@@ -104,15 +104,14 @@ impl StoredReport {
         })
     }
 
-    /// This report, unless its figures must not be used: the run ended early, its audit found or proved nothing that it
-    /// should, or the generator was late.
+    /// Returns the report if its results are usable. It fails if the run ended early, the audit failed or did not finish, or the generator lagged.
     pub fn valid(self) -> Result<Self, StoredError> {
         let reason = self.why_not_whole().or_else(|| self.why_late());
         self.unless(reason)
     }
 
-    /// The report of a run, unless the run ended early or its audit failed. Where the generator was late, the latencies of that
-    /// step are not the broker's; everything else is.
+    /// Reads a run's report, and fails if the run ended early or its audit failed. It accepts generator lag, which spoils only the latencies of
+    /// the affected step.
     pub fn read_whole(path: &Path) -> Result<Self, StoredError> {
         Self::read(path)?.whole()
     }
@@ -141,12 +140,12 @@ impl StoredReport {
         &self.path
     }
 
-    /// What stands at a JSON pointer; null if nothing does.
+    /// The value at a JSON pointer, or null if there is none.
     pub fn at(&self, pointer: &str) -> &Value {
         self.value.pointer(pointer).unwrap_or(&Value::Null)
     }
 
-    /// The fields that `T` has.
+    /// Deserializes the fields that `T` declares.
     pub fn fields<T: DeserializeOwned>(&self) -> Result<T, StoredError> {
         T::deserialize(&self.value).map_err(|source| StoredError::Json {
             path: self.path.clone(),

@@ -1,4 +1,4 @@
-//! The report for a reader who has never seen one.
+//! The text report of a run, written for a first-time reader.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ use crate::baseline::DiskOutcome;
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 
-/// From which share of the machine's cores on other work is worth a remark.
+/// The report warns if other programs used at least this fraction of the machine's cores.
 const OTHERS_NOTED: f64 = 0.1;
 
 pub fn text(report: &Report, columns: Columns) -> String {
@@ -68,7 +68,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
         )?;
     }
     writeln!(out)?;
-    write_figures(out, report, columns)?;
+    write_headline(out, report, columns)?;
     if let Some(search) = &report.search {
         search::write(out, search, columns)?;
     }
@@ -186,18 +186,18 @@ fn durability(report: &Report) -> String {
     )
 }
 
-fn write_figures(out: &mut String, report: &Report, columns: Columns) -> std::fmt::Result {
+fn write_headline(out: &mut String, report: &Report, columns: Columns) -> std::fmt::Result {
     let mut rows = Vec::new();
     for HeadlineRow {
-        stretch,
-        figure,
+        phase,
+        metric,
         ratio,
     } in report.headline.rows()
     {
-        if let Some(stretch) = stretch {
-            rows.push(vec![stretch.to_owned()]);
+        if let Some(phase) = phase {
+            rows.push(vec![phase.to_owned()]);
         }
-        let value = match &figure {
+        let value = match &metric {
             Some(_) => format!("{} {}", number(ratio.value), ratio.shown_unit()),
             None => String::new(),
         };
@@ -205,10 +205,10 @@ fn write_figures(out: &mut String, report: &Report, columns: Columns) -> std::fm
             Some((factor, against)) => (format!("{} x", number(factor)), against),
             None => Default::default(),
         };
-        let figure = figure.map_or_else(String::new, |figure| format!("  {figure}"));
-        rows.push(vec![figure, value, factor, against]);
+        let metric = metric.map_or_else(String::new, |metric| format!("  {metric}"));
+        rows.push(vec![metric, value, factor, against]);
     }
-    let laid_out = [Column::Name, Column::Figure, Column::Figure, Column::Prose];
+    let laid_out = [Column::Name, Column::Number, Column::Number, Column::Prose];
     writeln!(out, "{}", columns.table(&laid_out, rows))
 }
 
@@ -235,7 +235,7 @@ fn write_limits(out: &mut String, report: &Report) -> std::fmt::Result {
     Ok(())
 }
 
-/// Three significant digits are what such a measurement has.
+/// Formats a value with about three significant digits, which is the precision of these measurements.
 pub fn number(value: f64) -> String {
     match value {
         v if v >= 100.0 => format!("{v:.0}"),
@@ -385,7 +385,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     Ok(())
 }
 
-/// Where different clocks took the two ends of a latency.
+/// Describes the uncertainty of the end-to-end latency if producers and consumers used different clocks.
 fn uncertain(step: &StepReport) -> String {
     step.end_to_end_uncertainty_ms
         .map_or_else(String::new, |uncertainty_ms| {
@@ -394,7 +394,7 @@ fn uncertain(step: &StepReport) -> String {
         })
 }
 
-/// Where there are several, or one is not measured.
+/// Writes each broker's CPU use if there are several brokers, and the reason for any broker that was not measured.
 fn write_brokers(out: &mut String, step: &StepReport) -> std::fmt::Result {
     let brokers = &step.cpu.brokers;
     for broker in brokers {

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::StepReport;
 use super::summary::number;
-use crate::load::producer::transactions::TransactionYield;
+use crate::load::producer::transactions::TransactionResult;
 use crate::probe::histogram::LatencySummary;
 
 #[derive(Clone, Debug, Serialize)]
@@ -15,12 +15,12 @@ pub struct TransactionsReport {
     pub aborts_per_s: f64,
     /// From the EndTxn request to its response.
     pub commit_latency: Option<LatencySummary>,
-    /// From the first request of a committed transaction to that response.
+    /// From a committed transaction's first request to its EndTxn response.
     pub duration: Option<LatencySummary>,
 }
 
 impl TransactionsReport {
-    pub fn of(measured: &TransactionYield, seconds: f64) -> Self {
+    pub fn of(measured: &TransactionResult, seconds: f64) -> Self {
         let per_s = |count: u64| count as f64 / seconds.max(1e-9);
         Self {
             commits_per_s: per_s(measured.commit_latency.inner().len()),

@@ -1,4 +1,4 @@
-//! The workers that put a load on, over all of a run and in each step.
+//! The workers' results, for the whole run and for each step.
 
 use std::fmt::Write;
 
@@ -17,9 +17,9 @@ pub struct WorkerReport {
     pub hostname: String,
     #[serde(flatten)]
     pub machine: Machine,
-    /// None if no load was begun.
+    /// None if no load was started.
     pub clock: Option<ClockReport>,
-    /// Of its own process, for the payload that was acked to it.
+    /// The worker's CPU time per GB of its acknowledged payload.
     pub cpu_s_per_gb: Option<f64>,
     pub lag: Option<LatencySummary>,
 }
@@ -27,15 +27,15 @@ pub struct WorkerReport {
 /// A worker's clock against the coordinator's, around the last step.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct ClockReport {
-    /// How far its wall clock was ahead. Records are stamped as if it had been right.
+    /// How far the worker's wall clock was ahead. The records' stamps are corrected for this offset.
     pub wall_clock_ahead_ms: f64,
-    /// By how much that may be wrong at any time of the step.
+    /// The largest possible error of that offset during the step.
     pub uncertainty_ms: f64,
-    /// How much it moved over the step.
+    /// How far the offset changed during the step.
     pub drift_ms: f64,
 }
 
-/// What one worker did in one step.
+/// One worker's results in one step.
 #[derive(Clone, Debug, Serialize)]
 pub struct WorkerStepReport {
     pub address: String,
@@ -44,13 +44,13 @@ pub struct WorkerStepReport {
     pub consumed_mb_per_s: f64,
     pub generator: GeneratorReport,
     pub cpu_s_per_gb: Option<f64>,
-    /// Of its own process.
+    /// The resource use of the worker's process.
     pub cpu: Option<CpuUse>,
-    /// Of the worker's machine; a broker on it is among the others.
+    /// The CPU use of the worker's machine. A broker on that machine counts as `others`.
     pub machine: MachineShare,
 }
 
-/// Where the load came from.
+/// Writes the list of workers.
 pub fn write(out: &mut String, report: &Report) -> std::fmt::Result {
     for worker in &report.provenance.workers {
         write!(
@@ -74,7 +74,7 @@ pub fn write(out: &mut String, report: &Report) -> std::fmt::Result {
     Ok(())
 }
 
-/// What each did at one rate.
+/// Writes each worker's results for one step.
 pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     for worker in &step.workers {
         write!(

@@ -1,11 +1,11 @@
-//! The search for the highest rate that holds, as a state machine: an outcome in, the next trial out.
+//! The search for the highest sustainable rate. It is a state machine that takes a trial's outcome and returns the next trial.
 //!
-//! Owns: which rate comes next, and when it is enough. Must never know: how a step is run or shown. It runs on the
-//! thread that calls it and waits for nothing.
+//! This module chooses the rates and decides when to stop. It never blocks, and does not know how a step is run or shown. A rate "holds" if
+//! its step meets the `--hold` condition.
 //!
-//! A closed loop tells about where the limit lies. Tries rise from half of that, or fall, until one rate held and a
-//! higher one did not; the gap is halved until it is narrow; the highest rate that held is then confirmed in a step
-//! of full length. A short try may hold by luck: if the confirmation fails, a little less is confirmed.
+//! A closed loop gives a rough limit. The trials start at half of that, and rise or fall until one rate holds and a higher rate does not.
+//! The search then bisects the gap until it is narrow, and verifies the highest rate that held in a full-length step. A short trial may hold
+//! by luck, so if the verification fails, the search verifies a slightly lower rate.
 
 #[cfg(test)]
 mod tests;
@@ -18,27 +18,27 @@ use crate::setup::offer::RateUnit;
 
 /// The search is over when the lowest rate that did not hold is no more than this above the highest that did.
 pub const WITHIN_SHARE: f64 = 0.05;
-/// The first open try, as a share of what the closed loop reached.
+/// The rate of the first open-loop trial, as a fraction of the closed loop's rate.
 const FIRST_TRY_SHARE: f64 = 0.5;
-/// While everything holds, each try is so much higher.
+/// Until a trial fails, the rate grows by this factor.
 const GROWTH: f64 = 1.5;
-/// While nothing holds, each try is so much lower, down to this share of the first.
+/// Until a trial holds, the rate shrinks by this factor, down to `FLOOR_SHARE` of the first rate.
 const SHRINKAGE: f64 = 4.0;
 const FLOOR_SHARE: f64 = 1.0 / 100.0;
-/// Tries beside the closed loop and the confirmations, repeated ones included.
+/// The limit of short open-loop trials, including repeats.
 const TRIES_MAX: u32 = 16;
-/// Steps of full length; each is lower by `WITHIN_SHARE`.
+/// The limit of full-length steps. Each has a rate that is `WITHIN_SHARE` lower than the previous rate.
 const CONFIRMATIONS_MAX: u32 = 3;
-/// How often a trial is made once more that says nothing, because the generator was late.
+/// How often a trial is repeated if generator lag made it inconclusive.
 const REPEATS_MAX: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Trial {
     /// A short closed loop.
     ClosedLoop,
-    /// A short open step.
+    /// A short open-loop step.
     Try(Rate),
-    /// An open step of full length.
+    /// A full-length open-loop step, which verifies the rate.
     Confirm(Rate),
 }
 
@@ -51,12 +51,12 @@ impl Trial {
     }
 }
 
-/// What a trial showed.
+/// The result of a trial.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// In the search's unit.
+    /// The acknowledged rate, in the search's unit.
     pub acked_per_s: f64,
-    /// None if it held; a closed loop holds nothing and is not asked.
+    /// Why the rate did not hold, or None if it held. Ignored for a closed loop.
     pub miss: Option<Miss>,
 }
 
@@ -64,7 +64,7 @@ pub struct Outcome {
 pub enum Finding {
     Found {
         rate: Rate,
-        /// The lowest rate that did not hold; None if there were no tries left to come upon one.
+        /// The lowest rate that did not hold. None if the trials ran out before any rate failed.
         not_held: Option<Rate>,
     },
     NotFound {
@@ -94,12 +94,12 @@ pub struct RateSearch {
     tries: u32,
     /// The highest rate that held.
     held_per_s: Option<u64>,
-    /// The lowest that did not, above all that held.
+    /// The lowest rate that did not hold. It is above every rate that held.
     not_held: Option<(u64, Miss)>,
 }
 
 impl RateSearch {
-    /// With the first trial. `start_per_s` is in `unit`s and not 0.
+    /// Returns the search and its first trial. `start_per_s` is in `unit`s and must not be 0.
     pub fn new(unit: RateUnit, start_per_s: Option<u64>) -> (Self, Trial) {
         let mut search = Self {
             unit,
@@ -116,7 +116,7 @@ impl RateSearch {
         (search, first)
     }
 
-    /// Takes what the last trial showed; None ends the search.
+    /// Takes the last trial's outcome and returns the next trial, or None if the search is over.
     pub fn next(&mut self, outcome: &Outcome) -> Option<Trial> {
         let late = matches!(outcome.miss, Some(Miss::GeneratorNotValid { .. }));
         match self.stage {
@@ -220,7 +220,7 @@ impl RateSearch {
         None
     }
 
-    /// The rate that would tell most; None if the gap is narrow enough, or the floor is reached.
+    /// The next rate to try. None if the gap is narrow enough, or the floor is reached.
     fn candidate_per_s(&self) -> Option<u64> {
         match (self.held_per_s, &self.not_held) {
             (None, None) => None,
@@ -245,7 +245,7 @@ impl RateSearch {
     }
 }
 
-/// With three digits, as the report shows it; at least 1.
+/// Rounds to three significant digits, as the report shows it, and to at least 1.
 fn readable(per_s: f64) -> u64 {
     let magnitude = 10f64.powi((per_s.max(1.0).log10().floor() as i32 - 2).max(0));
     ((per_s / magnitude).round() * magnitude).max(1.0) as u64

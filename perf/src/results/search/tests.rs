@@ -8,10 +8,10 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::setup::offer::{LatencyBound, Quantile};
 
-/// A search that makes more steps than this does not end.
+/// More steps than this mean that the search does not terminate.
 const STEPS_MAX: u32 = 2 + TRIES_MAX + CONFIRMATIONS_MAX * (1 + REPEATS_MAX);
 
-/// Runs a search; `system` tells what confirmed rate a step had and whether it held.
+/// Runs a search. `system` returns each trial's acknowledged rate and whether the trial held.
 fn search(
     start_per_s: Option<u64>,
     mut system: impl FnMut(Trial) -> Outcome,
@@ -46,7 +46,7 @@ fn too_slow() -> Miss {
     }
 }
 
-/// Confirms up to `capacity`, and holds up to `limit`, which `noise` moves from step to step.
+/// A system that acknowledges up to `capacity` and holds up to `limit`. `noise` varies the limit from step to step.
 fn system(
     capacity: u64,
     limit: f64,
@@ -72,7 +72,7 @@ fn found(finding: &Finding) -> (u64, Option<u64>) {
 }
 
 #[test]
-fn the_found_rate_is_confirmed_and_within_the_gap_below_the_limit() {
+fn the_found_rate_is_verified_and_within_the_gap_below_the_limit() {
     // From far below the closed loop's rate to above it, which an open loop may reach.
     for limit in [0.02, 0.1, 0.3, 0.49, 0.5, 0.51, 0.74, 0.9, 1.0, 1.3, 2.0] {
         let limit = 400e6 * limit;
@@ -111,7 +111,7 @@ fn a_system_that_never_holds_ends_the_search_with_the_reason() {
 }
 
 #[test]
-fn a_system_that_confirms_nothing_ends_the_search_at_once() {
+fn a_system_that_acknowledges_nothing_ends_the_search_at_once() {
     let (finding, trials) = search(None, system(0, 0.0, || 1.0));
     assert!(matches!(finding, Finding::NotFound { .. }));
     assert_eq!(trials, [Trial::ClosedLoop]);
@@ -124,7 +124,7 @@ fn a_system_that_holds_everything_ends_the_search_without_an_upper_bound() {
 }
 
 #[test]
-fn noise_neither_keeps_a_search_from_ending_nor_lets_an_unconfirmed_rate_through() {
+fn noise_neither_keeps_a_search_from_ending_nor_lets_an_unverified_rate_through() {
     let mut random = StdRng::seed_from_u64(1);
     for _ in 0..2_000 {
         let limit = 400e6 * random.random_range(0.05..1.2);
@@ -148,7 +148,7 @@ fn noise_neither_keeps_a_search_from_ending_nor_lets_an_unconfirmed_rate_through
 }
 
 #[test]
-fn a_confirmation_that_fails_is_made_at_a_little_less() {
+fn a_failed_confirmation_is_repeated_at_a_slightly_lower_rate() {
     let mut of_system = system(400_000_000, 100e6, || 1.0);
     let (finding, trials) = search(None, |trial| match trial {
         Trial::Confirm(rate) if per_s(rate) > 96_000_000 => Outcome {

@@ -1,4 +1,4 @@
-//! Whether a step held what the search asks for.
+//! Decides whether a step meets the search's `--hold` condition.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,13 +7,13 @@ use crate::output::plural::counted;
 use crate::results::report::{StepReport, number};
 use crate::setup::offer::{Hold, LatencyBound};
 
-/// How much of what was offered may be missing at the end of the window.
+/// The fraction of the offered load that may still be outstanding at the end of the window.
 const BEHIND_SHARE: f64 = 0.01;
 
 /// Why a step did not hold.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Miss {
-    /// The bound was missed, and the step does not say by whom.
+    /// The latency bound was missed, but the generator lagged, so the broker may not be at fault.
     GeneratorNotValid {
         reason: String,
     },
@@ -76,20 +76,20 @@ impl fmt::Display for Miss {
     }
 }
 
-/// What a step is measured by.
+/// The criteria for a step.
 #[derive(Clone, Copy, Debug)]
 pub struct Judge {
     pub hold: Hold,
-    /// At a window's edges so much may be waiting for its batch.
+    /// At the window's edges, the records of one linger time may still be waiting in their batches.
     pub linger: Duration,
-    /// That have consumers.
+    /// The number of subscriptions that have consumers.
     pub subscriptions: u32,
     /// Set if records have mixed sizes. Then the acknowledged records count, because a few large ones can move the bytes of a trial by 1 %.
     pub mean_record_bytes: Option<f64>,
 }
 
 impl Judge {
-    /// None if an open step held.
+    /// Returns why an open-loop step did not hold, or None if it held.
     pub fn miss(&self, step: &StepReport) -> Option<Miss> {
         if let Some(first) = step.errors.keys().chain(step.consumer_errors.keys()).next() {
             return Some(Miss::Errors {
@@ -132,7 +132,7 @@ impl Judge {
         };
         let got_ms = bound.quantile.of_ms(latency);
         if got_ms <= bound.max_ms() {
-            // A late generator only adds to the latency, so without it the bound holds all the more.
+            // Generator lag only adds latency, so a bound that was met is valid despite any lag.
             return None;
         }
         if step.generator.valid {
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
     use crate::results::report::sample;
 
-    /// 10 MB/s offered and confirmed in 10 s, p99 9.9 ms.
+    /// A step of 10 s with 10 MB/s offered and acknowledged, and a p99 of 9.9 ms.
     fn open_step() -> StepReport {
         sample::report().0.steps.swap_remove(1)
     }

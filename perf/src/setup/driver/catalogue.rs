@@ -1,14 +1,14 @@
-//! The properties of Kafka's Java clients that the load does not read, and what happens to each.
+//! Lists the Java client properties that the load does not use, and how each is treated.
 
 #[derive(Clone, Copy, Debug)]
 pub enum Treatment {
-    /// It cannot change what is measured.
+    /// The property cannot affect the measurement.
     NoEffect,
-    /// It tunes a part of the Java client that the load generator lacks. Accepted with a warning.
+    /// The property tunes a part of the Java client that the load generator lacks. It is accepted with a warning.
     NotApplied,
-    /// Only with these values the load does what the property says.
+    /// The property is accepted only with these values, which match the load's behaviour.
     Only(&'static [&'static str]),
-    /// It asks for another load than the generator can make.
+    /// The property asks for a load that the generator cannot produce.
     NotSupported,
 }
 
@@ -63,14 +63,14 @@ pub const CONSUMER: Catalogue = &[
     ("value.deserializer", NoEffect),
     ("allow.auto.create.topics", NoEffect),
     ("exclude.internal.topics", NoEffect),
-    // The benchmark replaces it with the name of the subscription.
+    // The OpenMessaging Benchmark replaces this with the subscription's name.
     ("group.id", NoEffect),
     // A fetch response is handled whole.
     ("max.poll.records", NoEffect),
-    // A consumer is there before the first record, so both ends of its log are the same.
+    // Consumers start before the first record, so the earliest and latest offsets are equal.
     ("auto.offset.reset", Only(&["earliest", "latest"])),
     ("check.crcs", NotApplied),
-    // One cluster for both sides, named in commonConfig.
+    // Producers and consumers use the same cluster, which commonConfig names.
     ("bootstrap.servers", NotSupported),
     ("group.instance.id", NotSupported),
 ];

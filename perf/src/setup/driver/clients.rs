@@ -45,7 +45,7 @@ pub struct ConsumerConfig {
     pub group: GroupConfig,
 }
 
-/// What concerns only the members of consumer groups.
+/// The properties that apply only to members of consumer groups.
 #[derive(Clone, Debug, Default)]
 pub struct GroupConfig {
     pub protocol: Option<GroupProtocol>,
@@ -53,9 +53,9 @@ pub struct GroupConfig {
     pub remote_assignor: Option<Assignor>,
     pub session_timeout: Option<Duration>,
     pub heartbeat_interval: Option<Duration>,
-    /// Kafka's consumers give their `max.poll.interval.ms` as the time that the others wait for one that is to join again.
+    /// From `max.poll.interval.ms`, which Kafka's consumers send as their rebalance timeout.
     pub rebalance_timeout: Option<Duration>,
-    /// False: the consumer commits by itself after each fetch, as the OpenMessaging Benchmark's do.
+    /// If false, the consumer commits after each fetch, as the OpenMessaging Benchmark's consumers do.
     pub auto_commit: Option<bool>,
     pub auto_commit_interval: Option<Duration>,
     /// Without auto-commit, the time from a commit's response to the next commit. Negative: do not wait for the response.

@@ -1,7 +1,6 @@
-//! A driver: which cluster a load is put on and how its clients are set, in the OpenMessaging Benchmark's form for
-//! Kafka.
+//! Reads an OpenMessaging Benchmark driver file for Kafka, which names the cluster and configures its clients.
 //!
-//! Owns: the names that a driver file may use. Must never know: the load.
+//! This module defines the keys that a driver file may use, and knows nothing about the load.
 
 mod catalogue;
 mod clients;
@@ -35,7 +34,7 @@ const KEYS: &[&str] = &[
     "useTransactions",
 ];
 
-/// Switches of forks that the load follows only when they are off, and what they ask for.
+/// Switches from forks of the benchmark that must be off, each with its error message.
 const SWITCHES_OFF: [(&str, &str); 2] = [
     ("sync", "corelog-perf does not support synchronous sends"),
     (
@@ -47,7 +46,7 @@ const SWITCHES_OFF: [(&str, &str); 2] = [
 /// The default of `retries`.
 pub const RETRIES_UNLIMITED: u64 = i32::MAX as u64;
 
-/// What a driver file sets; None where it leaves the default.
+/// The settings of a driver file. None means that the file leaves the default.
 #[derive(Clone, Debug, Default)]
 pub struct Driver {
     pub security: SecurityProperties,
@@ -55,7 +54,7 @@ pub struct Driver {
     /// One address or several, separated by commas.
     pub bootstrap: Option<String>,
     pub replication_factor: Option<u16>,
-    /// Handed to the broker as they are: it knows which it has.
+    /// Passed to the broker unchanged, because only the broker knows which configs it supports.
     pub topic_config: BTreeMap<String, String>,
     /// The records in one transaction. `None`: no transactions.
     pub transaction_records: Option<u32>,
@@ -82,7 +81,7 @@ impl Driver {
     }
 
     fn of(file: SettingsFile) -> Result<Self, FileError> {
-        // First, because the file of another system has other keys too.
+        // Check the class first: a driver for another system would otherwise fail with a less helpful unknown-key error.
         check_class(&file)?;
         let file = file.with_keys(KEYS)?;
         for (key, reason) in SWITCHES_OFF {
@@ -90,7 +89,7 @@ impl Driver {
                 return Err(not_supported(&file, key, format!("is true; {reason}")));
             }
         }
-        // Every run has a topic of its own and deletes it, so nothing is left to be reset.
+        // Every run creates and deletes its own topic, so `reset` has nothing to do.
         let mut without_effect =
             BTreeSet::from_iter(file.switch("reset")?.map(|_| "reset".to_owned()));
         let replication_factor = file.count("replicationFactor")?;
@@ -136,7 +135,7 @@ impl Driver {
         );
         let transaction_records = transaction_records(&file)?;
         if transaction_records.is_some() {
-            // Each producer needs an id of its own, and the load makes them.
+            // Each producer needs a unique id, so the load generates the ids.
             let id = producer.text("transactional.id")?;
             without_effect.extend(id.map(|_| "transactional.id".to_owned()));
         }
@@ -179,7 +178,7 @@ impl Driver {
 
 type Block = BTreeMap<String, String>;
 
-/// The security properties of a block, and the others.
+/// Splits a block into its security properties and the rest.
 fn split_security(file: &SettingsFile, key: &str) -> Result<(Block, Block), FileError> {
     let entries = file.properties(key)?.into_iter();
     Ok(entries.partition(|(name, _)| is_security_property(name)))
@@ -345,7 +344,7 @@ consumerConfig: |
     }
 
     #[test]
-    fn what_concerns_groups_is_read_by_kafkas_names() {
+    fn group_properties_are_read_by_kafkas_names() {
         let text = "consumerConfig:\n  partition.assignment.strategy: \
                     org.apache.kafka.clients.consumer.RoundRobinAssignor\n  heartbeat.interval.ms: 500\n  \
                     enable.auto.commit: true\n  auto.commit.interval.ms: 1000\n";

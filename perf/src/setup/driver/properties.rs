@@ -1,4 +1,4 @@
-//! Kafka's client properties, as far as a load can follow them.
+//! Reads the Kafka client properties that the load can apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub struct Properties<'a> {
 }
 
 impl<'a> Properties<'a> {
-    /// `common` lies below `own`, as the commonConfig does below the producerConfig.
+    /// `own` overrides `common`, as producerConfig overrides commonConfig.
     pub fn new(
         file: &'a str,
         block: &'static str,
@@ -94,7 +94,7 @@ impl<'a> Properties<'a> {
         })
     }
 
-    /// By its name in the protocol, or by Kafka's class. Of a list the first applies, as in a group whose members all have that list.
+    /// Accepts the assignor's protocol name or Kafka class. In a list, the first entry applies, as it would if all members had that list.
     pub fn assignor(&mut self) -> Result<Option<Assignor>, FileError> {
         let expected = "range or roundrobin (RangeAssignor, RoundRobinAssignor)";
         self.take(

@@ -1,4 +1,4 @@
-//! What a rate must hold to count: the broker keeps up, or does so within a latency.
+//! The `--hold` condition of a search: the broker keeps up, optionally within a latency bound.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 use crate::input::quantity::{self, QuantityError};
 use crate::probe::histogram::LatencySummary;
 
-/// A longer one bounds nothing.
+/// The largest accepted latency bound. A larger bound would be meaningless.
 const LATENCY_MAX_S: u64 = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Quantile {
     }
 }
 
-/// From a record's intended send time to its ack.
+/// A bound on the time from a record's intended send to its ack.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LatencyBound {
     pub quantile: Quantile,
@@ -84,7 +84,7 @@ impl Serialize for LatencyBound {
 pub enum Hold {
     /// No backlog grows, at the producers or at the consumers.
     KeepUp,
-    /// The same, within a latency.
+    /// No backlog grows, and the latency stays within the bound.
     Latency(LatencyBound),
 }
 

@@ -1,6 +1,6 @@
-//! What a run offers, as `--rate` says it: rates one after the other, rising ones among them, or a search.
+//! Parses `--rate`: a list of rates and ramps, or a search.
 //!
-//! Owns: the notation and what may stand together. Must never know: how a rate is put on a broker.
+//! This module defines the syntax and its valid combinations, and does not know how the load is generated.
 
 mod hold;
 mod ramp;
@@ -18,12 +18,12 @@ use crate::input::quantity::{QuantityError, Rate};
 const TERM_EXAMPLES: &str =
     "200MB/s, 50000msg/s, max, 20% (of this run's max), ramp:50MB/s..400MB/s:8 or search";
 
-/// One of the things that commas part in `--rate`.
+/// One comma-separated term of `--rate`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum RateTerm {
     One(Rate),
     Ramp(Ramp),
-    /// Begins there; without a start, from what a closed loop reaches.
+    /// A search from this rate. Without a start rate, a closed loop finds one.
     Search(Option<SearchStart>),
 }
 
@@ -66,7 +66,7 @@ impl FromStr for RateTerm {
     }
 }
 
-/// What a search counts in: it offers whole ones of these.
+/// The unit of a search. Its rates are whole numbers of this unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RateUnit {
     BytesPerS,
@@ -104,21 +104,21 @@ impl SearchStart {
     }
 }
 
-/// All that a run offers.
+/// The rates that a run offers.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Offer {
     Rates(Vec<Rate>),
     Search(SearchPlan),
 }
 
-/// A search for the highest rate that holds something.
+/// A search for the highest rate that meets `hold`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct SearchPlan {
     pub hold: Hold,
     pub unit: RateUnit,
-    /// In `unit`s; None asks a closed loop first.
+    /// The first rate, in `unit`s. None runs a closed loop first.
     pub start_per_s: Option<u64>,
-    /// Of each try; the rate that is found is confirmed with the run's own times.
+    /// The warm-up and duration of each short trial. The final rate is verified with the run's own warm-up and duration.
     pub try_warmup: Duration,
     pub try_duration: Duration,
 }
@@ -139,7 +139,7 @@ impl Offer {
         }
     }
 
-    /// What was asked for, as the report tells it.
+    /// The requested rates, as the report lists them.
     pub fn names(&self) -> Vec<String> {
         match self {
             Self::Rates(rates) => rates.iter().map(ToString::to_string).collect(),
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_no_rate_gets_the_list_of_those_that_are() {
+    fn an_invalid_rate_gets_the_list_of_valid_forms() {
         for text in ["serach", "Max", "ramp", "rampe:1MB/s..2MB/s"] {
             assert!(message(text).contains("ramp:50MB/s..400MB/s:8"), "{text}");
         }

@@ -4,9 +4,9 @@ use std::str::FromStr;
 
 use crate::input::quantity::{QuantityError, Rate};
 
-/// Where a ramp does not say how many rates it has.
+/// The default number of rates in a ramp.
 const STEPS_DEFAULT: u32 = 8;
-/// Each is measured for the run's whole duration.
+/// Limits the run time, because each rate is measured for the whole `--duration`.
 pub const STEPS_MAX: u32 = 100;
 
 #[derive(Debug, PartialEq, thiserror::Error)]
@@ -29,7 +29,7 @@ pub enum RampError {
     Quantity(#[from] QuantityError),
 }
 
-/// At least two rates of one unit, each higher than the one before.
+/// At least two strictly rising rates of the same unit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Ramp(Vec<Rate>);
 
@@ -42,7 +42,7 @@ impl Ramp {
 impl FromStr for Ramp {
     type Err = RampError;
 
-    /// What stands behind `ramp:`.
+    /// Parses the text after `ramp:`.
     fn from_str(text: &str) -> Result<Self, RampError> {
         let form = || RampError::Form(text.to_owned());
         let (from, rest) = text.split_once("..").ok_or_else(form)?;

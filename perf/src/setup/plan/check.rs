@@ -1,4 +1,4 @@
-//! What cannot be run, whoever asked for it.
+//! Validates a merged plan, whichever flag or file its values came from.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::Retries;
 use crate::load::record::STAMP_BYTES;
 
-/// Kafka keeps five batches of an idempotent producer, so no more requests may be under way.
+/// Kafka remembers the last five batches of an idempotent producer, which limits its requests in flight.
 pub const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
-/// Beyond it nearly every record has the first key.
+/// With a larger exponent, nearly every record would have the first key.
 pub const ZIPF_EXPONENT_MAX: f64 = 10.0;
 const PARTITIONS_MAX: u64 = 100_000;
 const CLIENTS_MAX: u64 = 1_000;
-/// A record that waits longer is no load.
+/// A longer linger time would make the load meaningless.
 const LINGER_MAX: Duration = Duration::from_secs(3600);
 
 impl LoadPlan {
@@ -109,7 +109,7 @@ impl LoadPlan {
     }
 }
 
-/// One HOST:PORT of a list.
+/// Whether `text` is one HOST:PORT.
 fn is_address(text: &str) -> bool {
     let text = text.trim();
     let host_and_port = text
@@ -121,7 +121,7 @@ fn is_address(text: &str) -> bool {
     }
 }
 
-/// Within a limit that has its name in the message.
+/// Checks `got` against `max`. The error names the setting.
 pub fn within(name: &'static str, got: u64, max: u64) -> Result<u64, PlanError> {
     if got > max {
         return Err(PlanError::TooLarge { name, got, max });

@@ -1,4 +1,4 @@
-//! What a client property is if neither a flag nor the driver file sets it.
+//! The defaults for client properties that neither a flag nor the driver file sets.
 
 use std::time::Duration;
 
@@ -11,18 +11,18 @@ pub(super) struct ClientDefaults {
     pub idempotence: bool,
     pub retries: Retries,
     pub request_timeout: Option<Duration>,
-    /// None: the workload's.
+    /// None uses the workload's batch size.
     pub batch_bytes: Option<u64>,
     pub request_bytes: u64,
     pub fetch_bytes: u64,
-    /// None: as much as the whole fetch.
+    /// None uses `fetch_bytes`.
     pub partition_fetch_bytes: Option<u64>,
     pub fetch_wait_ms: u64,
     pub rebalance_timeout: Duration,
 }
 
 impl ClientDefaults {
-    /// Without a driver file. Published results rely on these values.
+    /// The defaults without a driver file. Published results rely on these values.
     pub const OWN: Self = Self {
         acks: Acks::Leader,
         idempotence: false,
@@ -36,7 +36,7 @@ impl ClientDefaults {
         rebalance_timeout: Duration::from_secs(60),
     };
 
-    /// With a driver file, which was written for Kafka's Java client: the defaults of version 4.
+    /// The defaults with a driver file: those of Kafka's Java client 4, because driver files are written for that client.
     pub const JAVA: Self = Self {
         acks: Acks::All,
         idempotence: true,

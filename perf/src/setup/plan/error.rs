@@ -1,4 +1,4 @@
-//! What flags and files together must not say.
+//! The errors for invalid flags, files and combinations of them.
 
 use corelog_client::security::SecurityConfigError;
 

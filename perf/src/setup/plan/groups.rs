@@ -1,4 +1,4 @@
-//! Whether consumers are members of groups, and how these behave.
+//! Decides whether consumers use groups, and the group settings.
 
 use std::time::Duration;
 
@@ -8,16 +8,16 @@ use crate::load::consumer::group::{Assignor, GroupProtocol, GroupSettings};
 use crate::setup::driver::GroupConfig;
 use crate::setup::run_flags::{GroupAssignmentArg, GroupProtocolArg, RunArgs};
 
-/// Those of Kafka's consumers.
+/// The defaults of Kafka's consumers.
 const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(45);
 const HEARTBEAT_INTERVAL_DEFAULT: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
 
-/// Kafka's brokers take no longer session (`group.max.session.timeout.ms`).
+/// The default of Kafka's `group.max.session.timeout.ms`. Brokers reject longer session timeouts.
 const TIMEOUT_MAX: Duration = Duration::from_secs(1800);
 
 impl RunArgs {
-    /// None: each consumer has its partitions for good.
+    /// Returns None if the consumers have a fixed assignment.
     pub(super) fn groups(
         &self,
         of_workload: bool,
@@ -134,7 +134,7 @@ fn refuse_settings_of_the_other_protocol(
     }
 }
 
-/// Under Kafka's names.
+/// The group settings under Kafka's config names.
 pub(super) fn consumer_config(group: &GroupSettings) -> impl Iterator<Item = (String, String)> {
     let ms = |time: Duration| time.as_millis().to_string();
     let assignor = group.assignor.name().to_owned();

@@ -31,7 +31,7 @@ const BATCH_BYTES_DEFAULT: u64 = 131_072;
 const LINGER_DEFAULT: Duration = Duration::from_millis(5);
 const IN_FLIGHT_DEFAULT: usize = 5;
 
-/// The largest that a Produce request can carry.
+/// The largest timeout that a Produce request can carry.
 const REQUEST_TIMEOUT_MS_MAX: u64 = i32::MAX as u64;
 const BATCH_BYTES_MAX: u64 = 100 * 1024 * 1024;
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -40,12 +40,12 @@ const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
 /// More than a batch adds to its only record, also with a codec's framing.
 const BATCH_FRAMING_BYTES: u64 = 64 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// More than a year of what a broker takes.
+/// More than a broker can ingest in a year.
 const BACKLOG_BYTES_MAX: u64 = 1_000_000_000_000_000;
 const FETCH_WAIT_MS_MAX: u64 = 60_000;
 
 impl RunArgs {
-    /// Puts flags, driver and workload together and refuses what cannot be run.
+    /// Merges the flags, the driver and the workload, and validates the result.
     pub fn plan(&self) -> Result<LoadPlan, PlanError> {
         let load = workload::find(&self.workload)?;
         let driver = match &self.driver {
@@ -162,7 +162,7 @@ impl RunArgs {
             && retry.retries != Retries::Never;
         let mut topic_settings = driver.topic_config;
         topic_settings.extend(self.topic_settings.iter().cloned());
-        // Where nothing is produced, nothing is to be followed.
+        // Without producers, tailing consumers would have nothing to read.
         let consumers = match producers {
             0 => 0,
             _ => self.consumers.unwrap_or(load.consumer_per_subscription),
@@ -217,7 +217,7 @@ impl RunArgs {
             size_mix,
             payload: self.payload(load.payload)?,
             keys: self.key_plan(load.key_distributor)?,
-            // Kafka's clients take a batch size of 0 for one record a batch.
+            // In Kafka's clients, a batch size of 0 means one record per batch.
             batch_bytes_max: within("batch size", batch_bytes, BATCH_BYTES_MAX)? as usize,
             request_bytes_max: within("request size", request_bytes, BATCH_BYTES_MAX)? as usize,
             producers,

@@ -1,6 +1,6 @@
-//! A load, whole and checked: what the flags say, else the client properties, else the driver, else the workload, else the defaults.
+//! The complete, validated plan of a load. The order of precedence is: flags, client properties, driver, workload, defaults.
 //!
-//! Owns: the precedence and the limits. Must never know: how the load is put on a broker.
+//! This module defines the precedence and the limits, and does not know how the load is generated.
 
 mod check;
 mod client_defaults;
@@ -36,10 +36,10 @@ use crate::setup::driver::{COMMIT_LINGER, RETRIES_UNLIMITED};
 use crate::setup::offer::Offer;
 use crate::setup::workload::Backlog;
 
-/// Consumers that read what is there beside the load.
+/// Consumers that replay existing records during the load.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ReplayPlan {
-    /// Of each topic; each reads all of it.
+    /// Replay consumers per topic. Each reads the whole topic.
     pub consumers: u32,
     pub from: ReplayFrom,
     pub once: bool,
@@ -48,7 +48,7 @@ pub struct ReplayPlan {
 #[derive(Clone, Debug)]
 pub struct LoadPlan {
     pub workload: String,
-    /// None where no driver file was given.
+    /// None without a driver file.
     pub driver: Option<String>,
     /// What the load applies of `--command-config` and `--command-property`. No secrets.
     pub command_properties: BTreeMap<String, String>,
@@ -61,7 +61,7 @@ pub struct LoadPlan {
     pub duration: Duration,
     pub offer: Offer,
     pub topics: u32,
-    /// Of each topic, as are the producers and the subscriptions.
+    /// Partitions per topic. `producers` and `subscriptions` are per topic too.
     pub partitions: u32,
     /// With a `size_mix`, its rounded mean.
     pub message_bytes: usize,
@@ -72,9 +72,9 @@ pub struct LoadPlan {
     pub request_bytes_max: usize,
     pub producers: u32,
     pub subscriptions: u32,
-    /// Of each subscription.
+    /// Consumers per subscription.
     pub consumers: u32,
-    /// None: each consumer has the same partitions for good.
+    /// None if the consumers have a fixed assignment.
     pub groups: Option<GroupSettings>,
     /// The groups' commit interval comes from `offsetCommitLingerMs`.
     pub has_commit_linger: bool,
@@ -87,13 +87,13 @@ pub struct LoadPlan {
     pub transactions: Option<TransactionPlan>,
     pub retry: RetryPolicy,
     pub compression: Compression,
-    /// None: this process puts the load on.
+    /// Empty if this process generates the load.
     pub workers: Vec<String>,
     pub fetch: FetchLimits,
 }
 
 impl LoadPlan {
-    /// Nothing is produced: consumers read topics that are there.
+    /// Whether the load has no producers, so that consumers read existing topics.
     pub fn only_reads(&self) -> bool {
         self.producers == 0
     }

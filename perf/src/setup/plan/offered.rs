@@ -1,4 +1,4 @@
-//! `--rate` and what belongs to it, over the workload's rate.
+//! Merges `--rate` and its related flags with the workload's rate.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::input::quantity::Rate;
 use crate::setup::offer::{Hold, Offer, RateTerm, RateUnit, SearchPlan, SearchStart};
 use crate::setup::run_flags::RunArgs;
 
-/// A try is short, for there are many, and the rate that is found is confirmed at full length.
+/// Trials are short because there are many. The final rate is verified at full length.
 const TRY_DURATION_DEFAULT: Duration = Duration::from_secs(5);
 const TRY_WARMUP_MAX: Duration = Duration::from_secs(1);
 

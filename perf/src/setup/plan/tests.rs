@@ -1,4 +1,4 @@
-//! What is overridden by what, and what is refused.
+//! Tests the precedence of settings and the rejection of invalid plans.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn flags_override_the_workload() {
 }
 
 #[test]
-fn what_cannot_be_run_is_refused_with_its_flag() {
+fn an_invalid_plan_is_refused_with_its_flag() {
     assert!(matches!(plan(&["no-such"]), Err(PlanError::Workload(_))));
     assert!(matches!(
         plan(&["--message-size", "31"]),
@@ -143,7 +143,7 @@ fn listed(config: BTreeMap<String, String>) -> String {
 }
 
 #[test]
-fn what_a_driver_leaves_unset_is_the_default_of_the_java_client() {
+fn properties_that_a_driver_omits_get_the_java_clients_defaults() {
     let plan = plan_of_driver("name: empty", &["--group-assignment", "range"]).unwrap();
     assert_eq!(
         listed(plan.producer_config()),
@@ -203,7 +203,7 @@ fn a_driver_that_commits_automatically_puts_consumers_into_groups() {
 }
 
 #[test]
-fn a_ramp_stands_among_other_rates() {
+fn a_ramp_can_be_combined_with_other_rates() {
     let plan = plan(&["--rate", "max,ramp:10%..50%:3,90%"]).unwrap();
     let percent = [10.0, 30.0, 50.0, 90.0].map(Rate::PercentOfMax);
     assert_eq!(plan.offer.rates()[0], Rate::Max);
@@ -211,7 +211,7 @@ fn a_ramp_stands_among_other_rates() {
 }
 
 #[test]
-fn a_search_tries_shortly_and_confirms_at_full_length() {
+fn a_search_has_short_trials_and_a_full_length_confirmation() {
     let search = |arguments: &[&str]| {
         let plan = plan(arguments).expect("a plan");
         assert!(plan.offer.rates().is_empty());
@@ -358,7 +358,7 @@ fn workers_are_addresses_each_once_and_not_more_than_producers() {
 const WORKLOAD_FILE: &str = "topics: 1\npartitionsPerTopic: 4\nmessageSize: 100\nproducersPerTopic: 1\n\
      subscriptionsPerTopic: 2\nconsumerPerSubscription: 2\nproducerRate: 100\n";
 
-/// With a workload file in place of the name.
+/// Builds a plan from a workload file instead of a built-in workload.
 fn plan_of_file(arguments: &[&str]) -> Result<LoadPlan, PlanError> {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("load.yaml");
@@ -423,7 +423,7 @@ fn a_members_settings_are_under_kafkas_names() {
 }
 
 #[test]
-fn what_only_groups_do_is_refused_without_them() {
+fn group_flags_are_refused_without_groups() {
     for flag in ["--commit-interval", "--rebalance-every"] {
         let refused = plan(&[flag, "1s"]);
         assert!(

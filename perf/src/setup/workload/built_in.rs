@@ -1,16 +1,15 @@
-//! The OpenMessaging Benchmark's well-known workloads, as far as their files fit one machine's minute: where such
-//! a file runs for 5 or 15 minutes, `--duration` decides here, and where it names a payload file, the payload is
-//! half random. Some of ours are beside them.
+//! The OpenMessaging Benchmark's well-known workloads, adapted to short runs on one machine, plus a few of our own. `--duration` replaces
+//! their 5 or 15 minutes, and a half-random payload replaces their payload files.
 
 use super::Workload;
 use crate::input::quantity::Rate;
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::Payload;
 
-/// The load when none is named.
+/// The default workload.
 pub const DEFAULT: &str = "1-topic-1-partition-1kb";
 
-/// What differs between the built-in workloads.
+/// The parameters of a built-in workload.
 pub struct BuiltIn {
     pub name: &'static str,
     topics: u32,
@@ -22,13 +21,13 @@ pub struct BuiltIn {
     rate: Rate,
 }
 
-/// Producers of a topic, its subscriptions, and the consumers of each.
+/// Producers per topic, subscriptions per topic, and consumers per subscription.
 struct Clients(u32, u32, u32);
 
 const ONE: Clients = Clients(1, 1, 1);
 const FOUR: Clients = Clients(4, 1, 4);
 
-/// The benchmark's files offer 10,000,000 messages a second, or 0 for a search: more than is ever taken.
+/// Replaces the benchmark's unreachable rate of 10,000,000 messages per second, and its rate of 0, which asks for a search.
 const MAX: Rate = Rate::Max;
 
 const fn one_topic(
@@ -61,7 +60,7 @@ const fn topics(
     }
 }
 
-/// A thousand messages a second.
+/// A rate in thousands of messages per second.
 const fn k(thousands: u64) -> Rate {
     Rate::Records(thousands * 1000)
 }
@@ -134,7 +133,7 @@ impl BuiltIn {
     }
 }
 
-/// The more partitions a rate is dealt out to, the smaller are the batches that fill before they linger.
+/// With more partitions, each partition gets fewer records within the linger time, so the batches are smaller.
 fn usual_batch_bytes(partitions: u32) -> u64 {
     match partitions {
         1 => 1_000_000,
@@ -143,12 +142,12 @@ fn usual_batch_bytes(partitions: u32) -> u64 {
     }
 }
 
-/// The benchmark's names for loads whose consumers begin behind a backlog.
+/// Whether `name` is one of the benchmark's names for a backlog workload.
 pub fn is_backlog(name: &str) -> bool {
     name.starts_with("backlog-") || name.ends_with("-backlog")
 }
 
-/// The load that the backlog is of.
+/// Strips the backlog prefix or suffix from a workload name.
 pub fn without_backlog(name: &str) -> &str {
     let name = name.strip_prefix("backlog-").unwrap_or(name);
     name.strip_suffix("-backlog").unwrap_or(name)
@@ -161,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_name_is_there_twice() {
+    fn built_in_names_are_unique() {
         let names: BTreeSet<_> = BUILT_IN.iter().map(|known| known.name).collect();
         assert_eq!(names.len(), BUILT_IN.len());
     }

@@ -35,7 +35,7 @@ const KEYS: &[&str] = &[
     "warmupProducerRateSeparationMinutes",
 ];
 
-/// Where a file says nothing about the warm-up, as in the OpenMessaging Benchmark.
+/// The OpenMessaging Benchmark's default warm-up.
 const WARMUP_DEFAULT: Duration = Duration::from_secs(60);
 
 impl Workload {
@@ -173,8 +173,7 @@ fn payload(file: &SettingsFile, path: &Path, is_mixed: bool) -> Result<Payload, 
     })
 }
 
-/// A payload file's path counts from the working directory, or, as the benchmark lays its files, from the
-/// workload's directory or the one above it.
+/// Resolves a payload file against the working directory, the workload's directory, or its parent, which is the benchmark's layout.
 fn beside(payload_file: &Path, workload: &Path) -> PathBuf {
     let near = workload
         .ancestors()
@@ -239,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_missing_is_the_files() {
+    fn a_workload_without_a_name_is_named_after_its_file() {
         assert_eq!(workload(SHAPE).unwrap().name, "load");
     }
 
@@ -265,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_load_cannot_follow_is_refused_and_not_ignored() {
+    fn unsupported_settings_are_refused_and_not_ignored() {
         let message = |line: &str| {
             workload(&format!("{SHAPE}{line}\n"))
                 .unwrap_err()

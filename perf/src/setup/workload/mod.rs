@@ -1,7 +1,7 @@
-//! Loads under the names and with the words of the OpenMessaging Benchmark: built in, or from a file.
+//! Workloads, built in or from a file, with the OpenMessaging Benchmark's names and terms.
 //! `perf/WORKLOADS.md` documents what a file may say.
 //!
-//! Owns: what a workload says and how it is found. Must never know: the cluster that it is put on.
+//! This module defines and finds workloads, and knows nothing about the cluster.
 
 mod built_in;
 mod file;
@@ -19,12 +19,12 @@ use crate::load::keys::KeyDistributor;
 use crate::load::payload::Payload;
 use crate::load::size_mix::SizeMix;
 
-/// Consumers begin behind what was sent while they paused.
+/// A backlog that builds up while the consumers pause.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Backlog {
-    /// Of payload, over all subscriptions.
+    /// The payload bytes, summed over all subscriptions.
     pub bytes: u64,
-    /// The share of it that must be read for it to count as drained.
+    /// The fraction of the backlog that must be read before it counts as drained.
     pub drain_ratio: f64,
 }
 
@@ -32,7 +32,7 @@ impl Backlog {
     pub const DRAIN_RATIO_DEFAULT: f64 = 1.0;
 }
 
-/// A load without the cluster that it is put on.
+/// A load, independent of any cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Workload {
     pub name: String,
@@ -46,15 +46,15 @@ pub struct Workload {
     pub producers_per_topic: u32,
     pub subscriptions_per_topic: u32,
     pub consumer_per_subscription: u32,
-    /// Each subscription is a consumer group. A built-in load's consumers have fixed partitions, so that it runs everywhere.
+    /// Whether each subscription is a consumer group. Built-in workloads use fixed assignments, so that they run on any broker.
     pub in_groups: bool,
-    /// Over all topics. None: the file asks for a search of the highest rate that holds.
+    /// The rate over all topics. None if the file asks for a rate search.
     pub producer_rate: Option<Rate>,
     pub warmup: Option<Duration>,
     pub test_duration: Option<Duration>,
-    /// What consumers begin behind, if they do.
+    /// The backlog to build and drain, if any.
     pub backlog: Option<Backlog>,
-    /// Not the workload's but the driver's in OpenMessaging; what a built-in load is usually sent in.
+    /// The usual batch size of a built-in workload. In the OpenMessaging Benchmark, the driver sets this.
     pub batch_bytes: Option<u64>,
     /// Keys of the file that the load does not follow.
     pub not_applied: Vec<String>,
@@ -81,7 +81,7 @@ pub enum WorkloadError {
     File(#[from] FileError),
 }
 
-/// A built-in workload by its name, or a file's by its path.
+/// Finds a built-in workload by name, or reads a workload file by path.
 pub fn find(name_or_path: &str) -> Result<Workload, WorkloadError> {
     if name_or_path.contains('/')
         || [".yaml", ".yml"]

@@ -1,5 +1,5 @@
-//! A walk over fetched record batches, written from Kafka's format and not from the broker's code: an audit
-//! must not share the broker's mistakes.
+//! Parses fetched record batches. The code follows Kafka's format and shares nothing with the broker, so that the audit cannot
+//! repeat the broker's mistakes.
 //!
 //! `producer/batch.rs` draws the bytes.
 
@@ -10,7 +10,7 @@ use crate::kafka::compression::Compression;
 
 const HEADER_BYTES: usize = 61;
 
-/// What precedes the part that a batch's length counts.
+/// A batch's length field counts the bytes from this position on.
 const LENGTH_COUNTS_FROM: usize = 12;
 
 const CRC_COVERS_FROM: usize = 21;
@@ -64,7 +64,7 @@ impl<'a> Batch<'a> {
         })
     }
 
-    /// Where the next batch begins.
+    /// The base offset of the next batch.
     pub fn next_offset(&self) -> i64 {
         self.base_offset + i64::from(self.last_offset_delta) + 1
     }
@@ -77,7 +77,7 @@ impl<'a> Batch<'a> {
         self.attributes & CONTROL_BIT != 0
     }
 
-    /// Format and CRC.
+    /// Checks the magic byte and the CRC.
     pub fn check(&self) -> Result<(), BatchError> {
         match self {
             Self {
@@ -95,7 +95,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Hands out offset and value of each record.
+    /// Calls `each` with the offset and value of every record.
     pub fn records(&self, mut each: impl FnMut(i64, &[u8])) -> Result<(), BatchError> {
         let base_offset = self.base_offset;
         let bytes = &self.bytes[HEADER_BYTES..];
@@ -122,7 +122,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Offset delta and value of one record.
+/// Parses one record into its offset delta and value.
 fn record<'a>(cursor: &mut Cursor<'a>) -> Result<(i64, &'a [u8]), Truncated> {
     let length = cursor.varint()?;
     let mut record = Cursor::new(cursor.take(usize::try_from(length).map_err(|_| Truncated)?)?);
@@ -135,7 +135,7 @@ fn record<'a>(cursor: &mut Cursor<'a>) -> Result<(i64, &'a [u8]), Truncated> {
     Ok((offset_delta, record.take(value_bytes.max(0) as usize)?))
 }
 
-/// The whole batches at the start of fetched bytes; a last one that is cut off is left out.
+/// Iterates over the complete batches in fetched bytes, and skips a truncated last batch.
 pub fn whole_batches(records: &[u8]) -> impl Iterator<Item = Batch<'_>> {
     let mut rest = records;
     std::iter::from_fn(move || {
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_is_cut_off_is_left_for_the_next_fetch() {
+    fn a_truncated_batch_is_left_for_the_next_fetch() {
         let bytes = two_batches();
         assert_eq!(whole_batches(&bytes[..bytes.len() - 1]).count(), 1);
         assert_eq!(whole_batches(&bytes[..40]).count(), 0);

@@ -1,4 +1,4 @@
-//! What a run asks of the cluster before and after the load: topics, leaders, offsets, settings, a producer id.
+//! The requests that a run sends before and after the load: for topics, leaders, offsets, configs and producer ids.
 
 use crate::plural::counted;
 use std::collections::BTreeMap;
@@ -25,18 +25,18 @@ use super::coordinator::find_coordinator;
 use super::error::{ClientError, ErrorCode};
 use super::offsets::{OffsetAt, list_offsets};
 
-/// How long a new topic may take until all its partitions have leaders that serve.
+/// How long to wait until all partitions of a new topic have working leaders.
 const READY_TIMEOUT: Duration = Duration::from_secs(20);
-/// On top of it: Apache Kafka takes more than 20 s for 10,000 partitions on two cores.
+/// Added to `READY_TIMEOUT` per partition: Apache Kafka takes more than 20 s for 10,000 partitions on two cores.
 const READY_TIMEOUT_PER_PARTITION: Duration = Duration::from_millis(10);
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What the broker may take to carry out a change.
+/// The timeout in admin requests.
 pub(super) const ADMIN_TIMEOUT_MS: i32 = 20_000;
 
-/// A topic with more partitions gets the others in steps of as many: Kafka's controller takes no request that makes more than 10,000
-/// records of metadata (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+/// A larger topic gets its remaining partitions in steps of this size, because Kafka's controller rejects a request that produces more than
+/// 10,000 metadata records (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 const PARTITIONS_PER_REQUEST_MAX: u32 = 5_000;
 
 const RESOURCE_TOPIC: i8 = 2;
@@ -51,12 +51,12 @@ pub struct BrokerAddress(pub String);
 pub struct Topic {
     pub name: String,
     pub leaders: Vec<BrokerAddress>,
-    /// Who can be asked where a leader has gone. Empty with one broker: nothing moves.
+    /// The brokers to ask for metadata after a leader change. Empty in a single-broker cluster, where leaders cannot move.
     pub brokers: Vec<BrokerAddress>,
 }
 
 impl Topic {
-    /// As the first of `brokers` tells it that knows a leader for every partition. Each call starts with the next broker, since one may be cut off.
+    /// Asks `brokers` until one knows a leader for every partition. Each call starts with a different broker, because one may be isolated.
     pub fn look_up(name: &str, brokers: &[BrokerAddress]) -> Option<Self> {
         static CALL_COUNT: AtomicUsize = AtomicUsize::new(0);
         let first = CALL_COUNT
@@ -68,8 +68,8 @@ impl Topic {
             .find_map(|it| topic_now(&mut Connection::open(&it.0).ok()?, name).ok()?)
     }
 
-    /// The same partitions with the leaders of this moment, if anybody knows them.
-    pub fn as_led_now(&self) -> Self {
+    /// Returns this topic with its current leaders. Keeps the old leaders if the look-up fails.
+    pub fn with_current_leaders(&self) -> Self {
         let now = Self::look_up(&self.name, &self.brokers);
         let leaders = now
             .as_ref()
@@ -90,18 +90,17 @@ impl Topic {
     }
 }
 
-/// One setting as the broker reports it.
+/// Config values by name, as the broker reports them.
 pub type Settings = BTreeMap<String, Option<String>>;
 
 pub struct Cluster {
     bootstrap: String,
-    /// Asked when that one is gone.
+    /// Fallback addresses for when `bootstrap` is unreachable.
     others: Vec<String>,
 }
 
 impl Cluster {
-    /// Proves that a broker answers at one of the addresses, separated by commas, and stays with the first that
-    /// does.
+    /// Tries the comma-separated addresses in order, and keeps the first at which a broker responds.
     pub fn connect(addresses: &str) -> Result<Self, ClientError> {
         let mut last_error = None;
         for address in addresses.split(',').map(str::trim) {
@@ -139,7 +138,7 @@ impl Cluster {
         })
     }
 
-    /// The number of brokers and the address and id of each.
+    /// The id and address of each broker.
     pub fn brokers(&self) -> Result<Vec<(i32, BrokerAddress)>, ClientError> {
         let metadata = self.open()?.call(
             &MetadataRequest::default().with_topics(Some(Vec::new())),
@@ -158,7 +157,7 @@ impl Cluster {
             .collect())
     }
 
-    /// Creates the topic. False: it was there already.
+    /// Creates the topic. Returns false if it already exists.
     pub fn create_topic(
         &self,
         name: &str,
@@ -199,7 +198,7 @@ impl Cluster {
         Ok(true)
     }
 
-    /// Creates a topic whose partitions all lie on these brokers, and are led by the first.
+    /// Creates a topic with the replicas of every partition on these brokers. The first broker is the leader.
     pub fn create_topic_on(
         &self,
         name: &str,
@@ -278,7 +277,7 @@ impl Cluster {
         }
     }
 
-    /// The topic's leaders, once each of its `partitions` has one.
+    /// Waits until each of the topic's `partitions` has a leader.
     pub fn await_topic(&self, name: &str, partitions: u32) -> Result<Topic, ClientError> {
         let timeout = READY_TIMEOUT + READY_TIMEOUT_PER_PARTITION * partitions;
         let deadline = Instant::now() + timeout;
@@ -312,7 +311,7 @@ impl Cluster {
         }
     }
 
-    /// The topic as it is, with however many partitions it has.
+    /// Looks up an existing topic, whatever its partition count.
     pub fn existing_topic(&self, name: &str) -> Result<Topic, ClientError> {
         topic_now(&mut self.open()?, name)?.ok_or_else(|| ClientError::Topic {
             topic: name.to_owned(),
@@ -323,7 +322,7 @@ impl Cluster {
     /// The high watermark of each partition of the topic.
     pub fn end_offsets(&self, topic: &Topic) -> Result<Vec<i64>, ClientError> {
         until_ready(topic.leaders.len(), || {
-            self.end_offsets_now(&topic.as_led_now())
+            self.end_offsets_now(&topic.with_current_leaders())
         })
     }
 
@@ -354,7 +353,7 @@ impl Cluster {
         Ok((response.producer_id.0, response.producer_epoch))
     }
 
-    /// Who coordinates each of the groups; who asks first may have to wait until there is a topic for what they commit.
+    /// Finds each group's coordinator. On a new cluster, this may wait until `__consumer_offsets` exists.
     pub fn coordinators(&self, groups: &[String]) -> Result<Vec<BrokerAddress>, ClientError> {
         let mut connection = self.open()?;
         let find = |group: &String| until_ready(0, || find_coordinator(&mut connection, group));
@@ -398,8 +397,8 @@ impl Cluster {
     }
 }
 
-/// Asks again while the broker says that it will be able to answer: a new partition's leader, or a coordinator,
-/// may not know yet that it is one. It gets time as a topic of so many partitions does.
+/// Retries `ask` after retriable errors, because a new leader or coordinator may not know its role yet. The timeout grows with
+/// `partitions`.
 fn until_ready<T>(
     partitions: usize,
     mut ask: impl FnMut() -> Result<T, ClientError>,
@@ -417,7 +416,7 @@ fn until_ready<T>(
     }
 }
 
-/// The topic, if it is there and each of its partitions has a leader that is there too.
+/// Returns the topic if it exists and each of its partitions has a live leader.
 fn topic_now(connection: &mut Connection, name: &str) -> Result<Option<Topic>, ClientError> {
     let asked = MetadataRequestTopic::default().with_name(Some(TopicName(text(name))));
     let request = MetadataRequest::default()

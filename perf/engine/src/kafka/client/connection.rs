@@ -1,5 +1,5 @@
-//! The product's client with the load generator's name and patience, in versions that the caller names, so that every broker is asked in
-//! the same way. What a load sends and reads itself, `producer/` and `fetch.rs` do on the socket.
+//! Wraps Corelog's client connection with the load generator's client id and timeouts. The caller names the API versions, so that all
+//! brokers get the same requests. `producer/` and `fetch.rs` handle the load's own traffic directly on the socket.
 
 use std::sync::{LazyLock, RwLock};
 use std::time::Duration;
@@ -56,12 +56,12 @@ impl Drop for SecurityScope {
 pub struct Connection(connection::Connection);
 
 impl Connection {
-    /// Connects and asks what the broker serves.
+    /// Connects and fetches the broker's API versions.
     pub fn open(address: &str) -> Result<Self, ClientError> {
         connection::Connection::open_secured(address, &OPTIONS, &security()).map(Self)
     }
 
-    /// For whoever sends and reads by himself from here on.
+    /// Converts the connection for a caller that does its own non-blocking I/O.
     pub fn into_nonblocking(self) -> Result<NonblockingConnection, ClientError> {
         self.0.into_nonblocking()
     }
@@ -82,12 +82,12 @@ impl Connection {
         self.0.versions()
     }
 
-    /// What went over it since the last call.
+    /// Returns the traffic since the last call.
     pub fn take_traffic(&mut self) -> Traffic {
         self.0.take_traffic()
     }
 
-    /// Sends `request` in the highest version up to `max` and waits for its answer.
+    /// Sends `request` in the highest supported version up to `max` and waits for the response.
     pub fn call<R: Request>(
         &mut self,
         request: &R,
@@ -97,7 +97,7 @@ impl Connection {
         self.0.call_between(request, min, max)
     }
 
-    /// Waits for the answer to the request of that number, which is the oldest one under way.
+    /// Waits for the response with this correlation id, which must belong to the oldest request in flight.
     pub fn answer<R: Request>(
         &mut self,
         correlation_id: i32,
@@ -107,7 +107,7 @@ impl Connection {
             .receive_response::<R>(Sent::new(correlation_id, version))
     }
 
-    /// Sends `request` without waiting and returns the number that its answer will carry.
+    /// Sends `request` without waiting and returns its correlation id.
     pub fn send<R: Request>(&mut self, request: &R, version: i16) -> Result<i32, ClientError> {
         self.0
             .send_version(request, version)

@@ -22,20 +22,20 @@ use super::error::{ClientError, ErrorCode};
 const KEY_TYPE_GROUP: i8 = 0;
 pub const KEY_TYPE_TRANSACTION: i8 = 1;
 
-/// The version of OffsetCommit that is spoken at most: the last before compact encodings.
+/// The highest OffsetCommit version that this client uses: the last without compact encodings.
 pub const OFFSET_COMMIT_VERSION_MAX: i16 = 7;
 pub const OFFSET_COMMIT_VERSION_MIN: i16 = 2;
 
-/// Each is a record of its own in the coordinator's log.
+/// Limits a DeleteGroups request, because each deleted group is a record in the coordinator's log.
 const GROUPS_PER_DELETION_MAX: usize = 500;
 
-/// Whom the members of a group talk to.
+/// A connection to a group's coordinator.
 pub struct Coordinator {
     connection: Connection,
     group: String,
 }
 
-/// Who coordinates the group, as any broker says.
+/// Asks any broker for the group's coordinator.
 pub fn find_coordinator(
     connection: &mut Connection,
     group: &str,
@@ -60,7 +60,7 @@ pub fn find_coordinator_of(
     Ok(BrokerAddress(format!("{}:{}", &*found.host, found.port)))
 }
 
-/// The groups' state and offsets are gone after that. None of them may have members.
+/// Deletes the groups and their offsets. The groups must be empty.
 pub fn delete_groups(bootstrap: &str, groups: &[String]) -> Result<(), ClientError> {
     let mut by_coordinator: BTreeMap<BrokerAddress, Vec<GroupId>> = BTreeMap::new();
     let mut connection = Connection::open(bootstrap)?;
@@ -75,7 +75,7 @@ pub fn delete_groups(bootstrap: &str, groups: &[String]) -> Result<(), ClientErr
             let request = DeleteGroupsRequest::default().with_groups_names(some.to_vec());
             let answer = connection.call(&request, 0, 2)?;
             for result in &answer.results {
-                // A group that never committed is forgotten with its last member.
+                // The coordinator forgets a group without committed offsets when its last member leaves.
                 if ErrorCode(result.error_code) != ErrorCode::GROUP_ID_NOT_FOUND {
                     connection.refuse_error(ApiKey::DeleteGroups, result.error_code, None)?;
                 }
@@ -85,7 +85,7 @@ pub fn delete_groups(bootstrap: &str, groups: &[String]) -> Result<(), ClientErr
     Ok(())
 }
 
-/// `(partition, offset)` each, as a member commits them, or, without a membership, whoever owns a group without members.
+/// Builds an OffsetCommit request from `(partition, offset)` pairs. Without `membership`, it commits for a group that has no members.
 pub fn commit_request(
     group: &str,
     membership: Option<&Committer>,
@@ -115,7 +115,7 @@ pub fn commit_request(
     }
 }
 
-/// The offsets that the group has committed for these partitions; None where it has none. The connection is one to its coordinator.
+/// Fetches the group's committed offset for each partition, or None if there is none. `connection` must lead to the coordinator.
 pub fn committed_offsets(
     connection: &mut Connection,
     group: &str,
@@ -149,7 +149,7 @@ pub fn committed_offsets(
 }
 
 impl Coordinator {
-    /// Asks `bootstrap` who coordinates the group and connects there.
+    /// Finds the group's coordinator through `bootstrap` and connects to it.
     pub fn open(bootstrap: &str, group: &str) -> Result<Self, ClientError> {
         let address = find_coordinator(&mut Connection::open(bootstrap)?, group)?;
         Ok(Self {
@@ -185,7 +185,7 @@ impl Coordinator {
         })
     }
 
-    /// The offsets that the group has committed; None where it has none.
+    /// Fetches the group's committed offset for each partition, or None if there is none.
     pub fn committed(
         &mut self,
         topic: &str,

@@ -1,4 +1,4 @@
-//! What went wrong, as it is counted: under Kafka's name where Kafka has one.
+//! The categories in which failures are counted. Kafka's error codes keep their names.
 
 use std::fmt;
 
@@ -6,15 +6,15 @@ use super::error::{ClientError, ErrorCode};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failure {
-    /// The broker said so.
+    /// The broker returned this error code.
     Code(ErrorCode),
-    /// The broker's answer says nothing about the partition.
+    /// The response omits the partition.
     NoAnswerForPartition,
     NeverAnswered,
     ConnectionLost,
-    /// Nobody took the connection.
+    /// The connection attempt failed.
     NoConnection,
-    /// What came is no answer of a Kafka broker.
+    /// The received bytes are not a valid Kafka response.
     NotKafka,
 }
 

@@ -1,4 +1,4 @@
-//! A broker for tests: speaks ApiVersions and Produce on a real socket and does to each batch what the test says.
+//! A broker for tests. It supports ApiVersions and Produce on a real socket, and the test decides how it reacts to each request.
 
 use std::collections::HashMap;
 use std::io::{Read, Write};
@@ -17,14 +17,14 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 
 use super::error::ErrorCode;
 
-/// What becomes of a request.
+/// How the broker handles a Produce request.
 pub enum Reaction {
     Append,
     /// Appends the batches that continue their producer's sequence, or start a higher epoch at 0.
     AppendInSequence,
     AppendAfter(Duration),
     Refuse(i16),
-    /// Closes the connection without an answer; whether the batches were appended is the test's choice.
+    /// Closes the connection without a response. `append` decides whether the batches are appended first.
     HangUp {
         append: bool,
     },
@@ -43,8 +43,7 @@ pub struct FakeBroker {
 }
 
 impl FakeBroker {
-    /// `react` is asked for each Produce request, numbered from 0 over all connections, which are served one
-    /// after the other.
+    /// Calls `react` with the number of each Produce request, counted from 0 over all connections. Serves one connection at a time.
     pub fn start(react: impl FnMut(usize) -> Reaction + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("it is bound").to_string();
@@ -58,7 +57,7 @@ impl FakeBroker {
         };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                // A client that goes away ends its connection, not the broker.
+                // A client's disconnect must not stop the broker.
                 let _ = server.serve(stream);
             }
         });
@@ -127,7 +126,7 @@ impl Server {
         is_next
     }
 
-    /// None: hang up.
+    /// Returns None to close the connection.
     fn produce(&mut self, request: ProduceRequest) -> Option<ProduceResponse> {
         let reaction = (self.react)(self.request_count);
         self.request_count += 1;

@@ -31,7 +31,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use super::batches::whole_batches;
 use super::error::ErrorCode;
 
-/// With the versions in which a member asks at most.
+/// The supported APIs, each with the highest version that a member uses.
 const SERVED: [(ApiKey, i16); 9] = [
     (ApiKey::Fetch, 11),
     (ApiKey::FindCoordinator, 2),
@@ -46,7 +46,7 @@ const SERVED: [(ApiKey, i16); 9] = [
 
 const NON_EMPTY_GROUP: i16 = 68;
 
-/// How long a test's member may keep the others waiting.
+/// The longest time that members wait for each other.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// How long an empty fetch waits.
@@ -57,7 +57,7 @@ struct Group {
     generation: i32,
     next_id: u32,
     members: BTreeSet<String>,
-    /// Of the generation that is being made.
+    /// The members that have joined the next generation.
     joined: BTreeSet<String>,
     is_preparing: bool,
     assignments: Option<BTreeMap<String, Bytes>>,
@@ -78,7 +78,7 @@ struct State {
 }
 
 impl FakeCoordinator {
-    /// `log`: whole batches, the same in every partition.
+    /// `log` holds complete batches. Every partition serves the same log.
     pub fn start(log: Vec<u8>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("it is bound");
@@ -92,7 +92,7 @@ impl FakeCoordinator {
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let state = Arc::clone(&serving);
-                // A client that goes away ends its connection, not the broker.
+                // A client's disconnect must not stop the broker.
                 thread::spawn(move || drop(state.serve(stream)));
             }
         });
@@ -175,7 +175,7 @@ impl State {
         encoded.expect("it encodes");
     }
 
-    /// A group with members stays as it is.
+    /// Rejects the deletion of a group that has members.
     fn delete(&self, delete: DeleteGroupsRequest) -> DeleteGroupsResponse {
         let mut group = self.lock();
         let code = match () {
@@ -195,7 +195,7 @@ impl State {
             .with_results(delete.groups_names.into_iter().map(result).collect())
     }
 
-    /// Every batch from the one with the asked offset on.
+    /// Returns all batches from the batch that contains the fetch offset to the log end.
     fn fetch(&self, fetch: FetchRequest) -> FetchResponse {
         // Every session is evicted at once, so that all tests of consumers also cover the recovery from that.
         if fetch.session_epoch != 0 {
@@ -288,7 +288,7 @@ impl State {
             .0
     }
 
-    /// Answers when the leader has handed in what it decided.
+    /// Responds when the group leader has sent the assignments.
     fn sync(&self, sync: SyncGroupRequest) -> SyncGroupResponse {
         let mut group = self.lock();
         if !sync.assignments.is_empty() && group.generation == sync.generation_id {
@@ -320,7 +320,7 @@ impl State {
         }
     }
 
-    /// A member may still commit while the others join again.
+    /// Accepts commits during a rebalance too.
     fn commit(&self, commit: OffsetCommitRequest) -> OffsetCommitResponse {
         let code = self.check(&commit.member_id, commit.generation_id_or_member_epoch);
         let is_taken = code == 0 || code == ErrorCode::REBALANCE_IN_PROGRESS.0;

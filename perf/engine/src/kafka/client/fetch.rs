@@ -1,4 +1,4 @@
-//! Fetch requests, and a walk over their answers that copies no record.
+//! Builds Fetch requests, and parses their responses without copying records.
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, TopicName};
@@ -13,22 +13,22 @@ use super::wire::{Cursor, Truncated};
 /// leader, and the load on each broker would not follow the leadership.
 pub const FETCH_VERSION: i16 = 10;
 
-/// How a consumer asks.
+/// A consumer's fetch configs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct FetchLimits {
-    /// For the whole answer.
+    /// `fetch.max.bytes`.
     pub response_bytes_max: i32,
     pub partition_bytes_max: i32,
-    /// How much the broker waits for.
+    /// `fetch.min.bytes`.
     pub response_bytes_min: i32,
-    /// How long the broker may wait for that.
+    /// `fetch.max.wait.ms`.
     pub wait_ms_max: i32,
     /// How long a response may take. None: the default of the connection.
     pub request_timeout: Option<std::time::Duration>,
     pub is_read_committed: bool,
 }
 
-/// Asks for `(partition, offset)` each, without a fetch session.
+/// Builds a request for the `(partition, offset)` pairs, without a fetch session.
 pub fn request(topic: &str, wanted: &[(i32, i64)], limits: &FetchLimits) -> FetchRequest {
     let partition = |&(partition, offset): &(i32, i64)| {
         FetchPartition::default()
@@ -51,7 +51,7 @@ pub fn request(topic: &str, wanted: &[(i32, i64)], limits: &FetchLimits) -> Fetc
         .with_topics(vec![topic])
 }
 
-/// What one partition's part of an answer holds.
+/// One partition of a Fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchedPartition<'a> {
     pub partition: i32,
@@ -59,12 +59,11 @@ pub struct FetchedPartition<'a> {
     pub high_watermark: i64,
     /// The aborted transactions, as on the wire.
     pub aborted: &'a [u8],
-    /// Record batches, the last possibly cut off.
+    /// Record batches. The last batch may be truncated.
     pub records: &'a [u8],
 }
 
-/// Reads a Fetch answer of version `FETCH_VERSION` to a request for one topic. Returns the answer's own error
-/// if it has one.
+/// Parses a Fetch response of version `FETCH_VERSION` for one topic. Returns the response's top-level error, if any.
 pub fn partitions<'a>(
     frame: &'a [u8],
     correlation_id: i32,
@@ -148,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_walk_finds_what_another_encoder_wrote() {
+    fn the_parser_reads_a_response_from_another_encoder() {
         let frame = encoded();
         let mut found = Vec::new();
         let error = partitions(&frame, 9, |part| {
@@ -170,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_off_answer_is_an_error_at_every_length() {
+    fn a_truncated_response_is_an_error_at_every_length() {
         let frame = encoded();
         for len in 0..frame.len() {
             assert_eq!(

@@ -1,10 +1,8 @@
-//! A Kafka client in small, on blocking sockets: it measures a broker, so nothing in it may hide what the
-//! broker does.
+//! A minimal Kafka client on blocking sockets. It measures brokers, so it must not hide anything that a broker does.
 //!
-//! Owns: which versions are spoken, and the few APIs that a load needs; connections are those of the product's own
-//! client, which knows nothing of this broker or that. Must never know: what the load is. Runs on:
-//! the thread that calls it. Every API is spoken in a version before "flexible" ones, which all brokers since
-//! Kafka 2.1 serve. Only transactions of version 2 and leader elections need later ones.
+//! This module chooses the API versions and implements the few APIs that a load needs, but knows nothing about the load. The connections
+//! come from Corelog's client, which works with any broker. All calls run on the caller's thread. Requests use non-flexible versions that
+//! all brokers since Kafka 2.1 support. Only transactions of version 2 and leader elections need later versions.
 
 pub mod batches;
 pub mod cluster;

@@ -1,4 +1,4 @@
-//! ListOffsets: where a partition begins, where it ends, and where it had come to at a time.
+//! ListOffsets: a partition's start offset, its end offset, or its offset at a timestamp.
 
 use crate::plural::counted;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,28 +13,28 @@ use super::error::ClientError;
 /// Which offset of each partition is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetAt {
-    /// Of the first record that is still there.
+    /// The log start offset.
     Earliest,
-    /// Behind the last record that consumers see: the high watermark.
+    /// The high watermark.
     Latest,
-    /// Of the first record whose timestamp is not before this one.
+    /// The offset of the first record at or after this timestamp.
     UnixMs(i64),
 }
 
 impl OffsetAt {
-    /// As ListOffsets says it.
+    /// The value of the request's timestamp field.
     fn timestamp(self) -> i64 {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,
-            // Negative ones mean other things.
+            // Negative timestamps have special meanings in ListOffsets.
             Self::UnixMs(unix_ms) => unix_ms.max(0),
         }
     }
 }
 
-/// Asks the broker at the other end, which leads all these partitions, and returns each with its offset; None:
-/// no record is as young as that.
+/// Returns each partition with its offset, or None if no record is at or after the timestamp. `connection` must lead to the leader of
+/// all these partitions.
 pub fn list_offsets(
     connection: &mut Connection,
     topic: &str,

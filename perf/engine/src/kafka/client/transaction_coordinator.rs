@@ -33,7 +33,7 @@ pub struct TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// Asks the brokers in turn.
+    /// Asks one broker after another for the coordinator.
     pub fn find(brokers: &[BrokerAddress], id: &str) -> Result<Self, ClientError> {
         let ask = |broker: &BrokerAddress| {
             find_coordinator_of(&mut Connection::open(&broker.0)?, KEY_TYPE_TRANSACTION, id)
@@ -48,7 +48,7 @@ impl TransactionCoordinator {
         })
     }
 
-    /// As the Java client chooses: by the cluster's finalized `transaction.version`.
+    /// Chooses the flow from the cluster's finalized `transaction.version`, as the Java client does.
     pub fn flow(&mut self) -> Result<Flow, ClientError> {
         let (versions, address) = (self.connection.versions(), self.connection.address());
         if versions.choose(address, ApiKey::EndTxn, 5, 5).is_err() {
@@ -127,7 +127,7 @@ impl TransactionCoordinator {
         })
     }
 
-    /// For the requests and versions that the product's client does not send.
+    /// Sends a request or version that Corelog's client does not support.
     fn call<R: Request>(
         &mut self,
         key: ApiKey,

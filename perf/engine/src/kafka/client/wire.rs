@@ -48,13 +48,13 @@ impl<'a> Cursor<'a> {
         self.array().map(i64::from_be_bytes)
     }
 
-    /// Bytes behind a 16-bit length; null reads as none.
+    /// Reads bytes with a 16-bit length prefix. Null reads as empty.
     pub fn short_bytes(&mut self) -> Result<&'a [u8], Truncated> {
         let len_bytes = self.i16()?.max(0);
         self.take(len_bytes as usize)
     }
 
-    /// Bytes behind a 32-bit length; null reads as none.
+    /// Reads bytes with a 32-bit length prefix. Null reads as empty.
     pub fn long_bytes(&mut self) -> Result<&'a [u8], Truncated> {
         let len_bytes = self.i32()?.max(0);
         self.take(len_bytes as usize)

@@ -1,4 +1,4 @@
-//! What each request is answered.
+//! The null broker's response to each API.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
@@ -34,16 +34,16 @@ const UNSUPPORTED_VERSION: i16 = 35;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 
-/// The node id of the one broker.
+/// The node id of the only broker.
 const NODE: BrokerId = BrokerId(0);
 
-/// A record batch's count of records lies here (Kafka's record format v2).
+/// The position of the record count in a batch of Kafka's record format v2.
 const RECORD_COUNT_AT: usize = 57;
 
-/// An empty fetch waits as long as the client says, but not longer.
+/// Caps the `max_wait_ms` of a fetch.
 const FETCH_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// What is served, with its versions.
+/// The supported APIs with their lowest and highest versions.
 const SERVED: [(ApiKey, i16, i16); 9] = [
     (ApiKey::Produce, 3, 12),
     (ApiKey::Fetch, 4, 12),
@@ -72,7 +72,7 @@ pub enum AnswerError {
     Encode(String),
 }
 
-/// Takes one request, appends its answer to `out`; none to a Produce request with acks=0.
+/// Handles one request and appends the response to `out`. A Produce request with acks=0 gets no response.
 pub fn answer(
     mut frame: Bytes,
     topics: &Topics,
@@ -91,7 +91,7 @@ pub fn answer(
         out,
     };
     if !(min..=max).contains(&version) {
-        // KIP-511: in the oldest version, so that every client can read which ones are served.
+        // KIP-511: respond in version 0, so that every client can read the supported versions.
         return match api {
             ApiKey::ApiVersions => Reply {
                 version: 0,
@@ -213,7 +213,7 @@ fn produce(request: ProduceRequest, topics: &Topics, totals: &Totals) -> Option<
     is_answered.then_some(response)
 }
 
-/// What the header of the first batch says; clients send one batch for a partition.
+/// Reads the record count of the first batch. Clients send one batch per partition.
 fn record_count(records: &[u8]) -> i64 {
     let count = records
         .get(RECORD_COUNT_AT..)
@@ -221,7 +221,7 @@ fn record_count(records: &[u8]) -> i64 {
     count.map_or(0, |count| i64::from(i32::from_be_bytes(*count)).max(0))
 }
 
-/// Nothing, after the time that the client is ready to wait.
+/// Waits for the request's `max_wait_ms` and returns no records.
 fn fetch(request: FetchRequest, topics: &Topics) -> FetchResponse {
     let wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
     thread::sleep(wait.min(FETCH_WAIT_MAX));
@@ -244,7 +244,7 @@ fn fetch(request: FetchRequest, topics: &Topics) -> FetchResponse {
 }
 
 fn list_offsets(request: ListOffsetsRequest, topics: &Topics) -> ListOffsetsResponse {
-    /// The timestamps that stand for the end and for the start of a log.
+    /// The special timestamps for the end and the start of a log.
     const LATEST: i64 = -1;
     const EARLIEST: i64 = -2;
     let answers = request.topics.into_iter().map(|asked| {
@@ -331,7 +331,7 @@ fn delete_topics(request: DeleteTopicsRequest, topics: &Topics) -> DeleteTopicsR
     DeleteTopicsResponse::default().with_responses(answers.collect())
 }
 
-/// Nothing is configured.
+/// Returns no configs for any resource.
 fn describe_configs(request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let answers = request.resources.into_iter().map(|resource| {
         DescribeConfigsResult::default()

@@ -1,10 +1,10 @@
-//! A broker that does nothing: it takes Kafka's frames, keeps no record and answers at once. What a client does against it is what the
-//! client and the wire cost; what a broker costs more is the broker.
+//! A broker that discards all records and responds at once. A load against it shows the cost of the client and the network alone, so any
+//! further cost with a real broker is that broker's.
 //!
-//! Owns: the listener, a thread for each connection, topics by name with the offsets that come next. Must never know: what a load is,
-//! what a record holds. Runs on: threads of its own. Nothing survives its end.
+//! It has a listener thread, a thread per connection, and the next offset of each partition in memory. It knows nothing about the load or
+//! the content of records, and stores nothing.
 //!
-//! It is made for the clients of one machine. It trusts them: a frame is bounded in size, its content is not checked.
+//! It is meant for clients on the same machine and trusts them: it limits a frame's size but does not validate its content.
 
 mod answer;
 mod session;
@@ -27,10 +27,10 @@ use crate::probe::cpu::this_thread_cpu_seconds;
 use session::Session;
 use topics::Topics;
 
-/// How soon a Ctrl-C is noticed.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The interval between checks for Ctrl-C.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How soon it is noticed that connections have ended.
+/// The interval between checks whether all connections have closed.
 const AWAIT_EVERY: Duration = Duration::from_millis(1);
 
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,7 @@ pub struct NullBroker {
     accepting: Option<JoinHandle<()>>,
 }
 
-/// What came and went, over all connections.
+/// Traffic counters over all connections.
 #[derive(Debug, Default)]
 pub struct Totals {
     pub connections: AtomicU64,
@@ -74,7 +74,7 @@ impl fmt::Display for Totals {
 }
 
 impl NullBroker {
-    /// Listens and serves from now on. A topic that nobody created gets `partitions`. With port 0 the system chooses one.
+    /// Starts the broker. Auto-created topics get `partitions` partitions. Port 0 picks a free port.
     pub fn start(address: SocketAddr, partitions: u32) -> Result<Self, NullBrokerError> {
         let failed = |source| NullBrokerError::Listen { address, source };
         let listener = TcpListener::bind(address).map_err(failed)?;
@@ -102,7 +102,7 @@ impl NullBroker {
                         of_session.ended_sessions_cpu_ns.fetch_add(cpu_ns, Relaxed);
                         of_session.open_sessions.fetch_sub(1, Release);
                     };
-                    // Without a thread the stream is dropped, which the client sees.
+                    // If the thread cannot start, the stream is dropped and the client sees a closed connection.
                     if serving.spawn(serve).is_err() {
                         totals.open_sessions.fetch_sub(1, Relaxed);
                     }
@@ -134,7 +134,7 @@ impl NullBroker {
         self.totals.ended_sessions_cpu_ns.load(Relaxed) as f64 / 1e9
     }
 
-    /// Whether all connections have ended before the deadline.
+    /// Waits until all connections have closed. Returns false at the deadline.
     pub fn await_sessions(&self, deadline: Instant) -> bool {
         while self.totals.open_sessions.load(Acquire) > 0 {
             if Instant::now() > deadline {
@@ -145,19 +145,19 @@ impl NullBroker {
         true
     }
 
-    /// Returns at Ctrl-C.
+    /// Blocks until Ctrl-C.
     pub fn run(&self, interrupt: &Interrupt) {
         while !interrupt.is_asked() {
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }
 
-/// Nobody is served any more; who is connected is served until the client goes.
+/// Stops accepting connections. Open connections are served until their clients disconnect.
 impl Drop for NullBroker {
     fn drop(&mut self) {
         self.ending.store(true, Relaxed);
-        // The connection wakes the thread that accepts; without one it waits for the next client.
+        // Connect to wake the accept thread. If that fails, the thread exits at the next client's connection.
         if let (Some(accepting), Ok(_)) = (self.accepting.take(), TcpStream::connect(self.address))
         {
             let _ = accepting.join();
@@ -189,7 +189,7 @@ mod tests {
         TopicName(StrBytes::from_string(name.to_owned()))
     }
 
-    /// As much of a record batch as a broker that does nothing looks at.
+    /// A dummy batch with only the record count, the only field that the null broker reads.
     fn batch(record_count: i32) -> Bytes {
         let mut batch = BytesMut::zeroed(100);
         batch[57..61].copy_from_slice(&record_count.to_be_bytes());
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_go_on_by_the_records_of_each_batch() {
+    fn offsets_advance_by_the_record_count_of_each_batch() {
         let (broker, mut connection) = broker();
         let mut base_offsets = Vec::new();
         for record_count in [10, 5, 1] {

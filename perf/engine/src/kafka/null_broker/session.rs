@@ -1,4 +1,4 @@
-//! One connection: takes all the frames that have arrived, answers them with one write.
+//! One connection. It handles all frames that have arrived and sends their responses in one write.
 
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ use super::Totals;
 use super::answer::{self, AnswerError};
 use super::topics::Topics;
 
-/// One read takes as much as this.
+/// The size of the receive buffer.
 const RECEIVE_BYTES: usize = 1024 * 1024;
 
 /// Kafka's default of `socket.request.max.bytes`.
@@ -34,7 +34,7 @@ pub struct Session {
     stream: TcpStream,
     topics: Arc<Topics>,
     totals: Arc<Totals>,
-    /// What was received and not taken yet.
+    /// Received bytes that are not parsed yet.
     received: Vec<u8>,
 }
 
@@ -72,7 +72,7 @@ impl Session {
         }
     }
 
-    /// The whole frames, without their prefixes. What is left of one that is not whole is the start of a new buffer with room for it.
+    /// Returns the complete frames without their size prefixes. A partial frame moves to a new buffer that is large enough for the whole frame.
     fn take_frames(&mut self) -> Result<Vec<Bytes>, SessionEnd> {
         let mut frames = Vec::new();
         let first_bytes = size_of_frame(&self.received)?;
@@ -98,7 +98,7 @@ impl Session {
     }
 }
 
-/// The size of the frame at the front, its prefix included, once the prefix is there.
+/// The size of the first frame, including its prefix. None until the prefix has arrived.
 fn size_of_frame(received: &[u8]) -> Result<Option<usize>, SessionEnd> {
     let Some(prefix) = received.first_chunk::<SIZE_PREFIX_BYTES>() else {
         return Ok(None);

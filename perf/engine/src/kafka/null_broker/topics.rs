@@ -29,7 +29,7 @@ impl Topics {
         }
     }
 
-    /// Where clients find the one broker.
+    /// The broker's advertised address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -45,7 +45,7 @@ impl Topics {
         topic
     }
 
-    /// None if there is one of that name already.
+    /// Returns None if the topic already exists.
     pub fn create(&self, name: &str, partitions: Option<u32>) -> Option<Arc<Topic>> {
         let mut by_name = self.lock();
         if by_name.contains_key(name) {
@@ -56,7 +56,7 @@ impl Topics {
         Some(topic)
     }
 
-    /// Whether it was there.
+    /// Returns whether the topic existed.
     pub fn delete(&self, name: &str) -> bool {
         self.lock().remove(name).is_some()
     }
@@ -70,7 +70,7 @@ impl Topics {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Topic>>> {
-        // A map is whole between any two of its calls, whoever panicked.
+        // Poisoning is harmless: the map is consistent between any two of its operations.
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -89,12 +89,12 @@ impl Topic {
         self.next_offsets.len() as i32
     }
 
-    /// The base offset of `record_count` records; None if there is no such partition.
+    /// Assigns offsets to `record_count` records and returns the base offset. None if the partition does not exist.
     pub fn append(&self, partition: i32, record_count: i64) -> Option<i64> {
         Some(self.partition(partition)?.fetch_add(record_count, Relaxed))
     }
 
-    /// The offset that comes next.
+    /// The log end offset.
     pub fn end(&self, partition: i32) -> Option<i64> {
         Some(self.partition(partition)?.load(Relaxed))
     }

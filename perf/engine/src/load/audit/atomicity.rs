@@ -6,7 +6,7 @@ use serde::{Serialize, Serializer};
 
 use crate::load::record::ProducerNumber;
 
-/// What one partition shows of one transaction.
+/// The visible and missing records of one transaction in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Part {
     pub topic: String,

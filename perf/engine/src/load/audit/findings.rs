@@ -1,4 +1,4 @@
-//! What an audit found.
+//! The results of an audit.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub struct Finding {
     pub anomaly: Anomaly,
     pub topic: String,
     pub partition: usize,
-    /// Absent where the record is.
+    /// None if the record is missing from the log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<i64>,
     pub detail: String,
@@ -77,7 +77,7 @@ impl Anomalies {
     }
 }
 
-/// What the audit found, of one partition or of all.
+/// The audit's results for one partition or for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AuditFindings {
     pub records_sent: u64,
@@ -91,16 +91,16 @@ pub struct AuditFindings {
     pub records_deleted_unverified: u64,
     /// Records by anomaly; empty if all is well.
     pub anomalies: BTreeMap<Anomaly, u64>,
-    /// Allowed: the ack was lost, the record was not.
+    /// Records that are in the log although no ack arrived. This is allowed.
     pub records_unacked_but_present: u64,
     /// Records of other runs or programs in the same topic.
     pub records_foreign: u64,
-    /// Of producers whose worker was lost, and with it what they were told: nothing is proven about them.
+    /// Records that cannot be verified, because their producer's worker was lost together with its ledger.
     #[serde(skip_serializing_if = "is_zero")]
     pub records_of_lost_producers: u64,
     #[serde(skip_serializing_if = "TransactionsInDoubt::is_empty")]
     pub(super) transactions_in_doubt: TransactionsInDoubt,
-    /// The first of the anomalies.
+    /// Details of the first anomalies.
     pub first_findings: Vec<Finding>,
 }
 

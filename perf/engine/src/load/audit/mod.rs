@@ -1,10 +1,8 @@
-//! Proves, from what is in the log and what the producers were told, that no record was lost, doubled,
-//! reordered or changed.
+//! Compares the log with the producers' acks to verify that no record was lost, duplicated, reordered or changed.
 //!
-//! One pass over each partition in offset order, no search. Forbidden is: an acked record that is absent, a
-//! record that is there twice, behind a later one of its producer, with other bytes than were sent, at another
-//! offset than its ack said, or there although the broker refused it; and a hole in the offsets. Allowed is a
-//! record that was sent, never acked, and is there or not.
+//! The audit makes one pass over each partition in offset order. It reports a gap in the offsets, a missing acked record, and any record that
+//! is duplicated, follows a later record of its producer, has changed bytes, has a different offset than its ack, or is present although
+//! the broker rejected it. A record that was sent but never acked may be present or missing.
 //!
 //! A committed record counts as acked and an aborted record as refused. A transaction whose commit failed must be visible wholly or
 //! not at all, which is checked as the findings of its partitions are merged.
@@ -12,7 +10,7 @@
 //! Where the broker may delete records before they are read back, readers also make a [`Scan`] during the load. A record that was deleted
 //! before any reader reached it is neither verified nor lost.
 //!
-//! Owns: what is an anomaly. Must never know: how records came here. Runs on: the thread of whoever reads a partition back.
+//! This module defines the anomalies and does not know how records are fetched. It runs on the thread that reads the partition.
 
 mod atomicity;
 mod findings;

@@ -1,4 +1,4 @@
-//! One partition's log against what the producers were told of it.
+//! Compares one partition's log with the producers' ledgers.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +59,7 @@ impl<'a> PartitionAudit<'a> {
         }
     }
 
-    /// Of these producers it is not known what they sent and were told.
+    /// Excludes the producers whose ledgers are lost.
     pub fn without(mut self, lost: &BTreeSet<ProducerNumber>) -> Self {
         self.lost_producers = lost.clone();
         self
@@ -73,7 +73,7 @@ impl<'a> PartitionAudit<'a> {
         self
     }
 
-    /// The partition could not be read any further.
+    /// Records that the rest of the partition is unreadable.
     pub fn unreadable(&mut self, detail: String) {
         let offset = Some(self.read_back.next_offset());
         self.read_back
@@ -151,7 +151,7 @@ impl<'a> PartitionAudit<'a> {
             .anomaly(Anomaly::DeletedEarly, record_count, Some(log_start), detail);
     }
 
-    /// All batches up to the end of the partition have been given.
+    /// Call this after the last batch of the partition.
     pub fn finish(self) -> AuditFindings {
         let mut verdict = Verdict::new(&self.during_load, &self.read_back);
         let found = self.scans().flat_map(|scan| scan.streams.keys().copied());
@@ -200,7 +200,7 @@ mod tests {
     const BATCHES: u64 = 10;
     const RECORDS_PER_BATCH: u32 = 3;
 
-    /// Ten batches of three records, all acked, and the log that a right broker makes of them.
+    /// Returns a ledger with ten acked batches of three records, and the log that a correct broker would hold.
     fn sent() -> (Ledger, Vec<Vec<u8>>) {
         let template =
             BatchTemplate::new(RUN, PRODUCER, ProducerIdentity::NONE, 64, 1000, None, &POOL);
@@ -230,7 +230,7 @@ mod tests {
         (ledger, log)
     }
 
-    /// Numbers the batches as a broker would and audits the result.
+    /// Assigns offsets to the batches as a broker would, and audits the result.
     fn audit(ledger: Ledger, log: &[Vec<u8>]) -> AuditFindings {
         let ledgers = [ledger];
         let mut audit = PartitionAudit::new(RUN, "t", 0, &ledgers, 0);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_right_log_has_no_anomaly() {
+    fn a_correct_log_has_no_anomaly() {
         let (ledger, log) = sent();
         let findings = audit(ledger, &log);
         assert_eq!(findings.anomalies, BTreeMap::new());
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_said_about_producers_whose_ledgers_are_lost_but_how_many_records_they_have() {
+    fn records_of_producers_with_lost_ledgers_are_only_counted() {
         let (_, log) = sent();
         let mut audit =
             PartitionAudit::new(RUN, "t", 0, &[], 0).without(&BTreeSet::from([PRODUCER]));

@@ -1,8 +1,8 @@
-//! Consumers: a tail that follows the producers, alone or as a member of a group, passes over what is there beside them, a replay of
-//! what was written, and the audit's reading back.
+//! The consumers: tailing consumers with or without a group, replay consumers that run during the load, the read benchmarks, and the audit's
+//! readers.
 //!
-//! Owns: its connections and positions. Must never know: how the load was made. Runs on: one thread for each
-//! consumer and leader, and one for each member of a group.
+//! Each consumer owns its connections and positions, and does not know how the load was produced. There is one thread per consumer and
+//! leader, and one per group member.
 
 pub mod group;
 mod isolation;
@@ -26,8 +26,8 @@ use std::sync::Arc;
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::fetch::FetchLimits;
 
-/// Deals the partitions out to `consumers`, and each consumer's again to the brokers that lead them: one plan
-/// per thread. `ranges` holds for each partition where to begin and where to end.
+/// Distributes the partitions over `consumers`, and returns one plan, for one thread, per consumer and leader. `ranges` holds each
+/// partition's start and end offset.
 pub fn plans(
     topic: &Arc<Topic>,
     consumers: u32,

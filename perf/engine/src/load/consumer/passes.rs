@@ -1,5 +1,5 @@
-//! A consumer that reads from a place in the log to its end, then again from there, beside whatever else goes on. It looks at no
-//! more than batch headers, and whose records they are does not matter to it.
+//! A replay consumer: it repeatedly reads from a start position to the log end, concurrently with any other load. It parses only batch
+//! headers and accepts records from any producer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::probe::clock::Clock;
 /// Which of a topic's replay consumers a thread belongs to.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ConsumerRank {
-    /// From 0, below `count`.
+    /// Counts from 0 and is less than `count`.
     pub index: u32,
     pub count: u32,
 }
@@ -37,24 +37,24 @@ impl ConsumerRank {
     }
 }
 
-/// What one thread reads over and over from one broker.
+/// The partitions that one thread repeatedly reads from one broker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PassesPlan {
     pub topic: String,
     pub leader: BrokerAddress,
-    /// Who can be asked where a leader has gone.
+    /// The brokers to ask for metadata after a leader change.
     pub brokers: Vec<BrokerAddress>,
     pub partitions: Vec<usize>,
     #[serde(with = "crate::input::replay_from::as_written")]
     pub from: ReplayFrom,
     pub rank: ConsumerRank,
-    /// One pass is enough.
+    /// Stop after one pass.
     pub once: bool,
     pub limits: FetchLimits,
 }
 
 impl PassesPlan {
-    /// One for each broker that leads a part of the topic: together they are one consumer, which reads all of it.
+    /// Returns one plan per leader of the topic. Together, the plans form one consumer that reads the whole topic.
     pub fn of(
         topic: &Arc<Topic>,
         from: ReplayFrom,
@@ -75,8 +75,8 @@ impl PassesPlan {
         })
     }
 
-    /// One plan for each broker that leads some of its partitions now.
-    fn as_led_now(&self) -> Vec<Self> {
+    /// Splits the plan by the current leaders of its partitions.
+    fn with_current_leaders(&self) -> Vec<Self> {
         let leaders =
             Topic::look_up(&self.topic, &self.brokers).map_or(Vec::new(), |topic| topic.leaders);
         let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -95,22 +95,22 @@ impl PassesPlan {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PassesResult {
-    /// Times that it came to the end of the log, which is where the log ended when the pass began.
+    /// The number of completed passes. A pass ends at the log end offset that it saw at its start.
     pub passes: u64,
     pub fetches: u64,
-    /// Failed fetches and connections by what went wrong.
+    /// Failed fetches and connections, by cause.
     pub errors: BTreeMap<String, u64>,
 }
 
 #[derive(PartialEq)]
 enum Pass {
     ToTheEnd,
-    /// Nothing lies between the beginning and the end.
+    /// There are no records between the start position and the log end.
     Nothing,
     Ended,
 }
 
-/// Reads until `done`. After an error the pass begins anew, at the brokers that lead the partitions then, one after the other.
+/// Reads until `done` is set. After an error, the pass restarts and reads from the current leaders, one after another.
 pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -> PassesResult {
     let mut result = PassesResult::default();
     let mut parts = vec![(plan.clone(), None)];
@@ -148,7 +148,7 @@ pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -
                 }
                 sleep(RETRY_DELAY);
                 parts = plan
-                    .as_led_now()
+                    .with_current_leaders()
                     .into_iter()
                     .map(|part| (part, None))
                     .collect();
@@ -202,7 +202,7 @@ fn pass(
     }
 }
 
-/// Where a pass begins and ends; partitions with nothing in between are left out.
+/// Returns the start and end offsets for a pass. Omits partitions that have nothing to read.
 fn positions(
     reader: &mut Reader,
     plan: &PassesPlan,
@@ -220,7 +220,7 @@ fn positions(
     let starts = reader.offsets(&plan.partitions, at)?;
     let between = |(partition, start): (usize, Option<i64>)| {
         let end_offset = ends.get(&partition).copied().flatten()?;
-        // No record is as young as that: nothing is to be read.
+        // Skip the partition if no record is at or after the timestamp.
         let start = start?;
         let next_offset = match plan.from {
             ReplayFrom::Offset(offset) => start.max(offset),

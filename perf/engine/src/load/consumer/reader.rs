@@ -1,4 +1,4 @@
-//! The fetch loop that all consumers share: while one answer is read through, the next is already asked for.
+//! The fetch loop that all consumers share. It sends the next request before it processes the current response.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -16,7 +16,7 @@ use crate::kafka::client::fetch_session::FetchSession;
 use crate::kafka::client::offsets::{OffsetAt, list_offsets};
 use kafka_protocol::messages::ApiKey;
 
-/// Where a consumer stands in one partition, and where it ends.
+/// A consumer's position in one partition, and the offset at which it stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     pub partition: usize,
@@ -24,7 +24,7 @@ pub struct Position {
     pub end_offset: i64,
 }
 
-/// What one thread reads from one broker.
+/// The partitions that one thread reads from one broker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReadPlan {
     pub topic: String,
@@ -45,8 +45,8 @@ impl ReadPlan {
         }
     }
 
-    /// One plan for each broker that leads some of its partitions now.
-    pub fn as_led_now(&self) -> Vec<Self> {
+    /// Splits the plan by the current leaders of its partitions.
+    pub fn with_current_leaders(&self) -> Vec<Self> {
         let leaders =
             Topic::look_up(&self.topic, &self.brokers).map_or(Vec::new(), |it| it.leaders);
         let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -65,11 +65,11 @@ impl ReadPlan {
     }
 }
 
-/// Consecutive whole batches of one partition in one answer. Markers and aborted batches that `read_committed` hides are a part of their
-/// own, with offsets and without records.
+/// Consecutive complete batches of one partition in one response. The markers and aborted batches that `read_committed` hides form a separate
+/// `Fetched`, with offsets but no records.
 pub struct Fetched<'a> {
     pub partition: usize,
-    /// From where the consumer stood to where it stands now; some may be gone.
+    /// From the consumer's previous position to its new position. Some of these offsets may have no record.
     pub offsets: Range<i64>,
     pub records: &'a [u8],
     /// The size of the batches in the log, hidden ones included.
@@ -78,7 +78,7 @@ pub struct Fetched<'a> {
     pub is_deleted: bool,
 }
 
-/// Where the records of one partition lie in an answer.
+/// The location of one partition's records in a response.
 struct Place {
     partition: usize,
     offsets: Range<i64>,
@@ -91,7 +91,7 @@ pub struct Reader {
     plan: ReadPlan,
     /// The current response. The next one waits in the socket.
     buffer: Vec<u8>,
-    /// The request that has been sent.
+    /// The correlation id of the request in flight.
     asked: Option<i32>,
     /// A change of leader replaces the reader, and so the session.
     session: FetchSession,
@@ -127,29 +127,29 @@ impl Reader {
         })
     }
 
-    /// Where it stands; after an error, where to go on.
+    /// The current positions, from which a new reader can resume after an error.
     pub fn positions(&self) -> &[Position] {
         &self.plan.positions
     }
 
-    /// Where the plan's partitions are at `at`, as their leader says. Only between whole passes.
+    /// Asks the leader for the offsets of `partitions` at `at`. Call it only between passes.
     pub fn offsets(
         &mut self,
         partitions: &[usize],
         at: OffsetAt,
     ) -> Result<BTreeMap<usize, Option<i64>>, ClientError> {
-        assert!(self.asked.is_none(), "an answer is under way");
+        assert!(self.asked.is_none(), "a fetch is in flight");
         list_offsets(&mut self.connection, &self.plan.topic, partitions, at)
     }
 
-    /// What went over its connection since the last call.
+    /// Returns the connection's traffic since the last call.
     pub fn take_traffic(&mut self) -> Traffic {
         self.connection.take_traffic()
     }
 
-    /// Goes back to these positions. Only between whole passes: when `step` returned false.
+    /// Seeks to these positions. Call it only between passes, after `step` has returned false.
     pub fn rewind(&mut self, positions: Vec<Position>) {
-        assert!(self.asked.is_none(), "an answer is under way");
+        assert!(self.asked.is_none(), "a fetch is in flight");
         self.plan.positions = positions;
     }
 
@@ -165,7 +165,7 @@ impl Reader {
         let mut buffer = mem::take(&mut self.buffer);
         let size_bytes = self.connection.receive(&mut buffer)?;
         let (mut fetched, mut deleted) = (Vec::new(), Vec::new());
-        // If either fails, what has arrived is still handed out.
+        // Even if one of these calls fails, the records that have arrived are delivered.
         let asked = self
             .take_answer(&buffer[..size_bytes], correlation_id, &mut fetched)
             .and_then(|out_of_range| self.move_to_log_start(&out_of_range, &mut deleted))

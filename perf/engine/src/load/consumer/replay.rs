@@ -1,5 +1,5 @@
-//! Reads a stretch of the log as fast as the broker gives it, once or over and over, and looks at no more than
-//! batch headers.
+//! The read benchmark: reads a range of the log as fast as possible, once or repeatedly. It parses only batch headers, unless the records
+//! have mixed sizes.
 
 use super::reader::{ReadPlan, Reader};
 use crate::kafka::client::batches::whole_batches;
@@ -11,7 +11,7 @@ use crate::probe::clock::Clock;
 pub struct ReplayResult {
     pub records: u64,
     pub fetches: u64,
-    /// Whether at least one whole pass was made.
+    /// The number of completed passes.
     pub passes: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Tells a consumer that follows a moving leader or coordinator from a consumer that fails.
+//! Decides whether a consumer's error is a normal retry after a leader or coordinator change, or a failure.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const RETRIES_MAX: u32 = 10;
 pub struct RetryStreak(u32);
 
 impl RetryStreak {
-    /// True: the error is part of a normal leadership change, and Kafka's clients would hide it from the application.
+    /// Returns true if the error is part of a normal leadership change, which Kafka's clients would hide from the application.
     pub fn absorbs(&mut self, error: &ClientError) -> bool {
         self.0 = self.0.saturating_add(1);
         let is_move = match error {

@@ -1,4 +1,4 @@
-//! A consumer that keeps up with the producers and takes the time from a record's intended sending to its arrival.
+//! A tailing consumer. It measures the end-to-end latency from a record's intended send time to its arrival.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,19 +19,19 @@ use crate::load::record::{RunId, Stamp};
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
-/// How often a consumer that pauses looks whether it may go on.
+/// How often a paused consumer checks whether it may resume.
 const PAUSE_TICK: Duration = Duration::from_millis(10);
 
 const BEHIND_LOG_START: &str =
     "OFFSET_OUT_OF_RANGE: the broker deleted records before they were consumed";
 
-/// What all consumers of a load step have in common.
+/// The state that all consumers of a load step share.
 #[derive(Clone)]
 pub struct Following {
     pub run: RunId,
     pub clock: Clock,
     pub live: Arc<Live>,
-    /// Set when the load begins; consumers may be there before.
+    /// Set when the load begins. Consumers may start earlier.
     pub begun: Arc<OnceLock<Begun>>,
     pub scans: Arc<Scans>,
 }
@@ -45,38 +45,38 @@ impl Following {
     }
 }
 
-/// When the load began, and what of it is measured, on the crew's clock.
+/// The load's start time and its measured window, on the thread group's clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Begun {
     pub start_ns: u64,
     pub window: Window,
 }
 
-/// Whoever has to know which offsets a consumer was handed.
-pub trait Handover: Sync {
-    /// Of what is to be handed out from `first` on, the first that no consumer of the subscription had before.
+/// Tracks which offsets a consumer has received.
+pub trait OffsetTracker: Sync {
+    /// Returns the lowest offset at or after `first` that is new to the subscription.
     fn first_new(&self, partition: usize, first: i64) -> i64;
-    fn handed(&self, partition: usize, offsets: Range<i64>);
+    fn received(&self, partition: usize, offsets: Range<i64>);
     /// The broker deleted these offsets before the consumer reached them.
     fn missed(&self, partition: usize, offsets: Range<i64>);
 }
 
-/// A consumer that has its partitions alone, for as long as it is there.
+/// The tracker for a consumer with a fixed assignment, which needs no tracking.
 pub struct Assigned;
 
-impl Handover for Assigned {
+impl OffsetTracker for Assigned {
     fn first_new(&self, _partition: usize, first: i64) -> i64 {
         first
     }
 
-    fn handed(&self, _partition: usize, _offsets: Range<i64>) {}
+    fn received(&self, _partition: usize, _offsets: Range<i64>) {}
 
     fn missed(&self, _partition: usize, _offsets: Range<i64>) {}
 }
 
 pub struct TailResult {
     pub end_to_end: LatencyHistogram,
-    /// Failed fetches and connections by what went wrong.
+    /// Failed fetches and connections, by cause.
     pub errors: BTreeMap<String, u64>,
 }
 
@@ -85,7 +85,7 @@ pub struct TailResult {
 pub fn tail(
     mut plan: ReadPlan,
     following: &Following,
-    handover: &impl Handover,
+    tracker: &impl OffsetTracker,
     is_over: &(impl Fn() -> bool + Sync),
 ) -> TailResult {
     let live = &following.live;
@@ -102,9 +102,9 @@ pub fn tail(
             while matches!(step, Ok(true)) && !is_over() && live.stage() != LoadStage::Building {
                 step = reader.step(|fetched| {
                     if fetched.is_deleted {
-                        result.miss(fetched, live, handover);
+                        result.miss(fetched, live, tracker);
                     } else {
-                        result.take(fetched, scanned_topic.as_deref(), following, handover);
+                        result.take(fetched, scanned_topic.as_deref(), following, tracker);
                     }
                 });
                 if step.is_ok() {
@@ -122,11 +122,11 @@ pub fn tail(
             Err(error) => error,
         };
         result.back_off(&error, &mut streak, live);
-        match <[_; 1]>::try_from(plan.as_led_now()) {
+        match <[_; 1]>::try_from(plan.with_current_leaders()) {
             Ok([only]) => plan = only,
             Err(parts) => {
                 thread::scope(|scope| {
-                    let read = |part| scope.spawn(|| tail(part, following, handover, is_over));
+                    let read = |part| scope.spawn(|| tail(part, following, tracker, is_over));
                     for reader in parts.into_iter().map(read).collect::<Vec<_>>() {
                         result.merge(reader.join().expect("no reader panics"));
                     }
@@ -152,8 +152,8 @@ impl TailResult {
         }
     }
 
-    fn miss(&mut self, deleted: Fetched, live: &Live, handover: &impl Handover) {
-        let first_new = handover.first_new(deleted.partition, deleted.offsets.start);
+    fn miss(&mut self, deleted: Fetched, live: &Live, tracker: &impl OffsetTracker) {
+        let first_new = tracker.first_new(deleted.partition, deleted.offsets.start);
         if first_new < deleted.offsets.end {
             Live::add(
                 &live.missed_records,
@@ -162,7 +162,7 @@ impl TailResult {
             live.consumer_failed(Failure::Code(ErrorCode::OFFSET_OUT_OF_RANGE));
             *self.errors.entry(BEHIND_LOG_START.to_owned()).or_default() += 1;
         }
-        handover.missed(deleted.partition, deleted.offsets);
+        tracker.missed(deleted.partition, deleted.offsets);
     }
 
     fn take(
@@ -170,7 +170,7 @@ impl TailResult {
         fetched: Fetched,
         scanned_topic: Option<&str>,
         following: &Following,
-        handover: &impl Handover,
+        tracker: &impl OffsetTracker,
     ) {
         let Following {
             run,
@@ -184,7 +184,7 @@ impl TailResult {
             let at_ns = clock.at_ns(intended_unix_ns);
             begun.get().is_some_and(|it| it.window.contains(at_ns))
         };
-        let first_new = handover.first_new(fetched.partition, fetched.offsets.start);
+        let first_new = tracker.first_new(fetched.partition, fetched.offsets.start);
         let (mut records, mut value_bytes) = (0, 0);
         let mut consume = |offset: i64, stamp: Stamp, record_bytes: usize| {
             if stamp.run == *run && offset >= first_new {
@@ -212,12 +212,12 @@ impl TailResult {
                 });
             }
         }
-        handover.handed(fetched.partition, fetched.offsets);
+        tracker.received(fetched.partition, fetched.offsets);
         Live::add(&live.consumed_records, records);
         Live::add(&live.consumed_bytes, value_bytes);
     }
 
-    /// Of the same consumer at another time, or from another broker.
+    /// Adds a result of the same consumer from another period or another broker.
     pub fn merge(&mut self, other: Self) {
         self.end_to_end.merge(&other.end_to_end);
         for (error, count) in other.errors {

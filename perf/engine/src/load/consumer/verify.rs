@@ -1,4 +1,4 @@
-//! Reads partitions back whole and audits every record.
+//! Reads partitions back and audits every record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::load::producer::ledger::Ledger;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::probe::clock::Clock;
 
-/// Audits the partitions of `plan`, each from its position to its end; of `lost` producers there are no ledgers. None: stopped before the end.
+/// Audits each partition of `plan` from its position to its end. The `lost` producers have no ledgers. Returns None if it was stopped early.
 pub fn verify(
     plan: ReadPlan,
     run: RunId,
@@ -80,13 +80,13 @@ pub fn verify(
                 }
                 break;
             }
-            // A leader that has moved says nothing about the log.
+            // A leader change is no evidence of a damaged log.
             Err(error @ ClientError::Refused { code, .. })
                 if code.0 == ResponseError::NotLeaderOrFollower.code() =>
             {
                 return Err(error);
             }
-            // What the broker answers but nobody can read is the log's fault, not the connection's.
+            // Any other error code or unparsable response counts as a damaged log, not as a connection failure.
             Err(error @ (ClientError::Protocol { .. } | ClientError::Refused { .. })) => {
                 audits
                     .values_mut()

@@ -1,4 +1,4 @@
-//! What a crew is told.
+//! The instructions for a thread group.
 
 use std::time::Duration;
 
@@ -19,30 +19,29 @@ use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
 use crate::load::size_mix::SizeMix;
 
-/// The part of one load step that one crew takes on. All instants in it count from the load's start, which is
-/// agreed on when every crew is connected.
+/// One thread group's part of a load step. All times count from the load's start, which is set once every thread group has connected.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LoadOrder {
     pub run: RunId,
     pub topics: Vec<Topic>,
     pub producers: Vec<ProducerOrder>,
-    /// Those whose partitions are fixed.
+    /// Consumers with a fixed assignment.
     pub consumers: Vec<ReadPlan>,
-    /// Those that share their partitions in groups.
+    /// Consumers that are members of consumer groups.
     pub members: Vec<MemberPlan>,
-    /// Consumers that read what is there over and over until the producers are done.
+    /// Consumers that read the log repeatedly until the producers finish.
     pub replays: Vec<PassesPlan>,
     pub scan: ScanPlan,
     pub window: Window,
-    /// The window then ends some time after a backlog is drained, and its end above is only the latest.
+    /// If true, the window ends a fixed time after the backlog is drained, and the end in `window` is only an upper bound.
     pub has_backlog: bool,
-    /// Until when unanswered requests are waited for.
+    /// The deadline for outstanding responses.
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
     pub transactions: Option<TransactionPlan>,
     pub linger: Duration,
-    /// Requests under way from one producer to one broker.
+    /// The limit of requests in flight from one producer to one broker.
     pub in_flight_max: usize,
     /// With a `size_mix`, its mean.
     pub message_bytes: usize,
@@ -55,20 +54,20 @@ pub struct LoadOrder {
 }
 
 impl LoadOrder {
-    /// Deals producers and consumers out to so many crews, one after the other.
-    pub fn deal(self, crews: usize) -> Vec<Self> {
-        fn part<T: Clone>(all: &[T], crew: usize, crews: usize) -> Vec<T> {
-            all.iter().skip(crew).step_by(crews).cloned().collect()
+    /// Distributes the producers and consumers round-robin over this many thread groups.
+    pub fn deal(self, thread_group_count: usize) -> Vec<Self> {
+        fn part<T: Clone>(all: &[T], thread_group: usize, thread_group_count: usize) -> Vec<T> {
+            all.iter().skip(thread_group).step_by(thread_group_count).cloned().collect()
         }
-        (0..crews)
-            .map(|crew| Self {
-                producers: part(&self.producers, crew, crews),
-                consumers: part(&self.consumers, crew, crews),
-                members: part(&self.members, crew, crews),
-                replays: part(&self.replays, crew, crews),
+        (0..thread_group_count)
+            .map(|thread_group| Self {
+                producers: part(&self.producers, thread_group, thread_group_count),
+                consumers: part(&self.consumers, thread_group, thread_group_count),
+                members: part(&self.members, thread_group, thread_group_count),
+                replays: part(&self.replays, thread_group, thread_group_count),
                 scan: ScanPlan {
                     topics: self.scan.topics.clone(),
-                    readers: part(&self.scan.readers, crew, crews),
+                    readers: part(&self.scan.readers, thread_group, thread_group_count),
                 },
                 ..self.clone()
             })
@@ -76,12 +75,12 @@ impl LoadOrder {
     }
 }
 
-/// What one producer has of its own.
+/// The settings that differ between producers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ProducerOrder {
     pub number: ProducerNumber,
     pub identity: ProducerIdentity,
-    /// Its place in the order's topics.
+    /// The index into the order's topics.
     pub topic: usize,
     pub schedule: Schedule,
 }

@@ -1,23 +1,23 @@
-//! What a crew brings back.
+//! The results of a thread group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
-use crate::load::consumer::group::{Handed, MemberResult};
+use crate::load::consumer::group::{ReceivedOffsets, MemberResult};
 use crate::load::consumer::{PassesResult, TailResult};
 use crate::load::live::Totals;
 use crate::load::producer::ProducerResult;
 use crate::load::producer::ledger::Ledger;
-use crate::load::producer::transactions::TransactionYield;
+use crate::load::producer::transactions::TransactionResult;
 use crate::probe::histogram::LatencyHistogram;
 
-/// What all threads of one crew measured in one load step.
+/// The measurements of one thread group in one load step.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct LoadYield {
+pub struct LoadResult {
     pub measured: Edges,
-    /// As the producers' and consumers' results have them, merged.
+    /// This and the following histograms are merged from the results of all producers and consumers.
     pub latency: LatencyHistogram,
     pub lag: LatencyHistogram,
     pub send_delay: LatencyHistogram,
@@ -26,14 +26,14 @@ pub struct LoadYield {
     pub consumer_errors: BTreeMap<String, u64>,
     /// Offsets that were deleted before a consumer reached them.
     pub missed_records: u64,
-    /// By name.
-    pub groups: BTreeMap<String, GroupYield>,
+    /// The results of the consumer groups, by group name.
+    pub groups: BTreeMap<String, GroupResult>,
     pub replay_passes: u64,
     pub replay_errors: BTreeMap<String, u64>,
     pub resent: BTreeMap<String, u64>,
     pub unsent_records: u64,
-    pub transactions: TransactionYield,
-    /// Too large to go with the rest.
+    pub transactions: TransactionResult,
+    /// Too large for one frame, so a worker sends the ledgers separately, in parts.
     #[serde(skip)]
     pub ledgers: Vec<TopicLedger>,
     /// Sent one by one, like the ledgers.
@@ -41,7 +41,7 @@ pub struct LoadYield {
     pub scans: Vec<Scan>,
 }
 
-/// The counters at the edges of the measured window, and when that was, counted from the load's start.
+/// The counters at the start and end of the measured window, with both times relative to the load's start.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Edges {
     pub opened_ns: u64,
@@ -50,32 +50,33 @@ pub struct Edges {
     pub after: Totals,
 }
 
-/// What the members of one group did, as far as they are of the crew.
+/// The results of one consumer group's members within a thread group.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct GroupYield {
-    /// The topic's place in the order's topics.
+pub struct GroupResult {
+    /// The index into the order's topics.
     pub topic: usize,
-    pub handed: Handed,
-    /// Those that a member entered while the load was on.
+    #[serde(rename = "handed")]
+    pub received_offsets: ReceivedOffsets,
+    /// The generations that a member joined during the load.
     pub generations: BTreeSet<i32>,
-    /// From when a member gave up its partitions to when it read again.
+    /// The time from giving up partitions in a rebalance to reading again.
     pub pause: LatencyHistogram,
     pub commits: u64,
     pub commit_latency: LatencyHistogram,
-    /// What each member had last.
+    /// The number of partitions in each member's last assignment.
     pub partitions: Vec<usize>,
 }
 
 /// The ledger of one producer.
 #[derive(Debug)]
 pub struct TopicLedger {
-    /// The topic's place in the order's topics.
+    /// The index into the order's topics.
     pub topic: usize,
     pub ledger: Ledger,
 }
 
-impl LoadYield {
-    /// `topics`: where each producer sent to.
+impl LoadResult {
+    /// `topics` holds each producer's topic index.
     pub fn of(
         measured: Edges,
         topics: &[usize],
@@ -109,7 +110,7 @@ impl LoadYield {
             errors: sum(produced.iter().map(|producer| &producer.errors)),
             consumer_errors: sum(consumed().map(|consumer| &consumer.errors)),
             groups: members.into_iter().fold(BTreeMap::new(), |groups, member| {
-                with_group(groups, member.group.clone(), GroupYield::of(member))
+                with_group(groups, member.group.clone(), GroupResult::of(member))
             }),
             replay_passes: replayed.iter().map(|replay| replay.passes).sum(),
             replay_errors: sum(replayed.iter().map(|replay| &replay.errors)),
@@ -121,7 +122,7 @@ impl LoadYield {
             transactions: produced
                 .iter()
                 .map(|producer| &producer.transactions)
-                .fold(TransactionYield::new(), TransactionYield::merged_with),
+                .fold(TransactionResult::new(), TransactionResult::merged_with),
             ledgers: topics
                 .iter()
                 .zip(produced)
@@ -133,7 +134,7 @@ impl LoadYield {
         }
     }
 
-    /// Both crews worked at the same time.
+    /// Merges the results of two thread groups that ran concurrently.
     pub fn merged_with(mut self, other: Self) -> Self {
         self.measured.merge(other.measured);
         self.latency.merge(&other.latency);
@@ -157,18 +158,18 @@ impl LoadYield {
     }
 }
 
-/// All consumers of a crew.
+/// The results of all consumers of a thread group.
 pub struct Consumed {
     pub tails: Vec<TailResult>,
     pub members: Vec<MemberResult>,
     pub missed_records: u64,
 }
 
-impl GroupYield {
+impl GroupResult {
     fn of(member: MemberResult) -> Self {
         Self {
             topic: member.topic_place,
-            handed: member.handed,
+            received_offsets: member.received_offsets,
             generations: member.generations,
             pause: member.pause,
             commits: member.commits,
@@ -178,7 +179,7 @@ impl GroupYield {
     }
 
     fn merge(&mut self, other: Self) {
-        self.handed.merge(other.handed);
+        self.received_offsets.merge(other.received_offsets);
         self.generations.extend(other.generations);
         self.pause.merge(&other.pause);
         self.commits += other.commits;
@@ -188,10 +189,10 @@ impl GroupYield {
 }
 
 fn with_group(
-    mut groups: BTreeMap<String, GroupYield>,
+    mut groups: BTreeMap<String, GroupResult>,
     name: String,
-    group: GroupYield,
-) -> BTreeMap<String, GroupYield> {
+    group: GroupResult,
+) -> BTreeMap<String, GroupResult> {
     match groups.get_mut(&name) {
         Some(known) => known.merge(group),
         None => drop(groups.insert(name, group)),
@@ -200,7 +201,7 @@ fn with_group(
 }
 
 impl Edges {
-    /// The whole time in which any of the two measured.
+    /// Adds the counters, and widens the window to cover both measurements.
     fn merge(&mut self, other: Self) {
         self.opened_ns = self.opened_ns.min(other.opened_ns);
         self.closed_ns = self.closed_ns.max(other.closed_ns);

@@ -1,15 +1,14 @@
-//! The threads that put the load of one step on a broker: a crew.
+//! A thread group: the producer and consumer threads that one process runs for one load step.
 //!
-//! Owns: the producers and consumers of one [`LoadOrder`], and what they measured until it is handed over as a
-//! [`LoadYield`]. Must never know: who gave the order, what else the run does, other crews. Runs on: the thread
-//! that calls [`Crew::work`], which watches; producers and consumers have threads of their own.
+//! A thread group takes a [`LoadOrder`] and returns a [`LoadResult`]. It knows nothing about the rest of the run or about other thread groups.
+//! The thread that calls [`ThreadGroup::work`] samples the counters, and each producer and consumer has its own thread.
 
 mod load_order;
 mod load_yield;
 mod sample;
 
 pub use load_order::{LoadOrder, ProducerOrder};
-pub use load_yield::{Consumed, Edges, GroupYield, LoadYield, TopicLedger};
+pub use load_yield::{Consumed, Edges, GroupResult, LoadResult, TopicLedger};
 pub use sample::Sample;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -32,63 +31,63 @@ use crate::load::producer::{Producer, ProducerPlan, ProducerResult, Window};
 use crate::probe::clock::Clock;
 
 const TICK: Duration = Duration::from_millis(100);
-/// While a backlog grows or shrinks.
+/// How often the counters are reported while a backlog grows or shrinks.
 const COUNT_TICK: Duration = Duration::from_millis(20);
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// What a crew tells while it works.
+/// The progress that a thread group reports while it runs.
 #[derive(Debug, Serialize, Deserialize)]
-pub enum CrewNews {
+pub enum LoadEvent {
     /// The measured window begins and ends.
     WindowOpens,
     WindowCloses,
-    /// Of every second from the start on, and of what was left of the last; a change of stage ends a second early.
+    /// The sample for one second. The end of the load or a stage change ends a second early.
     Second(Box<Sample>),
     /// The counters, between the seconds while a backlog grows or shrinks.
     Count(Totals),
-    /// The producers are done; consumers go on until they are released.
+    /// The producers have finished. The consumers continue until they are released.
     CatchingUp(Totals),
 }
 
-/// Changes and ends a crew's work from another thread.
+/// Controls a running thread group from another thread.
 #[derive(Clone, Default)]
-pub struct CrewControl {
+pub struct ThreadGroupControl {
     live: Arc<Live>,
     released: Arc<AtomicBool>,
 }
 
-impl CrewControl {
-    /// Nothing new is sent; what is under way is waited for.
+impl ThreadGroupControl {
+    /// Stops sending new records. The producers still wait for the requests in flight.
     pub fn stop(&self) {
         self.live.stop();
     }
 
-    /// The load goes on in another way.
+    /// Switches the load to another stage.
     pub fn enter(&self, stage: LoadStage) {
         self.live.enter(stage);
     }
 
-    /// Consumers have read what they should: the crew ends once its producers are done.
+    /// Signals that the consumers have read enough, so that the thread group exits once its producers finish.
     pub fn release(&self) {
         self.released.store(true, Relaxed);
     }
 }
 
-/// Connected, and ready to begin.
-pub struct Crew {
+/// A thread group that is connected and ready to start.
+pub struct ThreadGroup {
     order: LoadOrder,
     producers: Vec<Producer>,
     following: Following,
     members: Members,
-    control: CrewControl,
+    control: ThreadGroupControl,
 }
 
-impl Crew {
-    /// Connects every producer, and waits until every group is together; a broker that is not there is an error now, later it is part
-    /// of the measurement.
+impl ThreadGroup {
+    /// Connects every producer, and waits until every consumer group is complete. An unreachable broker is an error here. During the load, it
+    /// is part of the measurement.
     pub fn gather(mut order: LoadOrder, clock: Clock) -> Result<Self, ClientError> {
-        let control = CrewControl::default();
+        let control = ThreadGroupControl::default();
         let keys = Keys::new(
             order.keys.distributor,
             order.keys.count,
@@ -142,12 +141,12 @@ impl Crew {
         })
     }
 
-    pub fn control(&self) -> CrewControl {
+    pub fn control(&self) -> ThreadGroupControl {
         self.control.clone()
     }
 
-    /// Begins at `start_ns` of the crew's clock and returns when all threads have ended, which needs a release.
-    pub fn work(self, start_ns: u64, tell: &mut dyn FnMut(CrewNews)) -> LoadYield {
+    /// Starts the load at `start_ns` on the thread group's clock. Returns when all threads have exited, which needs [`ThreadGroupControl::release`].
+    pub fn work(self, start_ns: u64, on_event: &mut dyn FnMut(LoadEvent)) -> LoadResult {
         let Self {
             order,
             producers,
@@ -155,7 +154,7 @@ impl Crew {
             members,
             control,
         } = self;
-        let CrewControl { live, released } = control;
+        let ThreadGroupControl { live, released } = control;
         let clock = following.clock;
         members.begin(Begun {
             start_ns,
@@ -207,16 +206,16 @@ impl Crew {
 
         let elapsed_ns = || clock.now_ns().saturating_sub(start_ns);
         let is_done = || producers.iter().all(JoinHandle::is_finished);
-        let measured = watch(&order.window, start_ns, &live, elapsed_ns, is_done, tell);
+        let measured = watch(&order.window, start_ns, &live, elapsed_ns, is_done, on_event);
         replays_done.store(true, Relaxed);
         let produced = join(producers);
         let replayed = join(replays);
         let last = Sample::take(start_ns, elapsed_ns(), &live);
-        tell(CrewNews::Second(Box::new(last)));
-        tell(CrewNews::CatchingUp(live.totals()));
+        on_event(LoadEvent::Second(Box::new(last)));
+        on_event(LoadEvent::CatchingUp(live.totals()));
         while !released.load(Relaxed) {
             sleep(TICK);
-            tell(CrewNews::CatchingUp(live.totals()));
+            on_event(LoadEvent::CatchingUp(live.totals()));
         }
         let topics: Vec<_> = order.producers.iter().map(|it| it.topic).collect();
         let consumed = Consumed {
@@ -225,21 +224,21 @@ impl Crew {
             missed_records: live.totals().missed_records,
         };
         join(audit_readers);
-        LoadYield {
+        LoadResult {
             scans: following.scans.started(),
-            ..LoadYield::of(measured, &topics, produced, consumed, &replayed)
+            ..LoadResult::of(measured, &topics, produced, consumed, &replayed)
         }
     }
 }
 
-/// Until the producers are done: tells every second, and notes the totals when the window opens and closes.
+/// Reports a sample every second until the producers finish, and records the totals when the window opens and closes.
 fn watch(
     window: &Window,
     start_ns: u64,
     live: &Live,
     elapsed_ns: impl Fn() -> u64,
     is_done: impl Fn() -> bool,
-    tell: &mut dyn FnMut(CrewNews),
+    on_event: &mut dyn FnMut(LoadEvent),
 ) -> Edges {
     let (mut opened, mut closed) = (None, None);
     let mut next_second_ns = SECOND_NS;
@@ -249,25 +248,25 @@ fn watch(
         let entered = live.stage();
         if entered != stage {
             let sample = Sample::take(start_ns, now_ns, live);
-            tell(CrewNews::Second(Box::new(Sample { stage, ..sample })));
+            on_event(LoadEvent::Second(Box::new(Sample { stage, ..sample })));
             stage = entered;
         }
         let is_counted = matches!(stage, LoadStage::Building | LoadStage::Draining);
         if is_counted {
-            tell(CrewNews::Count(live.totals()));
+            on_event(LoadEvent::Count(live.totals()));
         }
         if opened.is_none() && now_ns >= window.start_ns {
             opened = Some((now_ns, live.totals()));
-            tell(CrewNews::WindowOpens);
+            on_event(LoadEvent::WindowOpens);
         }
         let is_over = now_ns >= window.end_ns || live.is_stopped() || stage == LoadStage::Ending;
         if opened.is_some() && closed.is_none() && is_over {
             closed = Some((now_ns, live.totals()));
-            tell(CrewNews::WindowCloses);
+            on_event(LoadEvent::WindowCloses);
         }
         if now_ns >= next_second_ns {
             let sample = Sample::take(start_ns, now_ns, live);
-            tell(CrewNews::Second(Box::new(sample)));
+            on_event(LoadEvent::Second(Box::new(sample)));
             next_second_ns += SECOND_NS;
         }
         let wait_ns = [window.start_ns, window.end_ns, next_second_ns]
@@ -281,15 +280,15 @@ fn watch(
     }
     if live.stage() != stage {
         let sample = Sample::take(start_ns, elapsed_ns(), live);
-        tell(CrewNews::Second(Box::new(Sample { stage, ..sample })));
+        on_event(LoadEvent::Second(Box::new(Sample { stage, ..sample })));
     }
-    // The producers were done before.
+    // The producers may finish before the window opens or closes.
     let mut at_end = |news| {
-        tell(news);
+        on_event(news);
         (elapsed_ns(), live.totals())
     };
-    let (opened_ns, before) = opened.unwrap_or_else(|| at_end(CrewNews::WindowOpens));
-    let (closed_ns, after) = closed.unwrap_or_else(|| at_end(CrewNews::WindowCloses));
+    let (opened_ns, before) = opened.unwrap_or_else(|| at_end(LoadEvent::WindowOpens));
+    let (closed_ns, after) = closed.unwrap_or_else(|| at_end(LoadEvent::WindowCloses));
     Edges {
         opened_ns,
         closed_ns,
@@ -301,7 +300,7 @@ fn watch(
 fn join<T>(threads: Vec<JoinHandle<T>>) -> Vec<T> {
     threads
         .into_iter()
-        .map(|thread| thread.join().expect("no thread of a crew panics"))
+        .map(|thread| thread.join().expect("no load thread panics"))
         .collect()
 }
 

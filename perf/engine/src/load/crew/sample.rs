@@ -1,4 +1,4 @@
-//! One second of a crew's work, as it is told while the load runs.
+//! The sample that a thread group reports every second.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,12 +6,12 @@ use crate::load::live::{Failures, Live, Totals};
 use crate::load::load_stage::LoadStage;
 use crate::probe::histogram::LatencyHistogram;
 
-/// The counters at an instant, and the latencies since the sample before.
+/// The counters at an instant, and the latencies since the previous sample.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sample {
     /// Since the load's start.
     pub elapsed_ns: u64,
-    /// Of the whole time since the sample before.
+    /// The stage during the whole time since the previous sample.
     pub stage: LoadStage,
     pub totals: Totals,
     pub latency: LatencyHistogram,
@@ -22,7 +22,7 @@ pub struct Sample {
 }
 
 impl Sample {
-    /// At `elapsed_ns` of a load that began at `start_ns` of the crew's clock.
+    /// Takes a sample `elapsed_ns` into a load that began at `start_ns` on the thread group's clock.
     pub fn take(start_ns: u64, elapsed_ns: u64, live: &Live) -> Self {
         let totals = live.totals();
         let interval = live.take_interval();
@@ -38,7 +38,7 @@ impl Sample {
         }
     }
 
-    /// The counters alone.
+    /// Returns the same counters without latencies, failures or ack times.
     pub fn standing(&self) -> Self {
         Self {
             elapsed_ns: self.elapsed_ns,
@@ -51,7 +51,7 @@ impl Sample {
         }
     }
 
-    /// Of two crews at the same time.
+    /// Adds another thread group's sample of the same second.
     pub fn merge(&mut self, other: &Self) {
         self.elapsed_ns = self.elapsed_ns.max(other.elapsed_ns);
         self.stage = self.stage.min(other.stage);

@@ -1,4 +1,4 @@
-//! Which key each record gets, in the OpenMessaging Benchmark's words.
+//! The key distributions, under the OpenMessaging Benchmark's names.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -30,12 +30,12 @@ impl KeyDistributor {
         }
     }
 
-    /// The distributor under the name that a workload file has for it.
+    /// Parses the name that a workload file uses.
     pub fn named(name: &str) -> Option<Self> {
         Some(match name {
             "NO_KEY" => Self::NoKey,
             "KEY_ROUND_ROBIN" => Self::KeyRoundRobin,
-            // The clock's nanoseconds modulo the number of keys: as good as uniform.
+            // RANDOM_NANO is the clock's nanoseconds modulo the key count, which is practically uniform.
             "RANDOM_NANO" | "UNIFORM" => Self::Uniform,
             "ZIPF" | "ZIPFIAN" => Self::Zipf,
             _ => return None,

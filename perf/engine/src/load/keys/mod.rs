@@ -1,6 +1,6 @@
-//! Record keys: which there are, and in which order they come.
+//! Generates record keys.
 //!
-//! Owns: the keys' bytes and how often each is drawn. Must never know: batches.
+//! This module defines the keys' bytes and how often each key is drawn. It knows nothing about batches.
 
 mod distributor;
 
@@ -20,15 +20,15 @@ use std::sync::Arc;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-/// All keys have this length, so that a batch keeps its shape whatever the keys are.
+/// All keys have this length, so that a batch's layout does not depend on its keys.
 pub const KEY_BYTES: usize = 10;
 
 /// As in the OpenMessaging Benchmark.
 pub const KEY_COUNT_DEFAULT: u32 = 10_000;
-/// Every producer looks up the partition of each key before it starts.
+/// Bounds the start-up work: every producer computes the partition of each key in advance.
 pub const KEY_COUNT_MAX: u32 = 1_000_000;
 
-/// The exponent that the Yahoo Cloud Serving Benchmark made usual.
+/// The default of the Yahoo Cloud Serving Benchmark.
 pub const ZIPF_EXPONENT_DEFAULT: f64 = 0.99;
 
 /// The keys of a load, the same for all its producers.
@@ -36,7 +36,7 @@ pub const ZIPF_EXPONENT_DEFAULT: f64 = 0.99;
 pub struct Keys {
     distributor: KeyDistributor,
     count: u32,
-    /// Of zipf: with which share of all records come this key and those before it.
+    /// For the Zipf distribution: the cumulative probability of each key.
     cumulative: Vec<f64>,
 }
 

@@ -1,5 +1,5 @@
-//! Keyed records between their due time and their batch: each goes to its key's partition, where it waits until the
-//! batch is full, its first record has lingered, or a request to its leader has room.
+//! Collects due keyed records into batches. A record waits in its key's partition until the batch is full, the batch has lingered, or a
+//! request to the partition's leader has room.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use super::batch_limit::BatchLimit;
 use crate::load::keys::{KeySequence, Keys, partition_of};
 use crate::load::schedule::Schedule;
 
-/// So many complete batches may wait for room in flight; records behind them are due, but not dealt out yet.
+/// The limit of complete batches that wait to be sent. While it is reached, further due records are not added to batches.
 const COMPLETE_MAX: usize = 64;
 
-/// A record that knows its key.
+/// A record with its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyedRecord {
-    /// Its place in the producer's schedule.
+    /// The record's number in the producer's schedule.
     pub record: u64,
     pub key: u32,
 }
@@ -37,21 +37,21 @@ struct Filling {
     units: usize,
 }
 
-/// When a partition's first record has lingered.
+/// The time at which a partition's batch has lingered long enough.
 struct Lingering {
     at_ns: u64,
     partition: usize,
-    /// The batch may have filled meanwhile; then another record is its first.
+    /// Identifies the batch. If the partition has a different first record, this batch is already complete.
     first_record: u64,
 }
 
 pub struct Accumulator {
     sequence: KeySequence,
-    /// Of each key.
+    /// The partition of each key.
     partitions: Vec<u32>,
-    /// Of each partition.
+    /// The open batch of each partition.
     filling: Vec<Filling>,
-    /// In the order of time, because records are dealt out in that order.
+    /// Sorted by time, because records are added in time order.
     lingering: VecDeque<Lingering>,
     complete: VecDeque<Complete>,
     limit: BatchLimit,
@@ -94,7 +94,7 @@ impl Accumulator {
         self.end_record = end_record;
     }
 
-    /// Deals out what is due at `now_ns`. `next_record` is the first that was not.
+    /// Adds the records that are due at `now_ns` to batches. `next_record` is the first record that has not been added.
     pub fn advance(&mut self, next_record: &mut u64, schedule: &Schedule, now_ns: u64) {
         let due_count = match schedule.record_count_before(now_ns + 1) {
             Some(count) => count,
@@ -106,7 +106,7 @@ impl Accumulator {
             self.deal(*next_record, intended_ns);
             *next_record += 1;
         }
-        // Nothing follows that could fill a batch.
+        // If no more records follow, lingering cannot fill a batch.
         let is_last = *next_record >= self.end_record
             || (schedule.is_over(now_ns) && *next_record >= due_count);
         while let Some(first) = self.lingering.front() {
@@ -259,7 +259,7 @@ impl Accumulator {
         !self.complete.is_empty()
     }
 
-    /// Before this instant no batch becomes complete.
+    /// The earliest time at which another batch can become complete.
     pub fn next_ns(&self, next_record: u64, schedule: &Schedule, now_ns: u64) -> u64 {
         let lingered_ns = match self.lingering.front() {
             Some(first) => first.at_ns,
@@ -276,7 +276,7 @@ impl Accumulator {
         schedule.intended_ns(full_record, now_ns).min(lingered_ns)
     }
 
-    /// Everything that was dealt out and not taken.
+    /// All records that are still in the accumulator.
     pub fn left(&self) -> impl Iterator<Item = &KeyedRecord> {
         let complete = self.complete.iter().flat_map(|batch| &batch.records);
         complete.chain(self.filling.iter().flat_map(|batch| &batch.records))
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_broker_is_kept_and_bounded() {
+    fn batches_that_wait_for_a_broker_are_kept_and_bounded() {
         let mut accumulator = accumulator(1, 1);
         let mut next_record = 0;
         accumulator.advance(&mut next_record, &SCHEDULE, 500 * MS);

@@ -27,20 +27,20 @@ use crate::probe::clock::Clock;
 /// The bytes of a batch before its first record.
 pub const BATCH_HEADER_BYTES: usize = 61;
 
-/// Where the batch's length stands, and what precedes the part that it counts.
+/// The position of the batch's length field, and the position from which that length counts.
 pub const LENGTH_AT: usize = 8;
 pub const LENGTH_COUNTS_FROM: usize = 12;
 
 pub const CRC_AT: usize = 17;
 
-/// Where the part that the batch's CRC covers begins.
+/// The batch's CRC covers the bytes from this position on.
 pub const CRC_COVERS_FROM: usize = 21;
 
 pub const ATTRIBUTES_AT: usize = 21;
 
 const TRANSACTIONAL_BIT: i16 = 0x10;
 
-/// Who sends, as the broker knows it: both -1 without idempotence.
+/// The producer id and epoch. Both are -1 without idempotence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerIdentity {
     pub id: i64,
@@ -125,30 +125,30 @@ impl BatchHeader {
     }
 }
 
-/// The shape of all batches of one producer, with the parts of their checksums that never change.
+/// The layout of one producer's batches, with the constant parts of their checksums.
 pub struct BatchTemplate {
     pub header: BatchHeader,
-    /// A full batch, its first record's sequence and all times 0; a shorter one is a prefix.
+    /// A full batch with first sequence 0 and all times 0. A shorter batch is a prefix of it.
     bytes: Vec<u8>,
     places: Vec<RecordPlace>,
-    /// The shifts by the lengths that records have.
+    /// One CRC shift for each distinct record length.
     shifts: Vec<Shift>,
     sums: RecordSums,
     /// None: records have no keys.
     keys: Option<Arc<Keys>>,
-    /// From a record's key to its stamp.
+    /// The distance from a record's key to its stamp.
     key_to_stamp_bytes: usize,
     /// After this many records, random payloads repeat.
     unrepeated_count: usize,
 }
 
-/// What is fixed about one record of a batch.
+/// The constant properties of one record in a batch.
 struct RecordPlace {
     stamp_start: u32,
     end: u32,
-    /// Which of the template's shifts is by this record's length.
+    /// The index into `shifts` for this record's length.
     shift: u32,
-    /// Of the record with sequence and intended time 0 and an empty key.
+    /// The record's checksums with sequence 0, intended time 0 and an empty key.
     shares: Shares,
 }
 
@@ -248,7 +248,7 @@ impl BatchTemplate {
         }) as u32
     }
 
-    /// A buffer whose payload is in place; `encode` patches it as often as wanted.
+    /// Returns a buffer that already holds the payload. `encode` can patch it repeatedly.
     pub fn slot(&self) -> Vec<u8> {
         self.bytes.clone()
     }

@@ -1,4 +1,4 @@
-//! Makes a batch's bytes in a request's slot: patched in place, or patched aside and compressed into it.
+//! Encodes a batch into a request's slot. It patches the slot in place, or patches a separate buffer and compresses that into the slot.
 
 use super::batch::{
     ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchHeader, BatchTemplate, CRC_AT, CRC_COVERS_FROM,
@@ -45,7 +45,7 @@ impl Records {
 pub struct BatchEncoder {
     records: Records,
     compressor: Compressor,
-    /// The batch as it is before compression; empty without.
+    /// The uncompressed batch. Empty if compression is off.
     plain: Vec<u8>,
     batch_bytes_max: usize,
     estimate: SizeEstimate,

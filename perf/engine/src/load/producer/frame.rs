@@ -1,5 +1,4 @@
-//! A Produce request around batches that stay where they were encoded: only the few bytes between them are
-//! written anew.
+//! Builds a Produce request without copying its batches. Only the few bytes between the batches are rewritten.
 
 use std::io::{self, IoSlice, Write};
 use std::ops::Range;
@@ -13,7 +12,7 @@ use crate::kafka::client::connection::CLIENT_ID;
 use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::wire::{Cursor, Truncated};
 
-/// The versions whose layout is written and read here: before compact encodings.
+/// The supported versions without compact encodings.
 pub const PRODUCE_VERSION_MIN: i16 = 3;
 pub const PRODUCE_VERSION_MAX: i16 = 8;
 
@@ -23,7 +22,7 @@ pub const PRODUCE_VERSION_V2: i16 = 12;
 /// The empty tagged fields of the last partition, of the topic and of the request.
 const FLEXIBLE_TRAILER: &[u8] = &[0; 3];
 
-/// One request's partitions at most: two slices each must fit one `writev`.
+/// Each partition needs two slices, and all slices must fit one `writev`.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,12 +43,12 @@ impl Acks {
 }
 
 struct Part {
-    /// In `heads`: what precedes the batch.
+    /// The range of `heads` that precedes the batch.
     head: Range<usize>,
     batch_bytes: usize,
 }
 
-/// One request, used again and again.
+/// A reusable Produce request.
 pub struct ProduceFrame {
     /// Everything but the batches, in the order of sending.
     heads: Vec<u8>,
@@ -122,12 +121,12 @@ impl ProduceFrame {
         self.total_bytes = 0;
     }
 
-    /// Of the sealed request, its length included.
+    /// The size of the sealed request, including its length prefix.
     pub fn total_bytes(&self) -> usize {
         self.total_bytes
     }
 
-    /// Whether a part of it has been written.
+    /// Whether part of the request has been written.
     pub fn is_begun(&self) -> bool {
         self.sent_bytes > 0
     }
@@ -135,7 +134,7 @@ impl ProduceFrame {
     /// Adds a batch for `partition`: `encode` writes it into the slot and returns its size.
     pub fn push(&mut self, partition: i32, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
         let batch_bytes = encode(&mut self.slots[self.parts.len()]);
-        // What precedes the first batch is the head of the whole request too.
+        // The first partition's head also includes the request header.
         let head_start = if self.parts.is_empty() {
             0
         } else {
@@ -186,7 +185,7 @@ impl ProduceFrame {
         }
     }
 
-    /// Writes as much as the socket takes; true when all is written.
+    /// Writes as much as the socket accepts. Returns true when the whole request is written.
     pub fn write_to(&mut self, stream: &mut impl Write) -> io::Result<bool> {
         let mut slices = Vec::with_capacity(self.parts.len() * 2 + 1);
         for (part, slot) in self.parts.iter().zip(&self.slots) {
@@ -233,7 +232,7 @@ fn put_compact_string(out: &mut Vec<u8>, text: &str) {
     out.extend(text.as_bytes());
 }
 
-/// The fate of one partition's batch.
+/// One partition of a Produce response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionAck {
     pub partition: i32,
@@ -241,15 +240,14 @@ pub struct PartitionAck {
     pub base_offset: Option<i64>,
 }
 
-/// The ack of the partition that stood at `place` in the request. Brokers answer in the order that they were asked in,
-/// but need not.
+/// Finds the partition's ack. It first tries `place`, the partition's index in the request, because brokers usually keep that order.
 pub fn ack_of(acks: &[PartitionAck], place: usize, partition: i32) -> Option<&PartitionAck> {
     let is_its = |ack: &&PartitionAck| ack.partition == partition;
     let in_place = acks.get(place).filter(is_its);
     in_place.or_else(|| acks.iter().find(is_its))
 }
 
-/// Reads a Produce answer behind its correlation id.
+/// Parses a Produce response, starting after its correlation id.
 pub fn read_acks(
     body: &[u8],
     version: i16,
@@ -321,7 +319,7 @@ mod tests {
 
     use super::*;
 
-    /// Takes three bytes at a time, and nothing at every other call.
+    /// A writer that accepts three bytes per call, and nothing on every second call.
     struct Reluctant(Vec<u8>, bool);
 
     impl Write for Reluctant {
@@ -400,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partitions_ack_is_found_wherever_it_stands() {
+    fn a_partitions_ack_is_found_at_any_position() {
         let acks = [4, 2, 9].map(|partition| PartitionAck {
             partition,
             error: ErrorCode::NONE,

@@ -1,4 +1,4 @@
-//! How a producer sends records that have keys: batch by batch as the accumulator completes them.
+//! Sends keyed records, batch by batch as the accumulator completes them.
 
 use super::accumulator::Complete;
 use super::span::BatchSpan;
@@ -7,7 +7,7 @@ use super::{Next, Producer};
 use crate::load::schedule::Schedule;
 
 impl Producer {
-    /// Starts one request, if a keyed batch is complete and finds room.
+    /// Starts one request if a batch is complete and its leader's connection has room.
     pub(super) fn send_keyed(&mut self, now_ns: u64) -> Next {
         if self.live.is_stopped() {
             return Next::NothingToSend;
@@ -35,7 +35,7 @@ impl Producer {
                 self.start_request(broker, spans, since_ns, now_ns);
                 Next::At(now_ns)
             }
-            None if accumulator.has_complete() => Next::WhenSocketStirs,
+            None if accumulator.has_complete() => Next::WhenSocketIsReady,
             None if schedule.is_over(now_ns) && accumulator.is_empty() => Next::NothingToSend,
             None => Next::At(accumulator.next_ns(self.next_record, schedule, now_ns)),
         }

@@ -1,11 +1,11 @@
-//! The latencies of a producer's records: those of the window for the result, all of them for the timeline.
+//! The latencies of a producer's records. The result counts only the measured window, and the timeline counts all records.
 
 use super::Window;
 use crate::load::live::Live;
 use crate::probe::histogram::LatencyHistogram;
 
-/// A latency is recorded once, on its side of the window's edges; what is within is added to the result whenever
-/// the timeline gets its part.
+/// Records each latency once, as inside or outside the window. Each publication to the timeline also adds the latencies inside the window to
+/// the result.
 pub struct Latencies {
     window: Window,
     within: LatencyHistogram,
@@ -23,7 +23,7 @@ impl Latencies {
         }
     }
 
-    /// Of `record_count` records with one intended time.
+    /// Records the latency of `record_count` records with the same intended time.
     pub fn record(&mut self, intended_ns: u64, acked_ns: u64, record_count: u64) {
         let side = match self.window.contains(intended_ns) {
             true => &mut self.within_since_published,
@@ -32,8 +32,8 @@ impl Latencies {
         side.record_many_ns(acked_ns.saturating_sub(intended_ns), record_count);
     }
 
-    /// Of records without an ack, which the timeline does not show.
-    pub fn record_in_vain(&mut self, intended_ns: u64, ended_ns: u64, record_count: u64) {
+    /// Records how long unacknowledged records have waited. The timeline does not show them.
+    pub fn record_unacked(&mut self, intended_ns: u64, ended_ns: u64, record_count: u64) {
         if self.window.contains(intended_ns) {
             self.within
                 .record_many_ns(ended_ns.saturating_sub(intended_ns), record_count);
@@ -48,7 +48,7 @@ impl Latencies {
         live.publish(&mut self.outside_since_published);
     }
 
-    /// Of the window.
+    /// Returns the latencies inside the window.
     pub fn into_histogram(mut self) -> LatencyHistogram {
         self.within.merge(&self.within_since_published);
         self.within
@@ -87,11 +87,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_published_and_what_waited_in_vain_is_in_the_result_too() {
+    fn the_result_includes_unpublished_and_unacked_latencies() {
         let mut latencies = latencies();
         latencies.record(1500, 5000, 3);
-        latencies.record_in_vain(1500, 6000, 1);
-        latencies.record_in_vain(2000, 6000, 1);
+        latencies.record_unacked(1500, 6000, 1);
+        latencies.record_unacked(2000, 6000, 1);
         assert_eq!(latencies.into_histogram().summary().unwrap().count, 4);
     }
 }

@@ -1,4 +1,4 @@
-//! What a producer knows of the fate of its records: the side of the story that the audit compares with the log.
+//! The ledger: a producer's account of which records were sent, acked or rejected. The audit compares it with the log.
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ use crate::load::record::ProducerNumber;
 const ACK_OFFSETS_KEPT: usize = 32_768;
 const ACK_OFFSETS_KEPT_PER_PARTITION_MIN: usize = 32;
 
-/// The broker confirmed these records and said where they lie.
+/// Records that the broker acknowledged, with their offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acked {
     pub first_sequence: u64,
@@ -27,7 +27,7 @@ impl Acked {
         self.first_sequence..self.first_sequence + self.record_count
     }
 
-    /// Where the record `sequence`, one of these, must lie.
+    /// The expected offset of the record `sequence`, which must be in this entry.
     pub fn offset_of(&self, sequence: u64) -> Option<i64> {
         self.base_offset
             .map(|base| base + (sequence - self.first_sequence) as i64)
@@ -50,7 +50,7 @@ pub struct InDoubt {
 /// The records of one producer in one partition. Those neither acked nor refused may or may not be in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamLedger {
-    /// Sequences 0 up to here were sent.
+    /// All sequences below this value were sent.
     pub sent_count: u64,
     acked: Vec<Acked>,
     offset_sums: OffsetSums,
@@ -59,7 +59,7 @@ pub struct StreamLedger {
 }
 
 impl StreamLedger {
-    /// By sequence.
+    /// Sorted by sequence.
     pub fn acked(&self) -> &[Acked] {
         &self.acked
     }
@@ -85,12 +85,12 @@ impl StreamLedger {
         self.acked.iter().filter_map(count).sum()
     }
 
-    /// First sequences and those behind the last.
+    /// The ranges of rejected sequences.
     pub fn refused(&self) -> &[Range<u64>] {
         &self.refused
     }
 
-    /// An entry of another ledger that follows those that are there.
+    /// Appends an entry received from a worker. It must follow the existing entries.
     pub fn append_acked(&mut self, acked: Acked) {
         self.acked.push(acked);
     }
@@ -141,7 +141,7 @@ impl StreamLedger {
     }
 
     fn add_acked(&mut self, acked: Acked) {
-        // Acks of one partition come in order but for resends, so this is nearly always the end.
+        // A partition's acks arrive in order except after retries, so this is nearly always the end.
         let at = self
             .acked
             .partition_point(|earlier| earlier.first_sequence <= acked.first_sequence);
@@ -208,7 +208,7 @@ impl Ledger {
         }
     }
 
-    /// The broker said that it did not take them, or their transaction did not commit.
+    /// Records that the broker rejected the batch, or that its transaction did not commit.
     pub fn refuse(&mut self, span: &BatchSpan) {
         let range = span.sequences();
         let refused = &mut self.streams[span.partition].refused;

@@ -1,4 +1,4 @@
-//! A producer's socket to one broker: requests out without waiting, answers in as they come, several under way.
+//! A producer's non-blocking connection to one broker, with several requests in flight.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -11,17 +11,17 @@ use super::span::BatchSpan;
 use crate::kafka::client::connection::{Connection, NonblockingConnection, Traffic, frame_size};
 use crate::kafka::client::error::ClientError;
 
-/// Answers are small; one read takes all that are there.
+/// Produce responses are small, so one read takes all that have arrived.
 const RECEIVE_BYTES: usize = 64 * 1024;
 
-/// A request that waits for its answer.
+/// A request that waits for its response.
 pub struct InFlight {
     correlation_id: i32,
     started_ns: u64,
     pub spans: Vec<BatchSpan>,
 }
 
-/// What happened to a request.
+/// A request's batches and their acks.
 pub struct Answer {
     pub spans: Vec<BatchSpan>,
     pub acks: Vec<PartitionAck>,
@@ -54,7 +54,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// `make_frame` gets the version that both sides speak.
+    /// Connects, and calls `make_frame` with the negotiated Produce version.
     pub fn open(
         address: &str,
         version_min: i16,
@@ -93,7 +93,7 @@ impl Link {
         self.stream.is_login_due() && !self.in_flight.is_empty()
     }
 
-    pub fn requests_under_way(&self) -> usize {
+    pub fn in_flight_count(&self) -> usize {
         self.in_flight.len() + usize::from(self.writing.is_some())
     }
 
@@ -103,8 +103,8 @@ impl Link {
         oldest.map(|request| request.started_ns)
     }
 
-    /// Makes the next request of these batches, at most one per slot; `encode` writes one into its slot
-    /// and returns its size. Only when the last request has been written whole. Returns the request's size.
+    /// Builds the next request, with one slot per batch, and returns its size. `encode` writes a batch into its slot and returns the batch's
+    /// size. The previous request must be completely written.
     pub fn start(
         &mut self,
         spans: Vec<BatchSpan>,
@@ -131,12 +131,12 @@ impl Link {
         self.frame.total_bytes()
     }
 
-    /// What went over it since the last call. A request counts when it has been written whole.
+    /// Returns the traffic since the last call. A request counts once it is completely written.
     pub fn take_traffic(&mut self) -> Traffic {
         std::mem::take(&mut self.traffic)
     }
 
-    /// Writes what the socket takes. Returns the request when it has been written whole and no answer will come.
+    /// Writes as much as the socket accepts. Returns the batches of a completely written request that expects no response (acks=0).
     pub fn write(&mut self, answered: bool) -> Result<Option<Vec<BatchSpan>>, LinkError> {
         if self.writing.is_none() {
             return Ok(None);
@@ -160,8 +160,7 @@ impl Link {
         Ok(Some(written.spans))
     }
 
-    /// Reads what is there and hands out each whole answer. What comes meanwhile, or the connection's end, shows in
-    /// the next `poll`.
+    /// Reads the available bytes and calls `each` for every complete response. The next `poll` detects later bytes or a closed connection.
     pub fn read(&mut self, mut each: impl FnMut(Answer)) -> Result<(), LinkError> {
         loop {
             match self.stream.read(&mut self.received[self.received_bytes..]) {
@@ -188,7 +187,7 @@ impl Link {
             let size_bytes = frame_size(*prefix).map_err(LinkError::Protocol)?;
             let end = start + 4 + size_bytes;
             if end > self.received_bytes {
-                // Room for the rest of a large answer.
+                // Grow the buffer for a large response.
                 if end - start > self.received.len() {
                     self.received.resize(end - start, 0);
                 }
@@ -223,7 +222,7 @@ impl Link {
         Ok(())
     }
 
-    /// Gives up the connection; returns what it had not answered.
+    /// Closes the connection and returns the batches that have no response.
     pub fn abandon(self) -> Vec<BatchSpan> {
         self.in_flight
             .into_iter()

@@ -1,8 +1,7 @@
-//! A producer: one thread that sends on a schedule and never lets the broker move it.
+//! A producer: one thread that sends on a fixed schedule, however slow the broker is.
 //!
-//! Owns: its sockets, its batches, its ledger. Must never know: what is done with the results. Runs on: a
-//! thread of its own. It waits in one place only, `poll`, for the next due batch, an answer or room in a
-//! socket. A transactional producer also blocks on its coordinator.
+//! A producer owns its sockets, batches and ledger, and does not know how its results are used. It blocks only in `poll`, to wait for the
+//! next due batch, a response or a writable socket. A transactional producer also blocks on its coordinator.
 
 mod accumulator;
 pub mod batch;
@@ -51,7 +50,7 @@ use self::path::Path;
 use self::retry::REQUEST_TIMEOUT_DEFAULT;
 use self::routes::Routes;
 use self::span::BatchSpan;
-use self::transactions::{TransactionYield, Transactions};
+use self::transactions::{TransactionResult, Transactions};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::error::ClientError;
 use crate::kafka::client::failure::Failure;
@@ -61,13 +60,13 @@ use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
-/// How long to leave a broker alone that closed its connection or did not take one.
+/// The back-off after a broker closes or refuses a connection.
 const RECONNECT_DELAY_NS: u64 = 100_000_000;
 
-/// How long to wait before records are sent again that a broker could not take.
+/// The back-off before a failed batch is retried.
 const RESEND_DELAY_NS: u64 = 50_000_000;
 
-/// How often latencies are handed to the progress bar, and how long a wait may last, so that a stop is noticed.
+/// How often latencies are published to the progress bar. It also limits each wait, so that the producer notices a stop.
 const PUBLISH_INTERVAL_NS: u64 = 100_000_000;
 
 pub struct Producer {
@@ -76,10 +75,10 @@ pub struct Producer {
     live: Arc<Live>,
     encoder: BatchEncoder,
     routes: Routes,
-    /// By broker.
+    /// The connection to each broker.
     paths: Vec<Path>,
     next_look_up_ns: u64,
-    /// Where records have keys.
+    /// Present only if records have keys.
     accumulator: Option<Accumulator>,
     next_record: u64,
     transactions: Option<Transactions>,
@@ -89,17 +88,17 @@ pub struct Producer {
     next_publish_ns: u64,
 }
 
-/// When the producer can go on by itself, and whether there is anything left to send.
+/// When the producer can send again.
 enum Next {
-    /// At this instant, or earlier if a socket stirs.
+    /// At this time, or earlier if a socket becomes ready.
     At(u64),
-    /// Only a socket can help.
-    WhenSocketStirs,
+    /// Only when a socket becomes ready.
+    WhenSocketIsReady,
     NothingToSend,
 }
 
 impl Producer {
-    /// Connects to every leader; a broker that is not there is an error now, later it is part of the measurement.
+    /// Connects to every leader. An unreachable broker is an error here. During the load, it is part of the measurement.
     pub fn connect(plan: ProducerPlan, clock: Clock, live: Arc<Live>) -> Result<Self, ClientError> {
         let template_of = |plain_bytes| {
             BatchTemplate::new(
@@ -210,8 +209,7 @@ impl Producer {
         .map(Box::new)
     }
 
-    /// The load starts at this instant of the producer's clock. Needed once, before `run`, where the plan's
-    /// instants count from another.
+    /// Sets the load's start time on the producer's clock, and shifts the plan's relative times to it. Call it once, before `run`.
     pub fn begin_at(&mut self, start_ns: u64) {
         self.plan.schedule = self.plan.schedule.later_by(start_ns);
         self.plan.window = self.plan.window.later_by(start_ns);
@@ -220,10 +218,10 @@ impl Producer {
     }
 
     pub fn run(mut self) -> ProducerResult {
-        // The default of 50 us would be most of the generator's lag. Where it is refused, the lag shows it.
+        // The default timer slack of 50 us would dominate the generator's lag. If the call fails, the lag shows it.
         let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
         loop {
-            self.heed_end();
+            self.end_early_if_asked();
             let now_ns = self.clock.now_ns();
             self.expire_requests(now_ns);
             self.follow_leaders(now_ns);
@@ -258,12 +256,12 @@ impl Producer {
         }
     }
 
-    /// The load may be told to end before the schedule does; unanswered requests are waited for as long as ever.
-    fn heed_end(&mut self) {
+    /// Ends the schedule early in the `Ending` stage. Requests in flight still get the full drain time.
+    fn end_early_if_asked(&mut self) {
         if self.live.stage() != LoadStage::Ending {
             return;
         }
-        // Once the end is now, it is not moved again.
+        // After the first call the end lies in the past, so later calls change nothing.
         let end_ns = self.clock.now_ns();
         let early_ns = self.plan.window.end_ns.saturating_sub(end_ns);
         if early_ns > 0 {
@@ -299,7 +297,7 @@ impl Producer {
         self.write_request(broker, spans);
     }
 
-    /// Makes a request's bytes and writes what the socket takes of them. The path must be ready.
+    /// Encodes a request and writes as much as the socket accepts. The connection must be ready.
     fn write_request(&mut self, broker: usize, spans: Vec<BatchSpan>) {
         let Path::Up { link, .. } = &mut self.paths[broker] else {
             unreachable!("a ready path is up")
@@ -314,10 +312,10 @@ impl Producer {
         self.write(broker);
     }
 
-    /// Sends again what could not be written, in order, one request at a time, before anything new.
+    /// Retries failed batches in order, one request at a time, before any new batch is sent.
     fn resend(&mut self, now_ns: u64) -> Next {
         if !self.paths.iter().all(Path::is_idle) {
-            return Next::WhenSocketStirs;
+            return Next::WhenSocketIsReady;
         }
         if !self.close_sequence_gaps() {
             return Next::At(now_ns + RECONNECT_DELAY_NS);
@@ -358,7 +356,7 @@ impl Producer {
         }
     }
 
-    /// Asks who leads, if a leader is away or silent, or has refused something.
+    /// Refreshes the metadata if a leader is unreachable or silent, or has returned an error.
     fn follow_leaders(&mut self, now_ns: u64) {
         if now_ns < self.next_look_up_ns {
             return;
@@ -426,7 +424,7 @@ impl Producer {
         let latest_ns = (now_ns + PUBLISH_INTERVAL_NS).min(self.plan.drain_until_ns);
         let until_ns = match next {
             Next::At(at_ns) => at_ns.min(latest_ns),
-            Next::WhenSocketStirs | Next::NothingToSend => latest_ns,
+            Next::WhenSocketIsReady | Next::NothingToSend => latest_ns,
         };
         let until_ns = self
             .paths
@@ -440,14 +438,14 @@ impl Producer {
             tv_sec: (wait_ns / 1_000_000_000) as i64,
             tv_nsec: (wait_ns % 1_000_000_000) as i64,
         };
-        // With one connection, looking whether it can be read costs as much as reading.
+        // With one connection and no time to wait, a `poll` would cost as much as the read itself.
         if let ([Path::Up { link, .. }], 0) = (&self.paths[..], wait_ns)
             && !link.is_writing()
         {
             return self.read(0);
         }
         let mut fds: Vec<_> = self.paths.iter().filter_map(Path::poll_fd).collect();
-        // An interrupted wait is a short one.
+        // An interrupted `poll` only shortens the wait.
         let _ = poll(&mut fds, Some(&timeout));
         let stirred: Vec<_> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
         let mut stirred = stirred.into_iter();
@@ -495,7 +493,7 @@ impl Producer {
             return;
         };
         let (outcomes, live, clock) = (&mut self.outcomes, &self.live, self.clock);
-        let was_full = link.requests_under_way() >= self.plan.in_flight_max || link.awaits_login();
+        let was_full = link.in_flight_count() >= self.plan.in_flight_max || link.awaits_login();
         let mut answered = false;
         let result = link.read(|answer| {
             answered = true;
@@ -518,7 +516,7 @@ impl Producer {
                 retry_ns: now_ns + RECONNECT_DELAY_NS,
             },
         ) {
-            let requests = link.requests_under_way() as u64;
+            let requests = link.in_flight_count() as u64;
             Live::subtract(&self.live.requests_in_flight, requests);
             self.outcomes
                 .unanswered(link.abandon(), reason, now_ns, &self.live);
@@ -531,7 +529,7 @@ impl Producer {
             if let Path::Up { link, .. } = path {
                 Live::subtract(
                     &self.live.requests_in_flight,
-                    link.requests_under_way() as u64,
+                    link.in_flight_count() as u64,
                 );
                 unanswered.extend(link.abandon());
             }
@@ -548,7 +546,7 @@ impl Producer {
         self.outcomes.publish(&self.live);
         let transactions = self
             .transactions
-            .map_or_else(TransactionYield::new, Transactions::finish);
+            .map_or_else(TransactionResult::new, Transactions::finish);
         self.outcomes
             .into_result(self.lag, self.send_delay, transactions)
     }

@@ -1,4 +1,4 @@
-//! What becomes of each batch: acked, refused, to be sent again, or never known.
+//! Tracks the outcome of each batch: acked, rejected, retried or unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::ledger::Ledger;
 use super::link::Answer;
 use super::retry::Retries;
 use super::span::{BatchSpan, ValueSizes};
-use super::transactions::TransactionYield;
+use super::transactions::TransactionResult;
 use super::{ProducerPlan, ProducerResult, RESEND_DELAY_NS};
 use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::failure::Failure;
@@ -18,16 +18,16 @@ use crate::load::schedule::Schedule;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
-/// The detail of an error that a batch shares with its transaction.
+/// The error detail for a batch that fails because its transaction failed.
 const TRANSACTION_FAILED: Option<&str> = Some("the transaction failed");
 
 /// How a transaction has ended.
 #[derive(Clone, Copy)]
 pub enum Fate {
     Committed,
-    /// On purpose.
+    /// Aborted on purpose.
     Aborted,
-    /// A part of it or its abort failed. The producer never asked to commit it.
+    /// One of its requests or its abort failed. The producer never asked to commit it.
     Failed(Failure),
     /// The commit failed, so the transaction may have ended either way.
     Unknown(Failure),
@@ -87,7 +87,7 @@ impl Outcomes {
         }
     }
 
-    /// Nothing is due from `end_ns` on.
+    /// Ends the schedule at `end_ns`.
     pub fn end_at(&mut self, end_ns: u64) {
         self.schedule = self.schedule.ending_at(end_ns);
     }
@@ -132,10 +132,10 @@ impl Outcomes {
 
     fn committed(&mut self, span: &BatchSpan, base_offset: Option<i64>, now_ns: u64, live: &Live) {
         self.ledger.ack(span, base_offset);
-        self.confirmed(span, now_ns, live);
+        self.count_acked(span, now_ns, live);
     }
 
-    /// Nothing of a failed transaction is sent again: a batch after the failed one would get OUT_OF_ORDER_SEQUENCE_NUMBER for ever.
+    /// Fails the transaction and drops its retries, because later batches would get OUT_OF_ORDER_SEQUENCE_NUMBER forever.
     pub fn fail_transaction(&mut self, failure: Failure, live: &Live) {
         if let Some(pending) = &mut self.pending {
             pending.failure.get_or_insert(failure);
@@ -164,7 +164,7 @@ impl Outcomes {
         self.pending.as_mut()?.failure.take()
     }
 
-    /// Gives all written batches of the open transaction the transaction's fate.
+    /// Applies the transaction's outcome to all its written batches.
     pub fn settle(&mut self, fate: Fate, live: &Live) {
         let Some(pending) = self.pending.as_mut().map(std::mem::take) else {
             return;
@@ -186,16 +186,16 @@ impl Outcomes {
         }
     }
 
-    /// With acks=0 nothing better is known than that the socket has them.
+    /// With acks=0, a batch counts as acked once it is written to the socket.
     pub fn written_without_ack(&mut self, spans: &[BatchSpan], live: &Live) {
         Live::subtract(&live.requests_in_flight, 1);
         let now_ns = self.clock.now_ns();
         spans
             .iter()
-            .for_each(|span| self.confirmed(span, now_ns, live));
+            .for_each(|span| self.count_acked(span, now_ns, live));
     }
 
-    fn confirmed(&mut self, span: &BatchSpan, now_ns: u64, live: &Live) {
+    fn count_acked(&mut self, span: &BatchSpan, now_ns: u64, live: &Live) {
         span.each_intended(&self.schedule, |intended_ns, record_count| {
             self.latencies.record(intended_ns, now_ns, record_count);
         });
@@ -204,7 +204,7 @@ impl Outcomes {
         Live::add(&live.acked_bytes, self.value_sizes.total_bytes(span));
     }
 
-    /// The connection broke before these were answered.
+    /// Handles batches whose connection broke before the response.
     pub fn unanswered(&mut self, spans: Vec<BatchSpan>, reason: &str, now_ns: u64, live: &Live) {
         for span in spans {
             match self.retries.covers(Failure::ConnectionLost) {
@@ -214,19 +214,19 @@ impl Outcomes {
         }
     }
 
-    /// The run ended before these were answered, and before the batches that wait to be sent again.
+    /// Fails the batches that have no response at the end of the run, and all pending retries.
     pub fn never_answered(&mut self, spans: Vec<BatchSpan>, live: &Live) {
         for span in spans.iter().chain(&std::mem::take(&mut self.resends)) {
             self.failed(span, Failure::NeverAnswered, None, live);
             let now_ns = self.clock.now_ns();
             span.each_intended(&self.schedule, |intended_ns, record_count| {
                 self.latencies
-                    .record_in_vain(intended_ns, now_ns, record_count);
+                    .record_unacked(intended_ns, now_ns, record_count);
             });
         }
     }
 
-    /// The run ended before the records from `next_record` on got their turn.
+    /// Counts the due records from `next_record` on, which the run ended without sending.
     pub fn never_sent(&mut self, next_record: u64) {
         let due_count = self
             .schedule
@@ -234,20 +234,20 @@ impl Outcomes {
             .unwrap_or(next_record);
         self.unsent_records = due_count.saturating_sub(next_record);
         for record in next_record..due_count {
-            self.waited_in_vain(self.schedule.intended_ns(record, 0));
+            self.record_unsent_wait(self.schedule.intended_ns(record, 0));
         }
     }
 
-    /// The run ended before the batch of this record got its turn.
+    /// Counts a record that was still in the accumulator at the end of the run.
     pub fn never_taken(&mut self, record: u64) {
         self.unsent_records += 1;
-        self.waited_in_vain(self.schedule.intended_ns(record, 0));
+        self.record_unsent_wait(self.schedule.intended_ns(record, 0));
     }
 
-    /// Leaving these out would hide the longest waits of all.
-    fn waited_in_vain(&mut self, intended_ns: u64) {
+    /// Records an unsent record's wait as a latency. Omitting it would hide the longest waits.
+    fn record_unsent_wait(&mut self, intended_ns: u64) {
         self.latencies
-            .record_in_vain(intended_ns, self.clock.now_ns(), 1);
+            .record_unacked(intended_ns, self.clock.now_ns(), 1);
     }
 
     fn failed(&mut self, span: &BatchSpan, failure: Failure, detail: Option<&str>, live: &Live) {
@@ -276,7 +276,7 @@ impl Outcomes {
         live.failed(failure, u64::from(span.record_count));
     }
 
-    /// Whether any batch was since the last call.
+    /// Whether the broker has rejected a batch since the last call.
     pub fn take_was_refused(&mut self) -> bool {
         std::mem::take(&mut self.was_refused)
     }
@@ -322,7 +322,7 @@ impl Outcomes {
         first_sequence
     }
 
-    /// The first batch of each of the wanted partitions that is to be sent again.
+    /// Takes the oldest batch to retry from each wanted partition.
     pub fn take_resends(
         &mut self,
         count_max: usize,
@@ -356,7 +356,7 @@ impl Outcomes {
         self,
         lag: LatencyHistogram,
         send_delay: LatencyHistogram,
-        transactions: TransactionYield,
+        transactions: TransactionResult,
     ) -> ProducerResult {
         ProducerResult {
             ledger: self.ledger,

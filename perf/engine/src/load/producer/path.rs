@@ -1,10 +1,10 @@
-//! A producer's way to one broker.
+//! The state of a producer's connection to one broker.
 
 use rustix::event::{PollFd, PollFlags};
 
 use super::link::Link;
 
-/// A broker that has made no room for a request in this time may have been replaced.
+/// If a busy connection frees no slot for this long, the producer suspects a leader change.
 pub const SILENCE_NS: u64 = 1_000_000_000;
 
 /// The connection to one broker, or when to try again.
@@ -15,7 +15,7 @@ pub enum Path {
 
 impl Path {
     pub fn is_ready(&self, in_flight_max: usize) -> bool {
-        matches!(self, Self::Up { link, .. } if !link.is_writing() && link.requests_under_way() < in_flight_max && !link.awaits_login())
+        matches!(self, Self::Up { link, .. } if !link.is_writing() && link.in_flight_count() < in_flight_max && !link.awaits_login())
     }
 
     pub fn poll_fd(&self) -> Option<PollFd<'_>> {
@@ -35,6 +35,6 @@ impl Path {
     }
 
     pub fn is_idle(&self) -> bool {
-        !matches!(self, Self::Up { link, .. } if link.requests_under_way() > 0)
+        !matches!(self, Self::Up { link, .. } if link.in_flight_count() > 0)
     }
 }

@@ -1,4 +1,4 @@
-//! What a producer is told, and what it has to tell.
+//! A producer's plan and its result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::frame::Acks;
 use super::ledger::Ledger;
 use super::retry::RetryPolicy;
 use super::span::ValueSizes;
-use super::transactions::{TransactionPlan, TransactionYield};
+use super::transactions::{TransactionPlan, TransactionResult};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
 use crate::load::keys::Keys;
@@ -21,7 +21,7 @@ use crate::load::schedule::Schedule;
 use crate::load::size_mix::SizeMix;
 use crate::probe::histogram::LatencyHistogram;
 
-/// The span of the run that counts; before it is warm-up.
+/// The measured part of a step. The time before it is the warm-up.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Window {
     pub start_ns: u64,
@@ -29,7 +29,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// The same, with its edges moved.
+    /// Returns the window delayed by `by_ns`.
     pub fn later_by(self, by_ns: u64) -> Self {
         Self {
             start_ns: self.start_ns + by_ns,
@@ -42,7 +42,7 @@ impl Window {
     }
 }
 
-/// What one producer does. Its instants count from the load's start until `Producer::begin_at` says when that is.
+/// The work of one producer. Its times are relative to the load's start until `Producer::begin_at` shifts them.
 #[derive(Clone)]
 pub struct ProducerPlan {
     pub run: RunId,
@@ -51,20 +51,20 @@ pub struct ProducerPlan {
     pub topic: Arc<Topic>,
     pub schedule: Schedule,
     pub window: Window,
-    /// Until when unanswered requests are waited for.
+    /// The deadline for outstanding responses.
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
     pub transactions: Option<TransactionPlan>,
     pub linger: Duration,
-    /// Requests under way to one broker.
+    /// The limit of requests in flight to one broker.
     pub in_flight_max: usize,
     /// With a `size_mix`, its mean.
     pub message_bytes: usize,
     pub size_mix: Option<SizeMix>,
     pub batch_bytes_max: usize,
     pub request_bytes_max: usize,
-    /// None: records have no keys, and full batches go to the partitions in turn.
+    /// None: records have no keys, and full batches go to the partitions round-robin.
     pub keys: Option<Arc<Keys>>,
     pub payloads: PayloadPool,
     pub compression: Compression,
@@ -79,23 +79,21 @@ impl ProducerPlan {
     }
 }
 
-/// What one producer measured.
+/// One producer's measurements.
 pub struct ProducerResult {
     pub ledger: Ledger,
-    /// From the intended send time to the ack, of the records intended within the window. Those without an ack
-    /// count with the time that they had waited by the end, which is less than their latency.
+    /// The time from the intended send to the ack, for records intended within the window. A record without an ack counts with its wait until
+    /// the end of the step, which understates its latency.
     pub latency: LatencyHistogram,
-    /// How late the generator itself was, per request: from when a request was due and could be sent to when
-    /// its sending began.
+    /// The generator's own lag per request: the time from when a request was due and could be sent until the send began.
     pub lag: LatencyHistogram,
-    /// From the intended send time to the begin of sending, per record: the generator's lag plus the wait for
-    /// room in flight.
+    /// The time from the intended send to the actual send, per record: the generator's lag plus the wait for the in-flight limit.
     pub send_delay: LatencyHistogram,
-    /// Records by the name of what went wrong.
+    /// Failed records, by error name.
     pub errors: BTreeMap<String, u64>,
-    /// Records that were sent again, by the reason.
+    /// Retried records, by cause.
     pub resent: BTreeMap<String, u64>,
-    /// Records of the window that were due but never got their turn: the broker did not keep up.
+    /// Records that were due in the window but never sent, because the broker did not keep up.
     pub unsent_records: u64,
-    pub transactions: TransactionYield,
+    pub transactions: TransactionResult,
 }

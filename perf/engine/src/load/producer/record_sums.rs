@@ -1,5 +1,4 @@
-//! The checksums of a batch's records from what differs between two batches: each record's sequence, its intended time
-//! and its key. No byte of the batch is read.
+//! Computes the checksums of a batch's records from the only fields that change: sequence, intended time and key. It never reads the batch.
 
 use crate::kafka::checksum::{Shift, share_of};
 use crate::load::keys::KEY_BYTES;
@@ -8,8 +7,8 @@ use crate::load::record::{INTENDED_AT, SEQUENCE_AT, STAMP_BYTES, STAMP_CHECKED_B
 /// A record ends with its count of headers, which is 0.
 pub const HEADER_COUNT_BYTES: usize = 1;
 
-/// What something adds to two checksums: to the record's own, and to that of the record's bytes as a part of the
-/// batch. Shares of different fields add up by xor, and both at once.
+/// A field's contribution to two CRCs: the checksum in the record's stamp, and the CRC of the whole encoded record, which feeds the batch's
+/// CRC. Both are packed into one word, so one XOR combines the contributions of two fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shares(u64);
 
@@ -18,7 +17,7 @@ impl Shares {
         Self(u64::from(own) << 32 | u64::from(in_batch))
     }
 
-    /// Of a record with sequence and intended time 0: puts its checksum in place and returns that of all of it, too.
+    /// Writes the stamp's checksum into a record with sequence 0 and intended time 0, and returns both checksums.
     pub fn of_record(record: &mut [u8], stamp_start: usize) -> Self {
         let stamp_end = stamp_start + STAMP_BYTES;
         let checksum_at = stamp_start + STAMP_CHECKED_BYTES;
@@ -30,7 +29,7 @@ impl Shares {
         Self::new(own, crc32c::crc32c(record))
     }
 
-    /// The record's own checksum.
+    /// The checksum in the record's stamp.
     pub fn own(self) -> u32 {
         (self.0 >> 32) as u32
     }
@@ -49,7 +48,7 @@ impl std::ops::BitXor for Shares {
     }
 }
 
-/// What the changing fields add, in all records whose stamp is as far from the end.
+/// Look-up tables for the contributions of the changing fields. They are valid for all records with the same filler length.
 pub struct RecordSums {
     sequence: FieldShares,
     intended: FieldShares,
@@ -58,7 +57,7 @@ pub struct RecordSums {
 }
 
 impl RecordSums {
-    /// `key_to_stamp_bytes`: from the key's first byte.
+    /// `key_to_stamp_bytes` counts from the key's first byte.
     pub fn new(filler_bytes: usize, key_to_stamp_bytes: usize) -> Self {
         let filler = FillerShifts {
             own: Shift::new(filler_bytes),
@@ -81,7 +80,7 @@ impl RecordSums {
         }
     }
 
-    /// For the records of one batch.
+    /// Starts the look-ups for one batch.
     pub fn of_batch(&self) -> BatchShares<'_> {
         BatchShares {
             sequence: Nearby::new(&self.sequence),
@@ -96,13 +95,13 @@ impl RecordSums {
     }
 }
 
-/// From the stamp's end to that of what each checksum covers.
+/// The CRC shifts from the end of the stamp to the end of each checksum's range.
 struct FillerShifts {
     own: Shift,
     in_batch: Shift,
 }
 
-/// Shares of a batch's records, one after the other.
+/// Computes the shares of a batch's records in order.
 pub struct BatchShares<'a> {
     sequence: Nearby<'a>,
     intended: Nearby<'a>,
@@ -114,9 +113,9 @@ impl BatchShares<'_> {
     }
 }
 
-/// Of one field of the stamp, eight bytes little endian.
+/// The look-up table for one field of the stamp: eight bytes, little endian.
 struct FieldShares {
-    /// By the field's bytes.
+    /// Indexed by byte position and byte value.
     of_byte: Box<[[Shares; 256]; 8]>,
 }
 
@@ -126,7 +125,7 @@ impl FieldShares {
             let mut checked = [0; STAMP_CHECKED_BYTES];
             checked[at_byte] = value;
             let own = filler.own.of(share_of(&checked));
-            // The record's own checksum changes with it.
+            // The field also changes the stamp's checksum, which the batch's CRC covers.
             let mut stamp = [0; STAMP_BYTES];
             stamp[at_byte] = value;
             stamp[STAMP_CHECKED_BYTES..].copy_from_slice(&own.to_le_bytes());
@@ -147,7 +146,7 @@ impl FieldShares {
     }
 }
 
-/// Values near each other have their high bytes in common.
+/// Caches the shares of a field's high bytes, which consecutive values have in common.
 struct Nearby<'a> {
     field: &'a FieldShares,
     high: u64,

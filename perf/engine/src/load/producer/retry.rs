@@ -18,7 +18,7 @@ pub struct RetryPolicy {
     pub request_timeout: Option<Duration>,
 }
 
-/// What a producer without idempotence sends again. An idempotent producer always behaves as `Retriable`.
+/// The failures that a producer without idempotence retries. An idempotent producer always behaves as `Retriable`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Retries {
     Never,
@@ -33,7 +33,7 @@ impl Retries {
     pub fn covers(self, failure: Failure) -> bool {
         match (self, failure) {
             (Self::Retriable, Failure::ConnectionLost) => true,
-            // With `transaction.version` 2, a leader answers so if the previous transaction is slow to complete.
+            // With `transaction.version` 2, a leader returns this error if the previous transaction is slow to complete.
             (Self::Retriable, Failure::Code(ErrorCode::CONCURRENT_TRANSACTIONS)) => true,
             (Self::Retriable, Failure::Code(code)) => code.is_retriable(),
             (Self::LeaderChanges, Failure::Code(code)) => matches!(

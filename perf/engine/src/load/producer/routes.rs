@@ -1,4 +1,4 @@
-//! Which broker a producer sends each partition to, and whose turn it is. A broker is known by a number that it keeps when leaders move.
+//! Maps partitions to leaders and picks the next partition round-robin. A broker keeps its index when leaders move.
 
 use std::collections::VecDeque;
 
@@ -7,11 +7,11 @@ use crate::kafka::client::cluster::BrokerAddress;
 #[derive(Default)]
 pub struct Routes {
     addresses: Vec<BrokerAddress>,
-    /// By partition.
+    /// The broker index of each partition's leader.
     leaders: Vec<usize>,
-    /// By broker, the next in turn first.
+    /// The partitions that each broker leads, with the next to send to at the front.
     led: Vec<VecDeque<usize>>,
-    /// By partition: `turn_count` at its last batch.
+    /// The value of `turn_count` at each partition's last batch.
     last_turns: Vec<usize>,
     turn_count: usize,
 }
@@ -61,13 +61,13 @@ impl Routes {
         self.led[broker].len()
     }
 
-    /// Of the brokers that can take a request, the one whose partition has waited longest.
+    /// Returns the ready broker whose next partition has waited longest.
     pub fn next_broker(&self, is_ready: impl Fn(usize) -> bool) -> Option<usize> {
         let ready = (0..self.led.len()).filter(|it| self.led_count(*it) > 0 && is_ready(*it));
         ready.min_by_key(|it| self.last_turns[self.led[*it][0]])
     }
 
-    /// The one of that broker's that has waited longest.
+    /// Takes the broker's partition that has waited longest.
     pub fn take_partition(&mut self, broker: usize) -> usize {
         let partition = self.led[broker][0];
         self.led[broker].rotate_left(1);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn single_batches_go_round_the_partitions_however_they_are_led() {
+    fn single_batches_rotate_over_the_partitions_whatever_their_leaders() {
         let mut routes = Routes::new(&leaders("abaa"), 2);
         assert_eq!(
             [(); 5].map(|()| request(&mut routes)),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_leads_nothing_keeps_its_number_and_has_no_turn() {
+    fn a_broker_that_leads_nothing_keeps_its_index_and_is_skipped() {
         let mut routes = Routes::new(&leaders("ab"), 0);
         routes.follow(&leaders("cb"));
         assert_eq!(routes.addresses(), leaders("abc"));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_for_two_partitions_takes_the_turns_of_both() {
+    fn a_request_for_two_partitions_moves_both_to_the_end_of_the_rotation() {
         let mut routes = Routes::new(&leaders("aba"), 0);
         for _ in 0..3 {
             assert_eq!((request(&mut routes), request(&mut routes)), ([0, 2], [1]));

@@ -23,18 +23,18 @@ impl ValueSizes {
     }
 }
 
-/// The records of one batch, from which its bytes can be made at any time: also again, for a resend.
+/// Describes the records of one batch. The encoder can build the batch from it at any time, including for a retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchSpan {
-    /// The partition's place in the run's list of partitions.
+    /// The index into the run's list of partitions.
     pub partition: usize,
-    /// Of the first record, within producer and partition.
+    /// The first record's sequence within its producer and partition.
     pub first_sequence: u64,
     pub record_count: u32,
-    /// Of the first record, within the producer's schedule.
+    /// The first record's number in the producer's schedule.
     pub first_record: u64,
     pub built_ns: u64,
-    /// The records, where their keys brought them together; else they follow each other in the schedule.
+    /// The records of a keyed batch. If None, the records are consecutive in the schedule.
     pub keyed: Option<Box<[KeyedRecord]>>,
 }
 
@@ -56,7 +56,7 @@ impl BatchSpan {
         schedule.intended_ns(self.record(index), self.built_ns)
     }
 
-    /// Every time at which records were meant to be sent, and how many.
+    /// Calls `each` with every intended send time and its record count.
     pub fn each_intended(&self, schedule: &Schedule, mut each: impl FnMut(u64, u64)) {
         match schedule {
             Schedule::Closed { .. } => each(self.built_ns, u64::from(self.record_count)),

@@ -26,7 +26,7 @@ use crate::probe::histogram::LatencyHistogram;
 /// How long a new producer waits for its coordinator, whose topic may not exist yet.
 const START_TIMEOUT_NS: u64 = 60_000_000_000;
 
-/// How long a request is still repeated when the load ends early.
+/// How long retries continue after the load is stopped early.
 const STOP_TIMEOUT_NS: u64 = 2_000_000_000;
 
 /// The pause before a request is repeated while the previous transaction completes. The Java client waits 20 ms or more.
@@ -38,11 +38,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The default of `transaction.timeout.ms`.
 pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
-/// A transaction ends at the first of its limits. It has at least one.
+/// A transaction ends when it reaches `records_max` or `duration_max`. At least one of them is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionPlan {
     pub records_max: Option<u32>,
-    /// How long it takes new records, as in `kafka-producer-perf-test`. The wait for their acks comes on top.
+    /// How long a transaction accepts new records, as in `kafka-producer-perf-test`. The wait for their acks is extra.
     pub duration_max: Option<Duration>,
     /// Every n-th transaction is aborted on purpose.
     pub abort_every: Option<u32>,
@@ -52,15 +52,15 @@ pub struct TransactionPlan {
 
 /// The transactions that ended within the measured window.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct TransactionYield {
+pub struct TransactionResult {
     pub aborts: u64,
-    /// From the first EndTxn request to the response that confirms the commit.
+    /// The time from the first EndTxn request to the response that acknowledges the commit.
     pub commit_latency: LatencyHistogram,
-    /// From the first request of a committed transaction to that response.
+    /// The time from a committed transaction's first request to its EndTxn response.
     pub duration: LatencyHistogram,
 }
 
-impl TransactionYield {
+impl TransactionResult {
     pub fn new() -> Self {
         Self::default()
     }
@@ -80,17 +80,17 @@ pub(super) struct Transactions {
     pub(super) identity: Identity,
     open: Option<Open>,
     ended_count: u64,
-    /// Of all transactions that have ended.
+    /// The records in all finished transactions.
     ended_record_count: u64,
     /// The coordinator has not given this producer a new epoch, so it sends nothing more.
     is_lost: bool,
-    measured: TransactionYield,
+    measured: TransactionResult,
 }
 
 struct Open {
     begun_ns: u64,
     record_count: u64,
-    /// Only in the classic flow.
+    /// The partitions added with AddPartitionsToTxn. Only the classic flow uses this.
     added: BTreeSet<i32>,
 }
 
@@ -176,7 +176,7 @@ impl Transactions {
             ended_count: 0,
             ended_record_count: 0,
             is_lost: false,
-            measured: TransactionYield::new(),
+            measured: TransactionResult::new(),
         })
     }
 
@@ -197,7 +197,7 @@ impl Transactions {
     }
 
     /// Tries once to abort a transaction that is still open, because it would block the audit until its timeout.
-    pub(super) fn finish(mut self) -> TransactionYield {
+    pub(super) fn finish(mut self) -> TransactionResult {
         if self.open.is_some() {
             let _ = self.contact.init(0, self.plan.timeout);
         }
@@ -236,7 +236,7 @@ impl Producer {
             }
         }
         if !self.paths.iter().all(Path::is_idle) {
-            return Next::WhenSocketStirs;
+            return Next::WhenSocketIsReady;
         }
         if !self.outcomes.has_resends() {
             self.end_transaction();
@@ -244,7 +244,7 @@ impl Producer {
         Next::At(now_ns)
     }
 
-    /// Counts the batches into the transaction, which begins if none is open.
+    /// Adds the batches to the open transaction, and begins a transaction if none is open.
     pub(super) fn enter_transaction(&mut self, spans: &[BatchSpan], now_ns: u64) {
         let Some(transactions) = &mut self.transactions else {
             return;
@@ -336,7 +336,7 @@ impl Producer {
             }
             Err(_) => transactions.is_lost = true,
         }
-        // The wait for the coordinator is no lag of the generator.
+        // Do not count the wait for the coordinator as generator lag.
         for path in &mut self.paths {
             if let Path::Up { free_since_ns, .. } = path {
                 *free_since_ns = self.clock.now_ns();

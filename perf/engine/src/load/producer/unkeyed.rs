@@ -1,44 +1,44 @@
-//! How a producer sends records without keys: full batches to the partitions in turn.
+//! Sends records without keys: full batches go to the partitions round-robin.
 
 use super::span::BatchSpan;
 use super::{Next, Producer};
 use crate::load::schedule::Due;
 
-/// What the schedule and the brokers allow at an instant.
-enum Turn {
-    /// A batch, due since then, to this broker.
+/// Whether the schedule and the connections allow a send.
+enum Readiness {
+    /// A batch has been due since `since_ns` and can go to this broker.
     Now { broker: usize, since_ns: u64 },
     /// Nothing yet.
     Not(Next),
 }
 
 impl Producer {
-    /// Starts one request, if a batch is due and finds room. Answers are looked at between any two.
+    /// Starts one request if a batch is due and a connection has room. The caller reads responses between two calls.
     pub(super) fn send_due(&mut self, now_ns: u64) -> Next {
         if self.live.is_stopped() {
             return Next::NothingToSend;
         }
-        match self.turn(now_ns) {
-            Turn::Now { broker, since_ns } => {
+        match self.readiness(now_ns) {
+            Readiness::Now { broker, since_ns } => {
                 let spans = self.take_due(broker, now_ns);
                 self.start_request(broker, spans, since_ns, now_ns);
             }
-            Turn::Not(next) => return next,
+            Readiness::Not(next) => return next,
         }
-        match self.turn(now_ns) {
-            Turn::Now { .. } => Next::At(now_ns),
-            Turn::Not(next) => next,
+        match self.readiness(now_ns) {
+            Readiness::Now { .. } => Next::At(now_ns),
+            Readiness::Not(next) => next,
         }
     }
 
-    fn turn(&self, now_ns: u64) -> Turn {
+    fn readiness(&self, now_ns: u64) -> Readiness {
         let is_ready = |broker: usize| self.paths[broker].is_ready(self.plan.in_flight_max);
         match self.due(0, now_ns) {
-            Due::Never => Turn::Not(Next::NothingToSend),
-            Due::At(at_ns) => Turn::Not(Next::At(at_ns)),
+            Due::Never => Readiness::Not(Next::NothingToSend),
+            Due::At(at_ns) => Readiness::Not(Next::At(at_ns)),
             Due::Now { since_ns, .. } => match self.routes.next_broker(is_ready) {
-                Some(broker) => Turn::Now { broker, since_ns },
-                None => Turn::Not(Next::WhenSocketStirs),
+                Some(broker) => Readiness::Now { broker, since_ns },
+                None => Readiness::Not(Next::WhenSocketIsReady),
             },
         }
     }
@@ -61,7 +61,7 @@ impl Producer {
         schedule.due(first, full_count.min(room), linger, now_ns)
     }
 
-    /// A batch for each of the broker's partitions in turn, as long as they are due and fit one request.
+    /// Takes a batch for each of the broker's partitions in rotation, while batches are due and fit one request.
     fn take_due(&mut self, broker: usize, now_ns: u64) -> Vec<BatchSpan> {
         let batches_max = self.full_batches_per_request();
         let (mut spans, first_record) = (Vec::new(), self.next_record);

@@ -1,16 +1,16 @@
-//! Prometheus' text format, as far as plain samples go: `name{label="value",...} number`, one a line.
+//! Parses plain samples in Prometheus' text format: `name{label="value",...} number`, one per line.
 
 /// One line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample<'a> {
     pub name: &'a str,
-    /// What stands between the braces.
+    /// The text between the braces.
     labels: &'a str,
     pub value: f64,
 }
 
 impl Sample<'_> {
-    /// Whether it has this label, with a value that needs no escapes.
+    /// Whether the sample has this label. `value` must not need escapes.
     pub fn has_label(&self, name: &str, value: &str) -> bool {
         labels(self.labels).any(|label| label == (name, value))
     }
@@ -24,7 +24,7 @@ impl Sample<'_> {
     }
 }
 
-/// The samples of a page. Comments, and lines that are none, are left out.
+/// Iterates over a page's samples, and skips comments and invalid lines.
 pub fn samples(page: &str) -> impl Iterator<Item = Sample<'_>> {
     page.lines().filter_map(sample)
 }
@@ -52,7 +52,7 @@ fn sample(line: &str) -> Option<Sample<'_>> {
     })
 }
 
-/// A brace within quotes does not close.
+/// Finds the closing brace, ignoring braces within quotes.
 fn closing_brace(text: &str) -> Option<usize> {
     let (mut quoted, mut escaped) = (false, false);
     for (index, c) in text.char_indices() {
@@ -67,7 +67,7 @@ fn closing_brace(text: &str) -> Option<usize> {
     None
 }
 
-/// Names and values as they are written. A value ends at the first quote that no backslash precedes.
+/// Iterates over label names and values without unescaping them. A value ends at the first unescaped quote.
 fn labels(mut text: &str) -> impl Iterator<Item = (&str, &str)> {
     std::iter::from_fn(move || {
         let (name, rest) = text.split_once("=\"")?;
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_is_found_behind_one_with_braces_and_quotes() {
+    fn a_label_is_found_after_a_label_with_braces_and_quotes() {
         let with_labels = samples(PAGE)
             .find(|it| it.name == "b")
             .expect("it is there");

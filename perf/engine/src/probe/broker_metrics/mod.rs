@@ -1,7 +1,7 @@
-//! What a broker tells about itself on its Prometheus page: where its process is on another machine, nothing else tells it.
+//! Reads a broker's resource use from its Prometheus page, which is the only source for a broker on another machine.
 //!
-//! Owns: the request for the page, and which names on it mean what. Must never know: the load, or whether the broker is here. Runs on: the
-//! thread that asks, which waits for the answer.
+//! This module sends the request and maps metric names to values. It knows nothing about the load or where the broker runs. A scrape blocks
+//! the calling thread.
 
 mod exposition;
 mod machine;
@@ -18,15 +18,14 @@ use ureq::http::StatusCode;
 
 use self::exposition::{Sample, samples};
 
-/// A page that takes longer is no measurement of the instant at which it was asked for.
+/// A slower scrape would not reflect the time at which it was requested.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A broker with thousands of partitions has a page of some megabytes.
 const PAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Under which names brokers tell the same: Corelog's first, then Kafka's as the JMX exporter shows them with and without its usual rules, also
-/// with `lowercaseOutputName`,
-/// then those of Prometheus' own client libraries.
+/// The alternative names of each metric, in order: Corelog's, then Kafka's in the JMX exporter (with and without its usual rules, and with
+/// `lowercaseOutputName`), then the name in Prometheus' own client libraries.
 const DISK_WRITTEN: [Name; 4] = [
     Name::plain("corelog_disk_write_bytes_total"),
     Name::plain("kafka_server_kafkaserver_linux_disk_write_bytes"),
@@ -68,7 +67,7 @@ pub enum MetricsError {
     NoCpu { url: String },
 }
 
-/// Where a broker's page is; without a path it is `/metrics`.
+/// The URL of a broker's metrics page. The default path is `/metrics`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricsUrl(String);
 
@@ -94,11 +93,11 @@ impl fmt::Display for MetricsUrl {
     }
 }
 
-/// What a page told at one instant. None is what it does not tell.
+/// The values of one scrape. A field is None if the page lacks its metric.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MetricsSnapshot {
     pub cpu_s: f64,
-    /// When the process was started: counters of another process do not continue.
+    /// The start time of the process. A change means that the counters were reset.
     pub start_s: Option<f64>,
     pub rss_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
@@ -115,7 +114,7 @@ pub struct MetricsSnapshot {
 }
 
 impl MetricsUrl {
-    /// What follows the scheme up to the path: `host` or `host:port`.
+    /// The URL's `host` or `host:port`.
     pub fn authority(&self) -> &str {
         self.0.split('/').nth(2).unwrap_or_default()
     }
@@ -167,7 +166,7 @@ impl MetricsUrl {
     }
 }
 
-/// A metric's name, and the label that picks it out where several share the name.
+/// A metric's name, with the label that selects it if several metrics share the name.
 struct Name {
     metric: &'static str,
     label: Option<(&'static str, &'static str)>,
@@ -196,10 +195,10 @@ impl Name {
     }
 }
 
-/// None without CPU time.
+/// Returns None if the page has no CPU time.
 fn read(page: &str) -> Option<MetricsSnapshot> {
     let samples: Vec<_> = samples(page).filter(|it| it.value.is_finite()).collect();
-    // Shards and APIs are added up; the first name that is there counts.
+    // Use the first name that the page has, and sum its samples over shards and APIs.
     let value = |names: &[Name]| {
         names.iter().find_map(|name| {
             let mut values = samples
@@ -234,7 +233,7 @@ mod tests {
 
     use super::*;
 
-    /// A server of one answer.
+    /// Starts an HTTP server that sends one response.
     fn serve(status: &'static str, page: &'static str) -> MetricsUrl {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("it is bound");
@@ -253,16 +252,16 @@ mod tests {
     }
 
     #[test]
-    fn a_page_is_fetched_and_what_shards_tell_is_added_up() {
+    fn a_page_is_fetched_and_the_samples_of_all_shards_are_summed() {
         let url = serve(
             "200 OK",
             "process_cpu_seconds_total 1.5\nprocess_start_time_seconds 7\n\
              corelog_disk_write_bytes_total{shard=\"0\"} 10\ncorelog_disk_write_bytes_total{shard=\"1\"} 32\n",
         );
-        let told = url.scrape(&Security::default()).expect("a page");
-        assert_eq!((told.cpu_s, told.start_s), (1.5, Some(7.0)));
-        assert_eq!(told.disk_written_bytes, Some(42));
-        assert_eq!((told.rss_bytes, told.network_sent_bytes), (None, None));
+        let scraped = url.scrape(&Security::default()).expect("a page");
+        assert_eq!((scraped.cpu_s, scraped.start_s), (1.5, Some(7.0)));
+        assert_eq!(scraped.disk_written_bytes, Some(42));
+        assert_eq!((scraped.rss_bytes, scraped.network_sent_bytes), (None, None));
     }
 
     #[test]
@@ -275,9 +274,9 @@ mod tests {
                 "process_cpu_seconds_total 1\n{name}{{name=\"BrokerState\"}} 3.0\n\
                  {name}{{name=\"linux-disk-write-bytes\",}} 4096.0\n"
             );
-            let told = read(&page).expect("CPU is there");
+            let scraped = read(&page).expect("CPU is there");
             assert_eq!(
-                (told.disk_written_bytes, told.disk_read_bytes),
+                (scraped.disk_written_bytes, scraped.disk_read_bytes),
                 (Some(4096), None),
                 "{name}"
             );

@@ -1,4 +1,4 @@
-//! The process behind a listening address: its socket in /proc/net/tcp, the socket's owner in /proc/PID/fd.
+//! Finds the process that listens on an address: first the socket in /proc/net/tcp, then its owner in /proc/PID/fd.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -7,8 +7,8 @@ use super::Pid;
 
 const TCP_LISTEN: &str = "0A";
 
-/// None if nobody listens there, or if the process is another user's. Brokers may share a port on different addresses: who listens on the
-/// very address comes before who listens on all of them.
+/// Returns None if no process listens there, or if it belongs to another user. Brokers may share a port on different addresses, so a
+/// listener on the exact address takes precedence over a wildcard listener.
 pub fn pid_listening_on(address: SocketAddr) -> Option<Pid> {
     let listening: Vec<Listening> = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()
@@ -70,7 +70,7 @@ fn listening(table: &str) -> Vec<Listening> {
     table.lines().skip(1).filter_map(socket).collect()
 }
 
-/// Words of four bytes as they lie in memory, each written as a hexadecimal number.
+/// Parses an address from /proc/net/tcp: hexadecimal 32-bit words in native byte order.
 fn ip_of(hex: &str) -> Option<IpAddr> {
     let word = |at: usize| {
         let digits = hex.get(at * 8..at * 8 + 8)?;
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_read_as_it_lies_in_memory() {
+    fn an_address_is_parsed_in_native_byte_order() {
         let hex = |bytes: [u8; 4]| format!("{:08X}", u32::from_ne_bytes(bytes));
         assert_eq!(
             ip_of(&hex([127, 0, 0, 2])),

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use serde::Serialize;
 
-/// Packets between addresses of one machine go through this one, whatever the addresses are.
+/// All packets between addresses of the same machine use this interface.
 const LOOPBACK: &str = "lo";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface(String);
 
-/// Headers, repeats and everybody else's traffic included. Over loopback every byte is sent and received here.
+/// Includes headers, retransmissions and other programs' traffic. On loopback, every byte counts as both sent and received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InterfaceBytes {
     pub name: String,
@@ -23,7 +23,7 @@ pub struct InterfaceBytes {
 }
 
 impl Interface {
-    /// Of a connection between these ends. None if the routes do not tell, as with IPv6.
+    /// Finds the interface of a connection between these addresses. None if the routing table does not show it, as with IPv6.
     pub fn between(local: IpAddr, remote: IpAddr) -> Option<Self> {
         if local.to_canonical() == remote.to_canonical() || remote.to_canonical().is_loopback() {
             return Some(Self(LOOPBACK.to_owned()));
@@ -34,7 +34,7 @@ impl Interface {
         route_to(remote, &fs::read_to_string("/proc/net/route").ok()?).map(Self)
     }
 
-    /// So far.
+    /// Reads the interface's current counters.
     pub fn bytes(&self) -> Option<InterfaceBytes> {
         let speed = fs::read_to_string(format!("/sys/class/net/{}/speed", self.0));
         Some(InterfaceBytes {
@@ -55,8 +55,8 @@ impl InterfaceBytes {
     }
 }
 
-/// Lines: `Iface Destination Gateway Flags RefCnt Use Metric Mask ...`, addresses in hexadecimal as they lie in memory. The narrowest mask
-/// that fits wins.
+/// Parses lines of `Iface Destination Gateway Flags RefCnt Use Metric Mask ...`, with hexadecimal addresses in native byte order. The longest
+/// matching prefix wins.
 fn route_to(remote: Ipv4Addr, table: &str) -> Option<String> {
     let remote = u32::from_ne_bytes(remote.octets());
     let route = |line: &str| {

@@ -1,4 +1,4 @@
-//! How busy the whole machine was: a run beside other work says so.
+//! Measures the CPU use of the whole machine, so that a report can show interference from other programs.
 
 use std::fs;
 
@@ -12,11 +12,11 @@ pub struct MachineCpu {
     steal: u64,
 }
 
-/// Shares of all cores' time over a stretch.
+/// Fractions of the time of all cores during an interval.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct MachineShare {
     pub busy: f64,
-    /// Busy with neither the broker nor this program.
+    /// Used by programs other than the broker and this tool.
     pub others: f64,
     /// Taken by the hypervisor for other guests.
     pub steal: f64,
@@ -27,10 +27,10 @@ impl MachineCpu {
         parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
     }
 
-    /// `measured_s`: what broker and client used of it.
+    /// `measured_s` is the CPU time that the broker and the client used in the interval.
     pub fn since(&self, earlier: &Self, measured_s: f64) -> MachineShare {
         let (busy, idle, steal) = (
-            // The kernel takes some of it back at times.
+            // The kernel's counters can decrease.
             self.busy.saturating_sub(earlier.busy),
             self.idle.saturating_sub(earlier.idle),
             self.steal.saturating_sub(earlier.steal),

@@ -1,6 +1,6 @@
-//! What this process, a broker on this machine, and the machine have used, from /proc: CPU time, memory, disk, network.
+//! Reads from /proc the CPU time, memory, disk and network use of this process, a local broker and the machine.
 //!
-//! Owns: nothing; it reads. Must never know: what the time was spent for.
+//! This module has no state and does not know what the resources were used for.
 
 mod control_group;
 mod find;
@@ -40,7 +40,7 @@ pub fn this_process_cpu_seconds() -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// The same of the thread that asks.
+/// User and system time of the calling thread so far.
 pub fn this_thread_cpu_seconds() -> f64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
@@ -61,14 +61,14 @@ struct ThreadCpu {
     involuntary_switches: u64,
 }
 
-/// What a process and each of its threads have used up to one instant.
+/// A snapshot of the resource use of a process and its threads.
 #[derive(Clone, Debug)]
 pub struct CpuSnapshot {
     pid: Pid,
     /// Includes threads that have ended.
     process: CpuTime,
     threads: BTreeMap<u32, ThreadCpu>,
-    /// In clock ticks since the machine's start: tells a process from a later one with its number.
+    /// The start time in clock ticks since boot. It distinguishes the process from a later process with the same pid.
     started_ticks: u64,
     rss_bytes: u64,
     rss_peak_bytes: u64,
@@ -77,7 +77,7 @@ pub struct CpuSnapshot {
     volumes: Vec<VolumeUse>,
 }
 
-/// What a process had moved from and to disks, the page cache's later writing included.
+/// The bytes that a process has read from and written to disks, including later write-back from the page cache.
 #[derive(Clone, Copy, Debug)]
 struct DiskBytes {
     written: u64,
@@ -98,7 +98,7 @@ impl CpuSnapshot {
         let mut threads = BTreeMap::new();
         for task in fs::read_dir(format!("{directory}/task"))? {
             let task = task?;
-            // A thread may end while it is looked at.
+            // A thread may exit during this scan.
             let (Some(tid), Ok(stat)) = (
                 task.file_name().to_str().and_then(|tid| tid.parse().ok()),
                 fs::read_to_string(task.path().join("stat")),
@@ -142,7 +142,7 @@ impl CpuSnapshot {
         (self.pid, self.started_ticks) == (other.pid, other.started_ticks)
     }
 
-    /// What was used since `earlier`, which is of the same process.
+    /// Returns the resource use since `earlier`, a snapshot of the same process.
     pub fn since(&self, earlier: &Self) -> CpuUse {
         let mut threads = Vec::new();
         for (&tid, thread) in &self.threads {
@@ -203,7 +203,7 @@ impl CpuSnapshot {
     }
 }
 
-/// What a process, or several, used over a stretch of the run. None is what could not be measured.
+/// The resource use of one or more processes during an interval. A field is None if it could not be measured.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CpuUse {
     /// None for several processes, or for one on another machine.
@@ -211,9 +211,9 @@ pub struct CpuUse {
     pub cpu_s: f64,
     pub user_s: Option<f64>,
     pub system_s: Option<f64>,
-    /// At the end of the stretch.
+    /// The resident memory at the end of the interval.
     pub rss_bytes: Option<u64>,
-    /// Since the process was started.
+    /// The peak resident memory since the process started.
     pub rss_peak_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
     pub disk_read_bytes: Option<u64>,
@@ -226,7 +226,7 @@ pub struct CpuUse {
     /// The devices under a local broker's log directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeUse>,
-    /// As the broker tells it.
+    /// Network bytes, from the broker's metrics.
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
     /// Between brokers, from a Corelog broker's metrics page.
@@ -234,15 +234,15 @@ pub struct CpuUse {
     pub replication_received_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication_sent_bytes: Option<u64>,
-    /// Of all threads that are listed.
+    /// Context switches, summed over the threads that are still running.
     pub voluntary_switches: Option<u64>,
     pub involuntary_switches: Option<u64>,
-    /// Those that used any, the busiest first.
+    /// The threads that used CPU time, the busiest first.
     pub threads: Vec<ThreadUse>,
 }
 
 impl CpuUse {
-    /// Of several processes together: what one of them does not tell, the sum does not.
+    /// Sums the use of several processes. A field is None if any process lacks it.
     pub fn sum(mut parts: impl Iterator<Item = Self>) -> Option<Self> {
         let mut all = parts.next()?;
         for part in parts {
@@ -302,11 +302,11 @@ impl ThreadUse {
 struct Stat {
     thread: ThreadCpu,
     started_ticks: u64,
-    /// It has ended, and nobody has asked for its exit code yet.
+    /// The process has exited but has not been reaped.
     is_zombie: bool,
 }
 
-/// The name stands in brackets and may hold anything, so the fields count from the last bracket.
+/// The process name is in parentheses and may contain any character, so the fields are counted from the last parenthesis.
 fn parse_stat(stat: &str) -> io::Result<Stat> {
     let malformed = || {
         io::Error::new(
@@ -343,7 +343,7 @@ fn parse_stat(stat: &str) -> io::Result<Stat> {
     })
 }
 
-/// The number behind `name` at the start of a line; 0 if there is none.
+/// Returns the number after `name` at the start of a line, or 0 if there is none.
 fn number_after(text: &str, name: &str) -> u64 {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     line.and_then(|rest| rest.split_ascii_whitespace().next())
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sum_does_not_tell_what_one_of_its_parts_does_not() {
+    fn a_sum_lacks_every_value_that_one_of_its_parts_lacks() {
         let part = |cpu_s, rss_bytes, disk_written_bytes| CpuUse {
             pid: Some(Pid(1)),
             cpu_s,

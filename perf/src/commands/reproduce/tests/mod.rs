@@ -12,7 +12,7 @@ use super::prediction::Prediction;
 use super::report::{Phase, REFERENCE_DISK, ReproduceReport, TopicLoad, Window};
 use super::survey::{choose_victims, space_problems};
 use super::{checks, loads, render, sizings};
-use crate::commands::unit_costs::CopyCost;
+use crate::commands::unit_costs::ReplicaCost;
 use crate::output::columns::Columns;
 use crate::probe::broker_metrics::BrokerMachine;
 use crate::results::report::{AuditOutcome, sample};
@@ -36,7 +36,7 @@ fn costs() -> UnitCosts {
     UnitCosts {
         produce_cpu_s_per_gb: 2.0,
         fetch_cpu_s_per_gb: 1.0,
-        replica: CopyCost {
+        replica: ReplicaCost {
             batch_bytes: BATCH_BYTES,
             send_cpu_s_per_gb: 0.5,
             follow_cpu_s_per_gb: 1.5,
@@ -85,7 +85,7 @@ fn perfect_report() -> ReproduceReport {
         (Phase::RackKilled, vec![3, 6]),
     ] {
         let loads = prediction.loads(&down, &prediction.leaders(&down));
-        report.stretches.insert(
+        report.windows.insert(
             phase,
             Window {
                 down,
@@ -187,7 +187,7 @@ fn a_loss_a_backlog_a_stall_and_wrong_bytes_fail_but_cpu_only_warns() {
         report.loads.get_mut("logs").unwrap()
     }
     fn broker(report: &mut ReproduceReport) -> &mut super::report::BrokerLoad {
-        let window = report.stretches.get_mut(&Phase::RackKilled).unwrap();
+        let window = report.windows.get_mut(&Phase::RackKilled).unwrap();
         window.measured.get_mut(&1).unwrap()
     }
     let fails_with = |words: &str, change: fn(&mut ReproduceReport)| {

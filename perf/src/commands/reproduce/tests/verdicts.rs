@@ -202,7 +202,7 @@ fn requests_that_the_end_of_an_overloaded_run_cuts_off_have_not_failed() {
 }
 
 #[test]
-fn a_real_cluster_is_told_what_it_did_not_measure() {
+fn the_report_of_a_real_cluster_says_what_was_not_measured() {
     let gaps = verdict::of(&prediction_check(6, 1e9))
         .not_measured
         .join("; ");

@@ -1,10 +1,10 @@
-//! What cannot be sized is refused with the name of its flag, never answered with a number.
+//! Invalid input gives an error that names the flag, never a number.
 
 use super::{parse, sized};
 
 const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "20TB"];
 
-/// The exit code of a refusal by the parser, and what it says.
+/// Returns the parser's exit code and error message.
 fn refused_by_parser(arguments: &[&str]) -> (i32, String) {
     match parse(arguments) {
         Ok(_) => panic!("{arguments:?} is accepted"),
@@ -80,7 +80,7 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
 }
 
 #[test]
-fn more_than_all_is_no_headroom() {
+fn a_headroom_above_100_percent_is_refused() {
     assert!(
         refused_by_parser(&["--headroom", "101%"])
             .1
@@ -107,7 +107,7 @@ fn a_missing_value_is_named() {
 }
 
 #[test]
-fn a_rate_that_only_a_run_knows_is_no_ingest() {
+fn a_rate_relative_to_a_runs_maximum_is_refused_as_ingest() {
     for rate in ["max", "20%"] {
         assert!(
             refused_by_parser(&["--ingest", rate])

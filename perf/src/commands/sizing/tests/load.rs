@@ -1,4 +1,4 @@
-//! Loads other than the text's.
+//! Tests loads other than the reference estimate's.
 
 use corelog_sizing::constraint::BrokerCounts;
 use corelog_sizing::resource::Resource;
@@ -6,7 +6,7 @@ use corelog_sizing::source::Source;
 
 use super::{constraint, plain, sized};
 
-/// The text's load as flags.
+/// The reference estimate's load as flags.
 const TEXT: [&str; 8] = [
     "--ingest",
     "1Mmsg/s",
@@ -147,9 +147,9 @@ fn compression_makes_less_to_write_keep_and_send() {
 }
 
 #[test]
-fn there_are_never_fewer_brokers_than_copies() {
+fn the_broker_count_is_at_least_the_replication_factor() {
     let estimate = plain(&["--ingest", "1MB/s", "--disk-space", "20TB"]);
-    assert_eq!(estimate.binding, Resource::Copies);
+    assert_eq!(estimate.binding, Resource::ReplicationFactor);
     assert_eq!(
         estimate.brokers,
         BrokerCounts {
@@ -162,7 +162,7 @@ fn there_are_never_fewer_brokers_than_copies() {
 }
 
 #[test]
-fn too_few_brokers_are_named_so() {
+fn too_few_brokers_are_reported() {
     let problem = |brokers| {
         plain(&with(
             &[&["--brokers", brokers][..], &TEXT_CLUSTER].concat(),
@@ -182,11 +182,11 @@ fn too_few_brokers_are_named_so() {
 }
 
 #[test]
-fn a_broker_whose_disk_is_full_with_new_writes_is_never_refilled() {
-    let refill = plain(&with(&["--brokers", "6"])).refill;
-    assert_eq!((refill.broker_bytes, refill.seconds), (302.4e12, 604_800.0));
-    assert_eq!(refill.seconds_beside_new_writes, None);
-    assert!(!refill.longer_than_retention);
+fn a_broker_whose_disk_is_saturated_by_new_writes_is_never_rebuilt() {
+    let rebuild = plain(&with(&["--brokers", "6"])).rebuild;
+    assert_eq!((rebuild.broker_bytes, rebuild.seconds), (302.4e12, 604_800.0));
+    assert_eq!(rebuild.seconds_beside_new_writes, None);
+    assert!(!rebuild.longer_than_retention);
     let slow = plain(&with(&[
         "--nic",
         "400MB/s",
@@ -195,7 +195,7 @@ fn a_broker_whose_disk_is_full_with_new_writes_is_never_refilled() {
         "--racks",
         "1",
     ]))
-    .refill;
+    .rebuild;
     assert_eq!((slow.bytes_per_s, slow.seconds), (400_000_000, 567_000.0));
     assert_eq!(slow.seconds_beside_new_writes, Some(9_072_000.0));
 }

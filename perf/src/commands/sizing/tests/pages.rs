@@ -1,11 +1,11 @@
-//! The page stands alone and says what the text says.
+//! The HTML report is self-contained and agrees with the text report.
 
 use super::sized;
 
 const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
 
 #[test]
-fn a_page_is_one_file_for_phones_and_for_the_night() {
+fn a_page_is_self_contained_and_supports_phones_and_dark_mode() {
     for arguments in [&LOAD[..], &["--reference"]] {
         let page = sized(arguments).unwrap().html();
         assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>"));

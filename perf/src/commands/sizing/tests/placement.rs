@@ -137,13 +137,13 @@ impl Input {
             held += f64::from(u8::from(replicas.contains(&node)));
         }
         let rate = self.ingest_mb_per_s / layout.len() as f64;
-        let sent_copies = f64::from(self.replication_factor - 1) + self.readers;
-        let cpu_s_per_gb = led * (self.lead_cpu_s_per_gb + sent_copies * 0.5) + (held - led) * 1.2;
+        let sends_per_byte = f64::from(self.replication_factor - 1) + self.readers;
+        let cpu_s_per_gb = led * (self.lead_cpu_s_per_gb + sends_per_byte * 0.5) + (held - led) * 1.2;
         [
             rate * (held + led * self.cold_readers) / self.disk_mb_per_s,
             held * (rate * self.retention_s + 1_000.0) / self.disk_mb,
             rate * held / self.nic_mb_per_s,
-            rate * led * sent_copies / self.nic_mb_per_s,
+            rate * led * sends_per_byte / self.nic_mb_per_s,
             rate / 1_000.0 * cpu_s_per_gb / f64::from(CORES),
             held / REPLICAS_MAX,
             held * (1.0 + rate * 10.0) / MEMORY_MB,

@@ -1,4 +1,4 @@
-//! Figures taken from reports of runs, and reports that are refused.
+//! Tests the inputs that sizing takes from run reports, and the reports that it rejects.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::{estimate, sized, walkthrough};
 
-/// What sizing reads of a report, and what must be the same in all: a disk of 800 MB/s, 2 CPU-s/GB of producing
-/// beside a consumer that costs 0.5 of them.
+/// A report with the fields that sizing reads or compares. Its disk writes 800 MB/s. The load costs 2 CPU-s/GB, of which the consumer
+/// causes 0.5.
 pub fn report() -> Value {
     let disk = |mb_per_s: f64| {
         json!({"disk": {"measured": {"o_direct": true, "writes": [
@@ -51,7 +51,7 @@ fn refused(from: &Path) -> String {
     error.expect_err("it cannot be sized").to_string()
 }
 
-/// Plants a value in a good report and says why it is refused.
+/// Sets one value in a valid report and returns the resulting error message.
 fn refused_with(pointer: &str, value: Value) -> String {
     let directory = tempfile::tempdir().unwrap();
     let mut report = report();
@@ -80,7 +80,7 @@ fn disk_and_costs_come_from_a_report_and_name_it() {
 }
 
 #[test]
-fn a_flag_comes_before_a_report() {
+fn a_flag_overrides_a_report() {
     let directory = tempfile::tempdir().unwrap();
     let path = write(directory.path(), "report.json", &report());
     let flags = ["--disk-rate", "600MB/s", "--c-lead", "3s/GB"];
@@ -199,7 +199,7 @@ fn reports_of_different_loads_are_not_mixed() {
 }
 
 #[test]
-fn what_is_not_there_or_no_report_is_refused_with_its_path() {
+fn a_missing_or_invalid_report_is_refused_with_its_path() {
     let directory = tempfile::tempdir().unwrap();
     assert!(refused(directory.path()).contains("contains no report"));
     let missing = directory.path().join("missing.json");

@@ -13,7 +13,7 @@ fn the_disks_hold_the_local_retention_and_the_bucket_holds_each_record_once() {
     let space = constraint(&tiered, Resource::DiskSpace).cluster_needs;
     assert_eq!(space, 3.0 * (100e6 * 21_600.0 + 60e9));
     assert_eq!(tiered.bucket.unwrap().bytes, 100e6 * 90.0 * 86_400.0);
-    assert_eq!(tiered.refill.broker_bytes, 60e9);
+    assert_eq!(tiered.rebuild.broker_bytes, 60e9);
 }
 
 #[test]

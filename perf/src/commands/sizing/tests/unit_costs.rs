@@ -1,4 +1,4 @@
-//! Unit costs: from flags, and from reports of them, which are refused where they are not valid.
+//! Tests unit costs from flags and from unit-cost reports, and the rejection of invalid reports.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::{estimate, sized, walkthrough};
 
 const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
 
-/// What sizing reads of a report.
+/// A unit-cost report with the fields that sizing reads.
 pub fn report() -> Value {
     json!({
         "schema": "corelog-perf-unit-costs", "schema_version": 1, "complete": true, "valid": true, "reason": null,
@@ -63,7 +63,7 @@ fn tls_costs_every_transfer_of_a_byte_and_has_no_assumed_cost() {
     assert!(refused.contains("--c-tls"), "{refused}");
 }
 
-/// Plants a value in a good report and says why it is refused.
+/// Sets one value in a valid report and returns the resulting error message.
 fn refused_with(pointer: &str, value: Value) -> String {
     let directory = tempfile::tempdir().unwrap();
     let mut report = report();
@@ -110,15 +110,15 @@ fn requests_partitions_and_cold_readers_cost_cpu() {
         "--request-size",
         "10KB",
     ];
-    // 1.5 + 0.5 for the bytes, 100,000 requests of 40 and 50 us, as the nearest segment has them, 1,000 partitions of 20 us.
+    // 1.5 + 0.5 for the bytes, 100,000 requests at the nearest segment's 40 + 50 us, and 1,000 partitions at 20 us.
     assert!((cpu_cores(&with(&from)) - (2.0 + 9.0 + 0.02)).abs() < 1e-9);
     let cold = [&from[..], &["--cold-readers", "1"]].concat();
-    // A cold reader takes few large answers.
+    // A cold reader fetches a few large responses, so it has no per-request cost.
     assert!((cpu_cores(&with(&cold)) - (3.5 + 4.0 + 0.02)).abs() < 1e-9);
 }
 
 #[test]
-fn a_partition_whose_cost_is_not_seen_is_measured_at_nothing() {
+fn a_partition_cost_too_small_to_measure_counts_as_zero() {
     let directory = tempfile::tempdir().unwrap();
     let mut report = report();
     report["costs"]["partition_cores"] = json!(0.0);
@@ -147,7 +147,7 @@ fn a_message_larger_than_the_request_is_a_request() {
 }
 
 #[test]
-fn unit_costs_come_before_those_of_a_run_and_the_disk_stays_the_runs() {
+fn unit_costs_override_a_runs_costs_but_not_its_disk_rate() {
     let directory = tempfile::tempdir().unwrap();
     write(directory.path(), "units.json", &report());
     let mut run = super::reports::report();
@@ -204,7 +204,7 @@ fn a_report_that_is_not_valid_or_of_another_version_is_refused() {
 }
 
 #[test]
-fn what_copies_cost_is_measured_given_or_assumed() {
+fn replication_costs_are_measured_given_or_assumed() {
     let directory = tempfile::tempdir().unwrap();
     let at = |batch_bytes: u64, times: f64| {
         json!({

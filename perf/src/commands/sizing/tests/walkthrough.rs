@@ -1,4 +1,4 @@
-//! Every number of the text, and every number that follows from it.
+//! Checks every number of the reference estimate, and the numbers derived from it.
 
 use corelog_sizing::constraint::BrokerCounts;
 use corelog_sizing::line::Line;
@@ -37,7 +37,7 @@ fn a_day_stores_100_tb_and_86_4_exactly() {
 }
 
 #[test]
-fn seven_days_in_three_copies_are_2100_tb_and_1_8_pb_exactly() {
+fn seven_days_at_replication_factor_3_are_2100_tb_and_1_8_pb_exactly() {
     assert_eq!(shown("kept, one copy"), "700 TB");
     assert_eq!(shown("kept, all copies"), "2,100 TB");
     assert_eq!(line("kept, all copies").exact, Some(1_814.4e12));
@@ -45,7 +45,7 @@ fn seven_days_in_three_copies_are_2100_tb_and_1_8_pb_exactly() {
 }
 
 #[test]
-fn forgetting_the_copies_gives_700_tb_and_keeping_one_day_300_tb() {
+fn ignoring_replication_gives_700_tb_and_keeping_one_day_300_tb() {
     assert_eq!(shown("without the copies"), "700 TB");
     assert_eq!(shown("for one day only"), "300 TB");
 }
@@ -122,12 +122,12 @@ fn another_headroom_gives_another_number_of_brokers() {
 
 #[test]
 fn rebuilding_a_broker_takes_exactly_the_retention_of_7_days() {
-    let refill = line("refilling a lost broker");
-    assert_eq!(refill.shown, "7 days");
-    assert_eq!((refill.value, refill.exact), (604_800.0, Some(604_800.0)));
-    assert_eq!(refill.formula, "302.4 TB / 500 MB/s");
+    let rebuild = line("refilling a lost broker");
+    assert_eq!(rebuild.shown, "7 days");
+    assert_eq!((rebuild.value, rebuild.exact), (604_800.0, Some(604_800.0)));
+    assert_eq!(rebuild.formula, "302.4 TB / 500 MB/s");
     assert!(
-        refill
+        rebuild
             .remark
             .unwrap()
             .starts_with("equal to the retention of 7 days")

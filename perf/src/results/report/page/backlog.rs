@@ -22,15 +22,15 @@ pub fn backlogs(report: &Report) -> Markup {
                     th { "stage" } th class="number" { "s" } th class="number" { "produced MB/s" } th class="number" { "consumed MB/s" }
                     @for (name, _) in QUANTILES { th class="number" { (name) " ms" } }
                 }
-                @for stretch in &backlog.stretches {
+                @for stage_report in &backlog.stages {
                     tr {
-                        td { (stretch.stage.name()) }
-                        td class="number" { (number(stretch.seconds)) }
-                        td class="number" { (number(stretch.acked_mb_per_s)) }
-                        td class="number" { (number(stretch.consumed_mb_per_s)) }
+                        td { (stage_report.stage.name()) }
+                        td class="number" { (number(stage_report.seconds)) }
+                        td class="number" { (number(stage_report.acked_mb_per_s)) }
+                        td class="number" { (number(stage_report.consumed_mb_per_s)) }
                         @for (_, quantile) in QUANTILES {
                             td class="number" {
-                                @if let (Loop::Open, Some(latency)) = (step.load, &stretch.publish_latency) { (number(quantile(latency))) }
+                                @if let (Loop::Open, Some(latency)) = (step.load, &stage_report.publish_latency) { (number(quantile(latency))) }
                             }
                         }
                     }

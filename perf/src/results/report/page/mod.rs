@@ -1,6 +1,6 @@
-//! The report as one HTML file that needs nothing else: no script, no network, charts as SVG inside.
+//! The HTML report of a run: one self-contained file with inline SVG charts and no scripts or network requests.
 //!
-//! Owns: what is shown in which order, and how. Must never know: how anything was measured. Everything on the page is in
+//! This module decides the content and order of the page, and does not know how anything was measured. All data on the page is also in
 //! `report.json` or in the raw histograms.
 
 mod answer;
@@ -28,7 +28,7 @@ pub fn html(report: &Report, histograms: &[RawHistogram]) -> String {
         (workers::workers(report))
         (sections::baselines(report))
         (sections::settings(report))
-        (sections::figures(report))
+        (sections::headline_table(report))
         (sections::commands(report))
     };
     page::page(&report.workload.name, &body)
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_not_valid_says_so_before_any_figure() {
+    fn an_invalid_run_says_so_before_any_result() {
         let (mut report, histograms) = sample::report();
         assert!(!html(&report, &histograms).contains("class=\"bad\""));
         report.steps[0].generator.valid = false;
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chart_does_not_fall_in_what_is_left_of_the_last_second() {
+    fn a_chart_omits_a_partial_last_second() {
         let (mut report, histograms) = sample::report();
         let before = html(&report, &histograms);
         for step in &mut report.steps {
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_told_before_any_figure_and_its_seconds_are_shaded_and_listed() {
+    fn an_outage_is_reported_before_any_result_and_its_seconds_are_shaded_and_listed() {
         let (mut report, histograms) = sample::report();
         let without = html(&report, &histograms);
         report.steps[1].outages = vec![Outage {
@@ -145,15 +145,15 @@ mod tests {
             },
         }];
         let page = html(&report, &histograms);
-        let told = page.find("acks stopped for 3.2 s at 2.5 s").expect("told");
-        assert!(told < page.find("<table").expect("a table"));
+        let outage_at = page.find("acks stopped for 3.2 s at 2.5 s").expect("the outage is reported");
+        assert!(outage_at < page.find("<table").expect("a table"));
         assert!(page.contains("9 failed records (CONNECTION_LOST)"));
         assert!(page.contains("Shaded periods") && !without.contains("Shaded periods"));
         assert!(page.matches("<rect").count() > without.matches("<rect").count());
     }
 
     #[test]
-    fn a_search_shows_its_tries_and_all_of_them_stand_against_the_load() {
+    fn a_search_shows_its_trials_and_plots_them_all_against_the_load() {
         let (report, histograms) = sample::search_report();
         let page = html(&report, &histograms);
         assert!(page.contains("The highest rate with p99 &lt;= 5 ms is 10.0 MB/s"));

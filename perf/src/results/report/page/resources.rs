@@ -1,15 +1,15 @@
-//! What the run cost: processors, memory, disks and network, of broker, client and machine.
+//! The CPU, memory, disk and network use of brokers, client and machine.
 
 use maud::{Markup, html};
 
 use crate::probe::cpu::CpuUse;
 use crate::results::report::{CpuReport, NetworkReport, Report, number};
 
-/// So many threads say where the time went.
+/// The number of busiest threads to show per process.
 const THREADS_SHOWN: usize = 4;
 
 /// A step or a read.
-struct Stretch<'a> {
+struct Phase<'a> {
     name: String,
     seconds: f64,
     cpu: &'a CpuReport,
@@ -17,15 +17,15 @@ struct Stretch<'a> {
     write_amplification: Option<f64>,
 }
 
-fn stretches(report: &Report) -> Vec<Stretch<'_>> {
-    let steps = report.steps.iter().map(|step| Stretch {
+fn phases(report: &Report) -> Vec<Phase<'_>> {
+    let steps = report.steps.iter().map(|step| Phase {
         name: format!("produce, {}", step.rate),
         seconds: step.seconds,
         cpu: &step.cpu,
         network: &step.network,
         write_amplification: step.write_amplification,
     });
-    let reads = report.reads.iter().map(|read| Stretch {
+    let reads = report.reads.iter().map(|read| Phase {
         name: format!("fetch, {}", read.kind.name()),
         seconds: read.seconds,
         cpu: &read.cpu,
@@ -36,7 +36,7 @@ fn stretches(report: &Report) -> Vec<Stretch<'_>> {
 }
 
 pub fn resources(report: &Report) -> Markup {
-    let stretches = stretches(report);
+    let phases = phases(report);
     html! {
         h2 { "CPU, memory, disk and network" }
         div class="wide" { table {
@@ -46,21 +46,21 @@ pub fn resources(report: &Report) -> Markup {
                 th class="number" { "disk written MB" } th class="number" { "disk read MB" }
                 th class="number" { "voluntary context switches" } th class="number" { "involuntary" }
             }
-            @for stretch in &stretches {
-                @let cpu = stretch.cpu;
-                (row(stretch, "broker", cpu.broker_cpu_s_per_gb, cpu.broker.as_ref()))
+            @for phase in &phases {
+                @let cpu = phase.cpu;
+                (row(phase, "broker", cpu.broker_cpu_s_per_gb, cpu.broker.as_ref()))
                 @if cpu.brokers.len() > 1 || cpu.broker.is_none() {
                     @for broker in &cpu.brokers {
-                        (row(stretch, &broker.source, None, broker.used.as_ref()))
+                        (row(phase, &broker.source, None, broker.used.as_ref()))
                         @if let Some(reason) = &broker.not_measured {
-                            tr { td { (stretch.name) } td { (broker.source) } td colspan="9" class="soft" { "not measured: " (reason) } }
+                            tr { td { (phase.name) } td { (broker.source) } td colspan="9" class="soft" { "not measured: " (reason) } }
                         }
                     }
                 }
-                (row(stretch, "client", cpu.client_cpu_s_per_gb, cpu.client.as_ref()))
+                (row(phase, "client", cpu.client_cpu_s_per_gb, cpu.client.as_ref()))
             }
         } }
-        (threads(&stretches))
+        (threads(&phases))
         div class="wide" { table {
             tr {
                 th { "step" } th class="number" { "disk bytes / acked byte" } th class="number" { "client sent MB" }
@@ -68,11 +68,11 @@ pub fn resources(report: &Report) -> Markup {
                 th class="number" { "received MB" } th class="number" { "cores busy" } th class="number" { "by other processes" }
                 th class="number" { "CPU steal" }
             }
-            @for stretch in &stretches {
-                @let (network, machine) = (stretch.network, &stretch.cpu.machine);
+            @for phase in &phases {
+                @let (network, machine) = (phase.network, &phase.cpu.machine);
                 tr {
-                    td { (stretch.name) }
-                    td class="number" { @if let Some(factor) = stretch.write_amplification { (number(factor)) } }
+                    td { (phase.name) }
+                    td class="number" { @if let Some(factor) = phase.write_amplification { (number(factor)) } }
                     td class="number" { (megabytes(network.client_sent_bytes)) }
                     td class="number" { (megabytes(network.client_received_bytes)) }
                     @match &network.interface {
@@ -92,13 +92,13 @@ pub fn resources(report: &Report) -> Markup {
     }
 }
 
-fn row(stretch: &Stretch<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse>) -> Markup {
+fn row(phase: &Phase<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse>) -> Markup {
     let Some(used) = used else {
         return html! {};
     };
     html! {
         tr {
-            td { (stretch.name) } td { (who) }
+            td { (phase.name) } td { (who) }
             @for value in [cost, used.user_s, used.system_s] {
                 td class="number" { @if let Some(value) = value { (number(value)) } }
             }
@@ -112,8 +112,8 @@ fn row(stretch: &Stretch<'_>, who: &str, cost: Option<f64>, used: Option<&CpuUse
     }
 }
 
-/// Where the time of each process went.
-fn threads(stretches: &[Stretch<'_>]) -> Markup {
+/// The CPU use of each process's busiest threads.
+fn threads(phases: &[Phase<'_>]) -> Markup {
     let share = |used_s: f64, seconds: f64| format!("{:.0}", used_s / seconds * 100.0);
     html! {
         div class="wide" { table {
@@ -121,14 +121,14 @@ fn threads(stretches: &[Stretch<'_>]) -> Markup {
                 th { "step" } th { "busiest threads" } th { "process" } th class="number" { "% of a core" } th class="number" { "user %" }
                 th class="number" { "system %" } th class="number" { "voluntary context switches" } th class="number" { "involuntary" }
             }
-            @for stretch in stretches {
-                @for (who, used) in [("broker", &stretch.cpu.broker), ("client", &stretch.cpu.client)] {
+            @for phase in phases {
+                @for (who, used) in [("broker", &phase.cpu.broker), ("client", &phase.cpu.client)] {
                     @for thread in used.iter().flat_map(|used| &used.threads).take(THREADS_SHOWN) {
                         tr {
-                            td { (stretch.name) } td { (thread.name) } td { (who) }
-                            td class="number" { (share(thread.total_s(), stretch.seconds)) }
-                            td class="number" { (share(thread.user_s, stretch.seconds)) }
-                            td class="number" { (share(thread.system_s, stretch.seconds)) }
+                            td { (phase.name) } td { (thread.name) } td { (who) }
+                            td class="number" { (share(thread.total_s(), phase.seconds)) }
+                            td class="number" { (share(thread.user_s, phase.seconds)) }
+                            td class="number" { (share(thread.system_s, phase.seconds)) }
                             td class="number" { (thread.voluntary_switches) }
                             td class="number" { (thread.involuntary_switches) }
                         }

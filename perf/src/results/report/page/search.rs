@@ -1,4 +1,4 @@
-//! A search's tries, in their order.
+//! The table of a search's trials.
 
 use maud::{Markup, html};
 

@@ -1,4 +1,4 @@
-//! The parts of the page, from what everybody wants to know to what is needed to repeat the run.
+//! The sections of the page, from the main results to the details needed to repeat the run.
 
 use std::ops::Range;
 
@@ -17,11 +17,11 @@ use crate::results::report::{
     AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, number, shown_config, text,
 };
 
-/// The quantiles of the latency curve: as fine as the nines need, up to one in a million.
+/// The latency curve has this many points, evenly spaced in nines up to the quantile 0.999999.
 const CURVE_POINTS: u32 = 60;
 const CURVE_NINES_MAX: f64 = 6.0;
 
-/// A thread that samples once a second may come a little early.
+/// A sample of this length counts as a whole second, because the sampling thread may wake slightly early.
 const WHOLE_SECOND_MIN: f64 = 0.95;
 
 /// Why the answer may not be believed.
@@ -117,18 +117,18 @@ pub fn summary(report: &Report) -> Markup {
     }
 }
 
-/// The figures to quote, each beside its baseline.
-pub fn figures(report: &Report) -> Markup {
+/// The headline results, each with its baseline.
+pub fn headline_table(report: &Report) -> Markup {
     html! {
         h2 { "Ratios to the baselines" }
         div class="wide" { table class="figures" {
             tr { th { "metric" } th class="number" { "value" } th class="number" { "ratio" } th class="against" { "baseline" } }
-            @for HeadlineRow { stretch, figure, ratio } in report.headline.rows() {
-                @if let Some(stretch) = stretch { tr { th class="stretch" colspan="4" { (stretch) } } }
+            @for HeadlineRow { phase, metric, ratio } in report.headline.rows() {
+                @if let Some(phase) = phase { tr { th class="stretch" colspan="4" { (phase) } } }
                 @let against = ratio.against();
                 tr {
-                    td class="inner" { @if let Some(figure) = &figure { (figure.trim_start()) } }
-                    td class="number" { @if figure.is_some() { (number(ratio.value)) " " (ratio.shown_unit()) } }
+                    td class="inner" { @if let Some(metric) = &metric { (metric.trim_start()) } }
+                    td class="number" { @if metric.is_some() { (number(ratio.value)) " " (ratio.shown_unit()) } }
                     td class="number" { @if let Some((factor, _)) = &against { (number(*factor)) } }
                     td class="soft" { @if let Some((_, against)) = against { (against) } }
                 }
@@ -156,7 +156,7 @@ pub fn throughput(report: &Report) -> Markup {
         ];
         second_by_second(&format!("Throughput at {}", step.rate), "MB/s", step, lines)
     });
-    // A closed loop hides the waiting.
+    // Omit closed loops, whose latency hides queueing delay.
     let open = report.steps.iter().filter(|step| step.load == Loop::Open);
     let latency = open.map(|step| {
         let lines = [
@@ -210,7 +210,7 @@ pub fn replay(report: &Report) -> Option<Markup> {
     ))
 }
 
-/// What is left of a second at the load's end, when most of it is over, would look like a fall.
+/// Drops a partial last second, which would look like a drop in throughput.
 fn whole_seconds<S>(timeline: &[S], length_s: impl Fn(&S) -> f64) -> &[S] {
     match timeline {
         [before @ .., last] if !before.is_empty() && length_s(last) < WHOLE_SECOND_MIN => before,
@@ -245,13 +245,13 @@ fn second_by_second(
 }
 
 fn shaded(step: &StepReport) -> Vec<Range<f64>> {
-    let stretches = step.outages.iter();
-    stretches
+    let outages = step.outages.iter();
+    outages
         .map(|outage| outage.start_s..outage.end_s())
         .collect()
 }
 
-/// Every second with errors or without acks, by stretches.
+/// The table of outages: periods with errors or without acks.
 fn outages(report: &Report) -> Markup {
     html! {
         div class="wide" { table {
@@ -292,13 +292,13 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
         let raw = histograms.iter().find(|raw| raw.tag == tag)?;
         Some((name, curve(raw)))
     };
-    // A backlog's stages have a curve each, where the whole step would blur them.
+    // Each backlog stage gets its own curve, because one curve for the whole step would mix them.
     let curves: Vec<(String, Vec<(f64, f64)>)> = open
         .iter()
         .flat_map(|(index, step)| match &step.backlog {
             None => vec![line(*index, "publish", step.rate.to_string())],
             Some(backlog) => {
-                let stages = backlog.stretches.iter().map(|it| it.stage.name());
+                let stages = backlog.stages.iter().map(|it| it.stage.name());
                 stages
                     .map(|stage| {
                         let name = format!("{}, {stage}", step.rate);
@@ -324,7 +324,7 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
 }
 
 fn curve(raw: &RawHistogram) -> Vec<(f64, f64)> {
-    // One more nine than the count can fill would repeat the maximum.
+    // Stop at the highest quantile that the sample count can resolve. Higher quantiles would only repeat the maximum.
     let nines_max = (raw.histogram.inner().len().max(1) as f64)
         .log10()
         .min(CURVE_NINES_MAX);
@@ -349,7 +349,7 @@ pub fn baselines(report: &Report) -> Markup {
     }
 }
 
-/// All that is needed to run it again, and the text that the terminal showed.
+/// The settings needed to repeat the run, and the text report.
 pub fn settings(report: &Report) -> Markup {
     let provenance = &report.provenance;
     let machine = &provenance.machine;

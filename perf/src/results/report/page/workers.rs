@@ -1,11 +1,11 @@
-//! Where the load came from, if workers put it on.
+//! The table of the workers that generated the load.
 
 use maud::{Markup, html};
 
 use crate::output::plural::counted;
 use crate::results::report::{Report, number};
 
-/// Nothing without workers.
+/// Returns empty markup for a run without workers.
 pub fn workers(report: &Report) -> Markup {
     let workers = &report.provenance.workers;
     if workers.is_empty() {

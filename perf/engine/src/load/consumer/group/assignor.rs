@@ -1,4 +1,4 @@
-//! Which member reads which partitions, as Kafka's assignors of the same names decide for one topic.
+//! Assigns the partitions of one topic to group members, like Kafka's assignors of the same names.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use corelog_client::metadata::TopicPartition;
 use corelog_client::range_assignor::{self, Subscriber};
 use serde::{Deserialize, Serialize};
 
-/// What one member is to read of the group's topic.
+/// One member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Share {
     pub partitions: Vec<usize>,
@@ -31,16 +31,16 @@ impl Share {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Assignor {
-    /// Neighbours go to one member; the first members have one more where it does not come out even.
+    /// Each member gets consecutive partitions. If the split is uneven, the first members get one more.
     Range,
-    /// One after the other in turn.
+    /// The partitions go to the members one at a time, in rotation.
     RoundRobin,
     /// Equal shares with the fewest moves. Only a broker runs it.
     Uniform,
 }
 
 impl Assignor {
-    /// As the members of a group agree on it.
+    /// The assignor's name in the group protocol.
     pub fn name(self) -> &'static str {
         match self {
             Self::Range => "range",
@@ -98,19 +98,19 @@ mod tests {
     }
 
     #[test]
-    fn range_gives_neighbours_and_the_first_members_have_one_more() {
+    fn range_assigns_consecutive_partitions_and_the_first_members_get_one_more() {
         let assigned = assigned(Assignor::Range, &["c", "a", "b"], 7);
         assert_eq!(assigned, [vec![0, 1, 2], vec![3, 4], vec![5, 6]]);
     }
 
     #[test]
-    fn round_robin_deals_them_out_in_turn() {
+    fn round_robin_assigns_partitions_in_rotation() {
         let assigned = assigned(Assignor::RoundRobin, &["a", "b", "c"], 7);
         assert_eq!(assigned, [vec![0, 3, 6], vec![1, 4], vec![2, 5]]);
     }
 
     #[test]
-    fn every_partition_has_one_member_and_members_too_many_have_none() {
+    fn every_partition_has_one_member_and_surplus_members_get_none() {
         for assignor in [Assignor::Range, Assignor::RoundRobin] {
             for partitions in 0..20 {
                 let shares = assigned(assignor, &["d", "b", "a", "c"], partitions);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn members_go_by_their_ids_and_each_is_told_how_many_there_are() {
+    fn members_are_sorted_by_id_and_each_learns_the_member_count() {
         let members = vec!["b".to_owned(), "a".to_owned()];
         let assigned = Assignor::Range.assign(members, "t", 2).into_iter();
         let shares: Vec<_> = assigned

@@ -1,11 +1,11 @@
-//! What a member does while its readers read: heartbeats and commits, until something ends it.
+//! Sends a member's heartbeats and commits while its reader threads fetch.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::desk::Desk;
+use super::desk::MemberPositions;
 use super::protocol::Membership;
 use super::rotation::Rotation;
 use super::{MemberPlan, Shared};
@@ -14,7 +14,7 @@ use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::load::consumer::tail::Following;
 use crate::probe::histogram::LatencyHistogram;
 
-/// How often a member looks whether something is due.
+/// How often a member checks whether a heartbeat or commit is due.
 const TICK: Duration = Duration::from_millis(10);
 
 /// Before the load begins, how often a member asks whether its group is stable.
@@ -22,16 +22,16 @@ const DESCRIBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a member stopped reading.
 pub enum End {
-    /// The group changes.
+    /// The group is rebalancing.
     Rebalance,
-    /// It is its turn to be away for a while.
+    /// The member must leave for a while, to force a rebalance.
     Away,
     Done,
 }
 
-/// What was committed, and how it went.
+/// A member's committed offsets and commit statistics.
 pub struct Commits {
-    /// Under the present membership.
+    /// The offsets last committed in the current generation.
     last: BTreeMap<usize, i64>,
     due: Instant,
     count: u64,
@@ -48,7 +48,7 @@ impl Commits {
         }
     }
 
-    /// Under a new membership, which begins with what the group had committed.
+    /// Starts a new generation from the group's committed offsets.
     pub fn begin(&mut self, committed: BTreeMap<usize, i64>) {
         self.last = committed;
     }
@@ -62,11 +62,11 @@ impl Commits {
     }
 }
 
-/// A member in one generation, while its readers read.
-pub struct Attendance<'a> {
+/// A member's state during one generation.
+pub struct ActiveMember<'a> {
     pub(super) plan: &'a MemberPlan,
     pub(super) following: &'a Following,
-    pub(super) desk: &'a Desk,
+    pub(super) member_positions: &'a MemberPositions,
     pub(super) shared: &'a Shared,
     pub(super) commits: &'a mut Commits,
     pub(super) rotation: Option<&'a Rotation>,
@@ -74,9 +74,9 @@ pub struct Attendance<'a> {
     pub(super) complete: &'a AtomicBool,
 }
 
-impl Attendance<'_> {
-    /// Heartbeats and commits until something ends it.
-    pub fn attend(&mut self, coordinator: &mut Coordinator) -> Result<End, ClientError> {
+impl ActiveMember<'_> {
+    /// Sends heartbeats and commits until the member must stop reading.
+    pub fn heartbeat_and_commit(&mut self, coordinator: &mut Coordinator) -> Result<End, ClientError> {
         let settings = self.plan.settings;
         let mut heartbeat_due = Instant::now() + self.member.heartbeat_interval(self.plan);
         let mut describe_due = Instant::now();
@@ -96,32 +96,32 @@ impl Attendance<'_> {
                 }
                 describe_due = now + DESCRIBE_INTERVAL;
             }
-            let mut told = Ok(());
+            let mut result = Ok(());
             if now >= heartbeat_due {
                 match self.member.heartbeat(coordinator) {
                     Ok(true) => return Ok(End::Rebalance),
-                    response => told = response.map(drop),
+                    response => result = response.map(drop),
                 }
                 heartbeat_due = now + self.member.heartbeat_interval(self.plan);
             }
-            if told.is_ok() && now >= self.commits.due {
-                told = self.commit(coordinator);
+            if result.is_ok() && now >= self.commits.due {
+                result = self.commit(coordinator);
                 self.commits.due = Instant::now() + settings.commit_interval;
             }
-            match told {
+            match result {
                 Err(error) if refusal(&error) == Some(ErrorCode::REBALANCE_IN_PROGRESS) => {
                     return Ok(End::Rebalance);
                 }
-                told => told?,
+                result => result?,
             }
             self.wait();
         }
     }
 
-    /// A moment, or until a reader has handed in something that is to be committed at once.
+    /// Sleeps for one tick. With a commit interval of zero, it wakes as soon as there is an offset to commit.
     fn wait(&self) {
         match self.plan.settings.commit_interval.is_zero() {
-            true => self.desk.wait_while(|| self.uncommitted().is_empty(), TICK),
+            true => self.member_positions.wait_while(|| self.uncommitted().is_empty(), TICK),
             false => sleep(TICK),
         }
     }
@@ -134,13 +134,13 @@ impl Attendance<'_> {
 
     fn uncommitted(&self) -> Vec<(usize, i64)> {
         let last = self.commits.last.iter();
-        last.map(|(partition, last)| (*partition, self.desk.next(*partition), last))
+        last.map(|(partition, last)| (*partition, self.member_positions.next(*partition), last))
             .filter(|(_, next, last)| next != *last)
             .map(|(partition, next, _)| (partition, next))
             .collect()
     }
 
-    /// Where it stands, if that has moved.
+    /// Commits the positions that have advanced.
     pub fn commit(&mut self, coordinator: &mut Coordinator) -> Result<(), ClientError> {
         let moved = self.uncommitted();
         if moved.is_empty() {
@@ -159,7 +159,7 @@ impl Attendance<'_> {
     }
 }
 
-/// What the broker said, if that is the error.
+/// The broker's error code, if the error has one.
 pub fn refusal(error: &ClientError) -> Option<ErrorCode> {
     match error {
         ClientError::Refused { code, .. } => Some(*code),

@@ -1,4 +1,4 @@
-//! Which offsets of a partition the members of a group were handed, to tell what nobody got and what came twice.
+//! Tracks the offsets that a group's members received, to find skipped and repeated records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,42 +7,42 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::range_set::RangeSet;
 
-/// How many skipped stretches are shown; all are counted.
+/// The number of skipped ranges that the report describes. All of them are counted.
 const SKIPPED_SHOWN_MAX: usize = 10;
 
 /// The offsets that members got past, by partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Handed {
-    /// In the order in which they were handed out.
+pub struct ReceivedOffsets {
+    /// In the order in which the members received them.
     received: BTreeMap<usize, Vec<(i64, i64)>>,
     /// Below the log start when a member asked for them.
     deleted: BTreeMap<usize, RangeSet<i64>>,
 }
 
-/// What became of the offsets from the load's begin to the log's end, in one partition or in all.
+/// Classifies the offsets from the load's start to the log end, for one partition or for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Consumption {
-    /// All that were to be handed to some member.
+    /// All records that the group should have received.
     pub records: u64,
-    /// Handed out again, after a rebalance: allowed, for a group consumes at least once.
+    /// Records received again after a rebalance. This is allowed, because a group consumes at least once.
     pub repeated: u64,
-    /// Behind the last that was handed out: the consumers did not get that far in time.
+    /// Records after the last received offset: the consumers ran out of time.
     pub unread: u64,
     /// Deleted by the broker before any member reached them.
     pub deleted: u64,
-    /// Before one that was handed out, and handed to nobody. Forbidden.
+    /// Records that no member received, although a later record was received. This is an error.
     pub skipped: u64,
-    /// The first of these, in words.
+    /// Descriptions of the first skipped ranges.
     pub first_skipped: Vec<String>,
 }
 
-impl Handed {
-    /// What directly follows the stretch before belongs to it.
+impl ReceivedOffsets {
+    /// Extends the previous range if `offsets` directly follows it.
     pub fn add(&mut self, partition: usize, offsets: Range<i64>) {
-        let stretches = self.received.entry(partition).or_default();
-        match stretches.last_mut() {
+        let offset_ranges = self.received.entry(partition).or_default();
+        match offset_ranges.last_mut() {
             Some((_, end)) if *end == offsets.start => *end = offsets.end,
-            _ => stretches.push((offsets.start, offsets.end)),
+            _ => offset_ranges.push((offsets.start, offsets.end)),
         }
     }
 
@@ -50,29 +50,29 @@ impl Handed {
         self.deleted.entry(partition).or_default().insert(offsets);
     }
 
-    /// By another member of the same group.
+    /// Adds the offsets of another member of the same group.
     pub fn merge(&mut self, other: Self) {
         for (partition, offsets) in other.deleted {
             let deleted = self.deleted.entry(partition).or_default();
             *deleted = deleted.union(&offsets);
         }
-        for (partition, stretches) in other.received {
+        for (partition, offset_ranges) in other.received {
             self.received
                 .entry(partition)
                 .or_default()
-                .extend(stretches);
+                .extend(offset_ranges);
         }
     }
 
-    /// Against what lies in the partitions: `ranges` by partition, each from where the load began to the log's end.
+    /// Compares the received offsets with the log. `ranges` holds each partition's offsets from the load's start to the log end.
     pub fn consumption(&self, group: &str, ranges: &[(i64, i64)]) -> Consumption {
         let mut all = Consumption::default();
         for (partition, &(start, end)) in ranges.iter().enumerate() {
-            let mut stretches = self.received.get(&partition).cloned().unwrap_or_default();
-            stretches.sort_unstable();
+            let mut offset_ranges = self.received.get(&partition).cloned().unwrap_or_default();
+            offset_ranges.sort_unstable();
             let mut next = start;
             let mut gaps = RangeSet::default();
-            for (from, to) in stretches {
+            for (from, to) in offset_ranges {
                 gaps.insert(next..from);
                 all.repeated += (to.min(next) - from).max(0) as u64;
                 next = next.max(to);
@@ -82,13 +82,13 @@ impl Handed {
             let rest = RangeSet::from(next..end);
             all.unread += rest.without(&deleted).count();
             all.deleted += gaps.union(&rest).intersection(&deleted).count();
-            for stretch in gaps.without(&deleted).ranges() {
-                all.skipped += (stretch.end - stretch.start) as u64;
+            for range in gaps.without(&deleted).ranges() {
+                all.skipped += (range.end - range.start) as u64;
                 if all.first_skipped.len() < SKIPPED_SHOWN_MAX {
                     all.first_skipped.push(format!(
                         "group {group}, partition {partition}: no member received offsets {} to {}",
-                        stretch.start,
-                        stretch.end - 1
+                        range.start,
+                        range.end - 1
                     ));
                 }
             }
@@ -114,12 +114,12 @@ impl Consumption {
 mod tests {
     use super::*;
 
-    fn handed(stretches: &[(usize, Range<i64>)]) -> Handed {
-        let mut handed = Handed::default();
-        for (partition, offsets) in stretches {
-            handed.add(*partition, offsets.clone());
+    fn received_offsets(offset_ranges: &[(usize, Range<i64>)]) -> ReceivedOffsets {
+        let mut received_offsets = ReceivedOffsets::default();
+        for (partition, offsets) in offset_ranges {
+            received_offsets.add(*partition, offsets.clone());
         }
-        handed
+        received_offsets
     }
 
     fn counts(it: &Consumption) -> (u64, u64, u64, u64) {
@@ -127,24 +127,24 @@ mod tests {
     }
 
     #[test]
-    fn what_all_members_together_were_handed_once_adds_up() {
-        let mut all = handed(&[(0, 10..20), (0, 20..30), (1, 0..5)]);
-        all.merge(handed(&[(0, 30..40)]));
+    fn offsets_received_once_by_different_members_add_up() {
+        let mut all = received_offsets(&[(0, 10..20), (0, 20..30), (1, 0..5)]);
+        all.merge(received_offsets(&[(0, 30..40)]));
         let consumption = all.consumption("g", &[(10, 40), (0, 5)]);
         assert_eq!(counts(&consumption), (35, 0, 0, 0));
     }
 
     #[test]
-    fn what_a_new_owner_begins_before_the_old_ones_end_is_repeated() {
-        let mut all = handed(&[(0, 0..50)]);
-        all.merge(handed(&[(0, 40..60)]));
+    fn an_overlap_between_two_owners_counts_as_repeated() {
+        let mut all = received_offsets(&[(0, 0..50)]);
+        all.merge(received_offsets(&[(0, 40..60)]));
         assert_eq!(counts(&all.consumption("g", &[(0, 60)])), (60, 10, 0, 0));
     }
 
     #[test]
     fn a_gap_between_two_owners_is_skipped_and_shown() {
-        let mut all = handed(&[(0, 0..50)]);
-        all.merge(handed(&[(0, 53..60)]));
+        let mut all = received_offsets(&[(0, 0..50)]);
+        all.merge(received_offsets(&[(0, 53..60)]));
         let consumption = all.consumption("g", &[(0, 60)]);
         assert_eq!(counts(&consumption), (60, 0, 0, 3));
         let shown = "group g, partition 0: no member received offsets 50 to 52";
@@ -152,16 +152,16 @@ mod tests {
     }
 
     #[test]
-    fn a_begin_that_nobody_got_is_skipped_and_an_end_is_unread() {
-        let all = handed(&[(0, 5..50)]);
+    fn a_missing_start_counts_as_skipped_and_a_missing_end_as_unread() {
+        let all = received_offsets(&[(0, 5..50)]);
         let consumption = all.consumption("g", &[(0, 60), (7, 9)]);
         assert_eq!(counts(&consumption), (62, 0, 12, 5));
     }
 
     #[test]
     fn offsets_below_the_log_start_are_deleted_and_only_the_rest_of_a_gap_is_skipped() {
-        let mut all = handed(&[(0, 0..50)]);
-        let mut next_owner = handed(&[(0, 73..80)]);
+        let mut all = received_offsets(&[(0, 0..50)]);
+        let mut next_owner = received_offsets(&[(0, 73..80)]);
         next_owner.add_deleted(0, 40..70);
         next_owner.add_deleted(0, 80..90);
         all.merge(next_owner);
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn only_the_first_ten_are_shown_and_all_are_counted() {
-        let mut all = handed(&[]);
+        let mut all = received_offsets(&[]);
         for number in 0..25 {
             all.add(0, number * 10 + 1..number * 10 + 10);
         }

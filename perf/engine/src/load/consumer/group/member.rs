@@ -1,4 +1,4 @@
-//! One member of a group: joins, reads what it is assigned, commits what it was handed, and joins again when the group changes.
+//! One member of a group: it joins, reads its assignment, commits its positions, and rejoins on a rebalance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,11 +7,11 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use super::assignor::Share;
-use super::attendance::{Attendance, Commits, End, refusal};
-use super::desk::Desk;
+use super::attendance::{ActiveMember, Commits, End, refusal};
+use super::desk::MemberPositions;
 use super::protocol::Membership;
 use super::rotation::Rotation;
-use super::{Handed, MemberPlan, Seen, Shared};
+use super::{ReceivedOffsets, MemberPlan, Seen, Shared};
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};
@@ -20,25 +20,25 @@ use crate::load::consumer::retries::RetryStreak;
 use crate::load::consumer::tail::{Following, TailResult, tail};
 use crate::probe::histogram::LatencyHistogram;
 
-/// How often a member that is away looks whether everybody leaves.
+/// How often a member that has temporarily left checks whether the load is over.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Before the load begins, how long to leave a coordinator alone that is not ready.
+/// The back-off after a coordinator error before the load begins.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// What a member did from the load's begin on.
+/// A member's results since the start of the load.
 pub struct MemberResult {
     pub group: String,
     pub topic_place: usize,
     pub read: TailResult,
-    pub handed: Handed,
-    /// Those it became a member of.
+    pub received_offsets: ReceivedOffsets,
+    /// The generations that the member joined.
     pub generations: BTreeSet<i32>,
-    /// From when a member gave up its partitions to when it read again.
+    /// The time from giving up partitions in a rebalance to reading again.
     pub pause: LatencyHistogram,
     pub commits: u64,
     pub commit_latency: LatencyHistogram,
-    /// How many partitions it had last.
+    /// The number of partitions in its last assignment.
     pub partitions: usize,
 }
 
@@ -46,9 +46,9 @@ pub struct Member {
     plan: MemberPlan,
     following: Following,
     shared: Arc<Shared>,
-    desk: Desk,
+    member_positions: MemberPositions,
     commits: Commits,
-    /// Whether its generation has all the members that the group is to have.
+    /// Whether its generation contains all planned members of the group.
     complete: Arc<AtomicBool>,
     member: Membership,
     paused_at: Option<Instant>,
@@ -71,7 +71,7 @@ impl Member {
         let rotation = |interval| Rotation::new(interval, plan.number, plan.members);
         Self {
             rotation: plan.settings.rebalance_every.map(rotation),
-            desk: Desk::new(seen, &plan.starts),
+            member_positions: MemberPositions::new(seen, &plan.starts),
             commits: Commits::new(),
             member: Membership::new(&plan),
             plan,
@@ -91,7 +91,7 @@ impl Member {
         Arc::clone(&self.complete)
     }
 
-    /// Until everybody leaves. What fails is tried again, once the load has begun.
+    /// Runs until the load is over. Once the load has begun, every error is retried.
     pub fn run(mut self) -> MemberResult {
         while !self.is_done() {
             let Err(error) = self.belong() else {
@@ -108,7 +108,7 @@ impl Member {
                 self.read
                     .back_off(&error, &mut self.streak, &self.following.live);
             } else if comes_back {
-                // A coordinator that has just been made one: what nobody measures is no failure.
+                // A new coordinator may not be ready yet. The load has not begun, so this is not counted as a failure.
                 sleep(RETRY_DELAY);
             } else {
                 let mut failure = self.shared.failure.lock().expect("no member panics");
@@ -116,12 +116,12 @@ impl Member {
                 break;
             }
         }
-        self.leave_at_last();
+        self.leave_on_exit();
         MemberResult {
             group: self.plan.group,
             topic_place: self.plan.topic_place,
             read: self.read,
-            handed: self.desk.into_handed(),
+            received_offsets: self.member_positions.into_received_offsets(),
             generations: self.generations,
             pause: self.pause,
             commits: self.commits.count(),
@@ -148,7 +148,7 @@ impl Member {
         })
     }
 
-    /// As long as one connection to the coordinator lasts; Ok when everybody leaves.
+    /// Takes part in the group over one connection to the coordinator. Returns Ok when the load is over.
     fn belong(&mut self) -> Result<(), ClientError> {
         let mut coordinator = self.open_coordinator()?;
         while !self.is_done() {
@@ -168,7 +168,7 @@ impl Member {
         Ok(())
     }
 
-    /// Reads its share for as long as the generation lasts, then commits where it stands.
+    /// Reads the assigned partitions until the generation ends, then commits the positions.
     fn take_part(
         &mut self,
         coordinator: &mut Coordinator,
@@ -191,11 +191,11 @@ impl Member {
         self.complete
             .store(share.members == self.plan.members, Relaxed);
         let revoked = AtomicBool::new(false);
-        let (following, desk) = (&self.following, &self.desk);
-        let mut attendance = Attendance {
+        let (following, member_positions) = (&self.following, &self.member_positions);
+        let mut active_member = ActiveMember {
             plan: &self.plan,
             following,
-            desk,
+            member_positions,
             shared: &self.shared,
             commits: &mut self.commits,
             rotation: self.rotation.as_ref(),
@@ -207,10 +207,10 @@ impl Member {
                 .into_iter()
                 .map(|plan| {
                     let is_over = || revoked.load(Relaxed);
-                    scope.spawn(move || tail(plan, following, desk, &is_over))
+                    scope.spawn(move || tail(plan, following, member_positions, &is_over))
                 })
                 .collect();
-            let end = attendance.attend(coordinator);
+            let end = active_member.heartbeat_and_commit(coordinator);
             revoked.store(true, Relaxed);
             let tails: Vec<_> = readers
                 .into_iter()
@@ -218,12 +218,12 @@ impl Member {
                 .collect();
             (end, tails)
         });
-        let end = end.and_then(|end| attendance.commit(coordinator).map(|()| end));
+        let end = end.and_then(|end| active_member.commit(coordinator).map(|()| end));
         tails.into_iter().for_each(|tail| self.read.merge(tail));
         end
     }
 
-    /// Where the share is to be read from: where the group has come to, or else where the load begins.
+    /// Returns the start positions: the group's committed offsets, or else the offsets at which the load begins.
     fn positions(
         &mut self,
         coordinator: &mut Coordinator,
@@ -235,7 +235,7 @@ impl Member {
         let mut begins = BTreeMap::new();
         for (partition, committed) in coordinator.committed(&topic.name, &mine)? {
             let next_offset = committed.unwrap_or(self.plan.starts[partition]);
-            self.desk.begin(partition, next_offset);
+            self.member_positions.begin(partition, next_offset);
             begins.insert(partition, next_offset);
         }
         let mut plans = Vec::new();
@@ -265,8 +265,8 @@ impl Member {
         Ok(plans)
     }
 
-    /// Whoever just vanished would keep the others waiting. What fails does not matter any more.
-    fn leave_at_last(&mut self) {
+    /// Leaves the group, so that the other members need not wait for the session timeout. Ignores errors.
+    fn leave_on_exit(&mut self) {
         if self.member.identity().is_none() {
             return;
         }
@@ -274,7 +274,7 @@ impl Member {
         let _left = opened.and_then(|mut coordinator| self.member.leave(&mut coordinator));
     }
 
-    /// Until the others have noticed.
+    /// Waits for one heartbeat interval, so that the other members notice the rebalance.
     fn stay_away(&self) {
         let until = Instant::now() + self.plan.settings.heartbeat_interval;
         while Instant::now() < until && !self.is_done() {

@@ -1,8 +1,8 @@
 //! Consumers that share a topic as members of a group: each subscription is a group.
 //!
-//! Owns: the members of one crew, and what they were handed. Must never know: the other crews' members, other than through the
-//! group's coordinator; what becomes of the records. Runs on: a thread for each member, which joins, commits and sends its
-//! heartbeats, and one for each broker that leads partitions of the member.
+//! This module owns the members of one thread group and the offsets that they received. It learns about members in other processes only
+//! through the group coordinator, and does not know how the records are used. Each member has one thread that joins, commits and sends
+//! heartbeats, and one reader thread per leader of its partitions.
 
 mod assignor;
 mod attendance;
@@ -15,7 +15,7 @@ mod rotation;
 mod tests;
 
 pub use assignor::Assignor;
-pub use handed::{Consumption, Handed};
+pub use handed::{Consumption, ReceivedOffsets};
 pub use member::MemberResult;
 pub use protocol::GroupProtocol;
 
@@ -33,7 +33,7 @@ use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::error::ClientError;
 use crate::kafka::client::fetch::FetchLimits;
 
-/// How long the members of all groups may take to come together before the load.
+/// How long all members may take to join their groups before the load.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(60);
 
 const TICK: Duration = Duration::from_millis(10);
@@ -47,11 +47,11 @@ pub struct GroupSettings {
     /// With the consumer protocol, the broker sets this and the heartbeat interval.
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
-    /// How long the others wait for a member that is to join again.
+    /// How long the coordinator waits for a member to rejoin.
     pub rebalance_timeout: Duration,
-    /// Zero: after each fetch, as soon as the commit before is answered.
+    /// Zero commits after each fetch, as soon as the previous commit has its response.
     pub commit_interval: Duration,
-    /// So often one of a group's members leaves and comes back.
+    /// At this interval, one member of each group leaves and rejoins.
     pub rebalance_every: Option<Duration>,
 }
 
@@ -59,13 +59,13 @@ pub struct GroupSettings {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MemberPlan {
     pub group: String,
-    /// Its place among the group's members, of all crews.
+    /// The member's index in its consumer group, over all workers.
     pub number: u32,
     pub members: u32,
-    /// The topic's place among the load's.
+    /// The index into the load's topics.
     pub topic_place: usize,
     pub topic: Topic,
-    /// Where a partition is read from that has no committed offset.
+    /// The start offset of each partition, used if the group has no committed offset.
     pub starts: Vec<i64>,
     pub bootstrap: BrokerAddress,
     pub limits: FetchLimits,
@@ -74,18 +74,18 @@ pub struct MemberPlan {
     pub is_scanned: bool,
 }
 
-/// What the members of one crew know of each other.
+/// The state that the members of one thread group share.
 struct Shared {
-    /// Everybody leaves.
+    /// Tells all members to leave.
     done: AtomicBool,
     /// Why a member gave up before the load began.
     failure: Mutex<Option<ClientError>>,
 }
 
-/// How far a group has read each partition: behind the last offset that one of this process's members was handed.
+/// A group's position in each partition: the offset after the last record that a member in this process received.
 struct Seen(Vec<AtomicI64>);
 
-/// The members of one crew, from before the load until they leave.
+/// The members of one thread group, from before the load until they leave.
 pub struct Members {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<MemberResult>>,
@@ -93,7 +93,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Returns when each is in a generation that has all the members of its group, of other crews too.
+    /// Starts the members, and waits until each is in a generation with all members of its group, including those on other workers.
     pub fn gather(plans: Vec<MemberPlan>, following: Following) -> Result<Self, ClientError> {
         let shared = Arc::new(Shared {
             done: AtomicBool::new(false),
@@ -146,7 +146,7 @@ impl Members {
         failure.take()
     }
 
-    /// From now on what they do is measured.
+    /// Starts the measurement.
     pub fn begin(&self, begun: Begun) {
         self.following
             .begun

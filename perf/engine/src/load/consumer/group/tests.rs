@@ -1,4 +1,4 @@
-//! Members of one group against a coordinator that is not Kafka's.
+//! Tests the members of one group against a fake coordinator.
 
 use super::*;
 use crate::kafka::client::coordinator::delete_groups;
@@ -87,7 +87,7 @@ fn settings(commit_interval: Duration, rebalance_every: Option<Duration>) -> Gro
     }
 }
 
-/// Lets them read until everything was handed out and `is_enough`, and returns what they did.
+/// Runs the members until they have received all records and `is_enough` is true. Returns their results.
 fn consume(
     coordinator: &FakeCoordinator,
     settings: GroupSettings,
@@ -122,8 +122,8 @@ fn consume(
 }
 
 fn consumption(results: &[MemberResult]) -> Consumption {
-    let mut all = Handed::default();
-    results.iter().for_each(|it| all.merge(it.handed.clone()));
+    let mut all = ReceivedOffsets::default();
+    results.iter().for_each(|it| all.merge(it.received_offsets.clone()));
     all.consumption("g", &[(0, RECORDS); PARTITIONS])
 }
 
@@ -156,13 +156,13 @@ fn a_group_is_deleted_with_its_offsets_once_its_members_have_left() {
         true
     });
     assert!(!coordinator.committed().is_empty());
-    delete().expect("nobody is in it");
+    delete().expect("the group is empty");
     assert!(coordinator.committed().is_empty());
     delete().expect("a group that is not there is none that stays");
 }
 
 #[test]
-fn members_that_leave_and_come_back_pass_nothing_over() {
+fn members_that_leave_and_rejoin_skip_no_records() {
     let coordinator = FakeCoordinator::start(log());
     let every = Duration::from_millis(150);
     let begin = Instant::now();
@@ -170,7 +170,7 @@ fn members_that_leave_and_come_back_pass_nothing_over() {
     let (results, consumed) = consume(&coordinator, settings, || begin.elapsed() > every * 8);
     let found = consumption(&results);
     assert_eq!((found.unread, found.skipped), (0, 0), "{found:?}");
-    // A record that came again is counted as repeated and not as consumed.
+    // A record that was received again counts as repeated, not as consumed.
     assert_eq!(consumed, PARTITIONS as u64 * RECORDS as u64);
     let generations = results.iter().flat_map(|it| it.generations.iter());
     assert!(generations.max() > Some(&2));
@@ -178,7 +178,7 @@ fn members_that_leave_and_come_back_pass_nothing_over() {
 }
 
 #[test]
-fn a_broker_without_groups_is_told_before_the_load() {
+fn a_broker_without_group_support_is_reported_before_the_load() {
     let broker = crate::kafka::client::fake_broker::FakeBroker::start(|_| {
         crate::kafka::client::fake_broker::Reaction::Append
     });

@@ -28,7 +28,7 @@ const RECORDS_PER_SECOND: f64 = 1000.0;
 const SECONDS: u64 = 1;
 const RECORDS: u64 = SECONDS * RECORDS_PER_SECOND as u64;
 
-/// One second at 1,000 records a second, in batches of what is due.
+/// Produces 1,000 records per second for one second. Each batch takes the records that are due.
 fn produce(broker: &FakeBroker, change: impl FnOnce(&mut ProducerPlan)) -> ProducerResult {
     produce_with(broker, &Arc::new(Live::default()), change)
 }
@@ -137,9 +137,8 @@ fn every_leader_gets_its_partitions_records_and_each_is_acked() {
     }
 }
 
-/// A generator that waits for the answer before it takes the next time sees one slow request. Counted from the
-/// intended times, every record that was due during the stall has waited. The second request stalls, so that a
-/// slow machine only adds to the waiting.
+/// A closed-loop generator would see only one slow request. Measured from the intended send times, every record that was due during the stall
+/// has waited. The second request stalls, so that a slow machine can only add to the wait.
 #[test]
 fn a_stalled_broker_shows_in_every_record_that_was_due_meanwhile() {
     let stall = Duration::from_millis(500);
@@ -176,7 +175,7 @@ fn records_that_wait_for_a_connection_at_the_end_count_as_errors() {
 }
 
 #[test]
-fn records_that_never_got_their_turn_count_with_the_time_they_waited() {
+fn unsent_records_count_with_the_time_they_waited() {
     let broker = FakeBroker::start(|number| match number {
         0 => Reaction::Append,
         _ => Reaction::AppendAfter(Duration::from_secs(60)),
@@ -210,7 +209,7 @@ fn a_refused_batch_is_an_error_and_not_a_loss() {
 }
 
 #[test]
-fn a_lost_connection_is_opened_again_and_what_was_under_way_stays_unknown() {
+fn a_lost_connection_is_reopened_and_requests_in_flight_stay_unknown() {
     for append in [false, true] {
         let broker = FakeBroker::start(move |number| {
             if number == 5 {
@@ -241,7 +240,7 @@ fn a_lost_connection_is_opened_again_and_what_was_under_way_stays_unknown() {
 }
 
 #[test]
-fn an_idempotent_producer_sends_again_in_order_what_a_broker_could_not_take() {
+fn an_idempotent_producer_retries_failed_batches_in_order() {
     const NOT_LEADER_OR_FOLLOWER: i16 = 6;
     let broker = FakeBroker::start(|number| match number {
         2 => Reaction::Refuse(NOT_LEADER_OR_FOLLOWER),
@@ -358,7 +357,7 @@ fn compressed_batches_are_audited_as_others_are() {
 }
 
 #[test]
-fn keyed_records_that_never_got_their_turn_count_with_the_time_they_waited() {
+fn unsent_keyed_records_count_with_the_time_they_waited() {
     let broker = FakeBroker::start(|_| Reaction::AppendAfter(Duration::from_secs(60)));
     let keys = Keys::new(KeyDistributor::Uniform, 50, 1.0).unwrap();
     let result = produce(&broker, |plan| {
@@ -369,7 +368,7 @@ fn keyed_records_that_never_got_their_turn_count_with_the_time_they_waited() {
 }
 
 #[test]
-fn without_acks_the_socket_is_the_only_witness() {
+fn with_acks_0_a_socket_write_counts_as_an_ack() {
     let broker = FakeBroker::start(|_| Reaction::Append);
     let result = produce(&broker, |plan| plan.acks = Acks::None);
     assert_eq!(result.latency.summary().unwrap().count, RECORDS);
@@ -398,13 +397,13 @@ fn a_closed_loop_ends_with_its_window() {
 }
 
 #[test]
-fn a_load_that_is_told_to_end_sends_what_came_due_before_and_nothing_after() {
+fn a_load_that_ends_early_sends_only_the_records_that_were_already_due() {
     const REQUESTS: usize = 3;
     let live = Arc::new(Live::default());
-    let told = Arc::clone(&live);
+    let shared_live = Arc::clone(&live);
     let broker = FakeBroker::start(move |request| {
         if request == REQUESTS {
-            told.enter(LoadStage::Ending);
+            shared_live.enter(LoadStage::Ending);
         }
         Reaction::Append
     });

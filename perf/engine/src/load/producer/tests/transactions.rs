@@ -1,4 +1,4 @@
-//! From the responses that a transactional producer gets to the verdict of the audit.
+//! Feeds responses to a transactional producer and checks the audit's verdict.
 
 use std::collections::BTreeMap;
 

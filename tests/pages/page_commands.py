@@ -10,7 +10,7 @@ from harness.suite import CHECKOUT
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 NOT_TESTED = "# Not tested: "
 # These fetch, build or test Corelog. The binaries under test stand in for them, and scripts/reproduce has its own test.
-BUILD_COMMANDS = ("git clone ", "cargo install ", "scripts/quickstart", "scripts/test", "scripts/reproduce")
+BUILD_COMMANDS = ("git clone ", "cargo ", "scripts/quickstart", "scripts/test", "scripts/reproduce")
 # Sizing needs a valid run and a disk baseline. At a fixed rate, a busy machine would send late and make the run invalid.
 SHORT_LOAD = "--rate max --duration 300ms --warmup 0s --read-duration 0s --baseline-seconds 10ms --baseline-bytes 8MiB"
 TIMEOUT_S = 900

@@ -25,7 +25,6 @@ pub struct PartitionFiles {
     /// What a crash left half-made or half-removed.
     pub leftovers: Vec<String>,
     pub(crate) has_local_start: bool,
-    pub(crate) has_caching_mark: bool,
     pub(crate) roll_snapshots: BTreeSet<Offset>,
 }
 
@@ -37,7 +36,6 @@ impl PartitionFiles {
             let Ok(name) = entry.file_name().into_string() else {
                 continue;
             };
-            files.has_caching_mark |= name == crate::caching_mark::CACHING_MARK_FILE;
             match SegmentFileName::parse(&name) {
                 Some(SegmentFileName {
                     base_offset,

@@ -12,7 +12,7 @@ use crate::checkpoint::PartitionCheckpoint;
 use crate::cleaner;
 use crate::directory::partition_files::PartitionFiles;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use corelog_base::model::limits::SCAN_BUFFER_BYTES;
+use corelog_base::model::limits::{SCAN_BUFFER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
@@ -310,10 +310,18 @@ impl<'a> SegmentWriter<'a> {
             keep_stored(&file, self.start, &mut bytes, &doubtful_ends)
                 .map_err(FileError::of("read", &path))?;
         }
+        let len_bytes = bytes.len() as u64;
+        let end = self.start.plus(len_bytes);
+        let metadata = file.metadata().map_err(FileError::of("look up", &path))?;
+        // Recovery takes a length that ends inside a sector as proof that the segment was sealed and synced.
+        if end.0 > metadata.size_bytes() {
+            let padded_bytes = end.0.next_multiple_of(SECTOR_BYTES) - self.start.0;
+            bytes.resize(padded_bytes as usize, 0);
+        }
         fault_point::write_all_at(&file, &bytes, self.start.0)
             .map_err(FileError::of("write", &path))?;
-        self.start = self.start.plus(bytes.len() as u64);
-        self.written_bytes += bytes.len() as u64;
+        self.start = end;
+        self.written_bytes += len_bytes;
         Ok(())
     }
 }

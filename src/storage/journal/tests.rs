@@ -24,7 +24,7 @@ use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner;
 use crate::reading::byte_run::ByteRun;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition,
 };
@@ -85,8 +85,10 @@ impl Data {
         self.dir_of(partition).join(name.to_string())
     }
 
+    /// Without the zeros at the segment's end.
     fn text(&self, partition: TopicPartition, base_offset: i64) -> String {
-        fs::read_to_string(self.segment(partition, base_offset)).unwrap()
+        let text = fs::read_to_string(self.segment(partition, base_offset)).unwrap();
+        text.trim_end_matches('\0').to_owned()
     }
 
     fn ring(&mut self) -> &mut Ring {
@@ -477,4 +479,16 @@ fn case_16_a_newer_format_version_is_an_error() {
     overwrite(&Manifest::path(data.path()), 0, &frame.encode());
     let error = StoredJournal::read(data.path()).unwrap_err().to_string();
     assert!(error.ends_with("needs a newer release"), "{error}");
+}
+
+#[test]
+fn replay_extends_a_segment_to_whole_sectors_so_that_it_does_not_look_sealed() {
+    for (stored, size_bytes) in [("", SECTOR_BYTES), ("ab", SECTOR_BYTES), ("abcd", 4)] {
+        let mut data = Data::new();
+        data.write(appending(A, 0, 0, "abcd"));
+        fs::write(data.segment(A, 0), stored).unwrap();
+        data.replay();
+        assert_eq!(data.text(A, 0), "abcd");
+        assert_eq!(fs::metadata(data.segment(A, 0)).unwrap().len(), size_bytes);
+    }
 }

@@ -31,6 +31,18 @@ fn write_block(data: &mut Data) -> (u64, u64) {
     (position, length)
 }
 
+fn without_trailing_zeros(bytes: &[u8]) -> &[u8] {
+    let last = bytes.iter().rposition(|byte| *byte != 0);
+    &bytes[..last.map_or(0, |last| last + 1)]
+}
+
+/// As replay writes the end of a segment.
+fn padded(bytes: &[u8]) -> Vec<u8> {
+    let mut padded = bytes.to_vec();
+    padded.resize(bytes.len().next_multiple_of(SECTOR_BYTES as usize), 0);
+    padded
+}
+
 /// Returns `A`'s segment.
 fn replay(data: &Data, is_only_replica: bool) -> Vec<u8> {
     let journal = data.read();
@@ -58,7 +70,11 @@ fn case_18_a_flipped_bit_anywhere_in_a_block_loses_nothing() {
     for byte in 0..length + 4 {
         fs::write(data.segment(A, 0), "").unwrap();
         flip(&data, position + byte, 1 << (byte % 8));
-        assert_eq!(replay(&data, false), batches(BATCH_COUNT), "byte {byte}");
+        assert_eq!(
+            replay(&data, false),
+            padded(&batches(BATCH_COUNT)),
+            "byte {byte}"
+        );
         flip(&data, position + byte, 1 << (byte % 8));
     }
 }
@@ -71,7 +87,7 @@ fn case_06_a_ring_that_ends_inside_a_block_keeps_the_batches_before_its_end() {
     ring.unwrap().set_len(position + length - 10).unwrap();
     assert!(replay(&data, false).is_empty(), "a leader has them");
     let all = batches(BATCH_COUNT);
-    assert_eq!(replay(&data, true), all[..all.len() - 10]);
+    assert_eq!(replay(&data, true), padded(&all[..all.len() - 10]));
 }
 
 #[test]
@@ -106,7 +122,10 @@ fn case_19_without_its_header_or_manifest_a_ring_only_fills_in_what_a_segment_la
         assert_eq!(replay(&data, false), b"newer");
         let (segment, first_bytes) = (replay(&data, true), batch(0).len());
         assert!(segment.starts_with(b"newer"));
-        assert_eq!(segment[first_bytes..], batches(BATCH_COUNT)[first_bytes..]);
+        assert_eq!(
+            segment[first_bytes..],
+            padded(&batches(BATCH_COUNT))[first_bytes..]
+        );
 
         let journal = data.read();
         journal.hold_only(&BTreeSet::new()).unwrap();
@@ -137,7 +156,7 @@ fn case_19_an_unverified_entry_changes_nothing_below_the_recovery_point() {
     fs::write(data.segment(A, 0), "a\0x").unwrap();
     data.checkpoint(0, 3);
     fs::remove_file(Manifest::path(data.path())).unwrap();
-    assert_eq!(replay(&data, true), b"a\0xdef");
+    assert_eq!(replay(&data, true), padded(b"a\0xdef"));
 }
 
 /// Where the entry of `write_between_others` starts.
@@ -178,7 +197,7 @@ fn case_05_an_entry_that_starts_inside_a_batch_survives_a_damaged_neighbour() {
             let heads = write_between_others(&mut data, &log);
             overwrite(&data.ring_path(), heads[neighbour], &[0xa5]);
             let case = format!("{} bytes, neighbour {neighbour}", log.len());
-            assert!(replay(&data, true) == log, "{case}");
+            assert!(replay(&data, true) == padded(&log), "{case}");
         }
     }
 }
@@ -194,6 +213,9 @@ fn case_05_an_entry_that_starts_inside_a_batch_takes_no_batch_of_another_entry()
         let mut data = Data::new();
         let heads = write_between_others(&mut data, &log);
         overwrite(&data.ring_path(), heads[1] + in_entry, &damage);
-        assert!(log.starts_with(&replay(&data, true)), "byte {in_entry}");
+        assert!(
+            log.starts_with(without_trailing_zeros(&replay(&data, true))),
+            "byte {in_entry}"
+        );
     }
 }

@@ -14,7 +14,8 @@ fn open(data: &Data, view: &JournalView, base_offset: i64) -> OverlaidFile {
 /// In reads of three bytes, which split the entries.
 fn text_of(file: OverlaidFile) -> String {
     let bytes = BufReader::with_capacity(3, file).bytes();
-    bytes.map(|byte| char::from(byte.unwrap())).collect()
+    let text: String = bytes.map(|byte| char::from(byte.unwrap())).collect();
+    text.trim_end_matches('\0').to_owned()
 }
 
 #[test]
@@ -38,7 +39,10 @@ fn the_overlay_shows_what_replay_writes_and_changes_no_file() {
         assert_eq!(first.needs_journal(0..1), stored.is_empty());
         assert_eq!(first.needs_journal(7..8), !stored.contains('h'));
         let shown = [text_of(first), text_of(open(&data, &view, 8))];
-        assert!(data.text(A, 0) == stored && !data.segment(A, 8).exists());
+        assert!(
+            fs::read_to_string(data.segment(A, 0)).unwrap() == stored
+                && !data.segment(A, 8).exists()
+        );
         data.replay();
         assert_eq!(shown, [data.text(A, 0), data.text(A, 8)]);
     }

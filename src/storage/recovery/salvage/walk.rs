@@ -403,7 +403,7 @@ impl<'a> Walk<'a> {
         if let Some(checkpoint) = self.log.checkpoint {
             return self.place.next_offset < checkpoint.recovery_point.offset;
         }
-        // A segment is synced before it gets its exact length and its indexes. Direct writes leave a length of whole sectors.
+        // A segment is synced before it gets its exact length and its indexes. Direct writes and the journal's replay leave whole sectors.
         let has_index = self.log.files.others.iter().any(|name| {
             name.base_offset == self.place.segment
                 && matches!(
@@ -411,10 +411,8 @@ impl<'a> Walk<'a> {
                     SegmentFileKind::OffsetIndex | SegmentFileKind::TimeIndex
                 )
         });
-        // The journal's replay may also leave an exact length, and with `write.caching` it lacks the records that followed.
-        let has_exact_length = !self.log.files.has_caching_mark
-            && !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES);
-        self.segment_end.is_some() && (has_index || has_exact_length)
+        self.segment_end.is_some()
+            && (has_index || !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES))
     }
 
     /// Whether the bad bytes show that they were written in full. Without a `declared` header, only the header's own bytes are judged.

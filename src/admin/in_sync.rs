@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::cluster_state::controller;
 use corelog_base::model::{NodeId, counted};
 use corelog_controller::ClusterView;
-use corelog_metadata::{Partition, Seat};
+use corelog_metadata::{Partition, QuorumRole};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Lag {
@@ -51,9 +51,9 @@ fn check_now(view: &ClusterView) -> Result<(), Lag> {
     let (node, leader) = (view.node, controller(view).ok_or(Lag::NoController)?);
     let is_following = leader == node || view.progress(node).is_some_and(|own| own.is_following);
     let has_quorum_role = match view.image.nodes().member(node).map(|member| member.seat) {
-        Some(Seat::Voter) => is_following,
-        Some(Seat::Observer) => true,
-        Some(Seat::Learner) | None => false,
+        Some(QuorumRole::Voter) => is_following,
+        Some(QuorumRole::Observer) => true,
+        Some(QuorumRole::Learner) | None => false,
     };
     if !has_quorum_role {
         return Err(Lag::Quorum);

@@ -7,7 +7,7 @@
 
 mod access;
 mod can_stop;
-mod cluster_figures;
+mod cluster_metrics;
 mod cluster_state;
 mod commit;
 mod connection_flags;
@@ -20,11 +20,11 @@ mod metrics_page;
 mod node_metrics;
 mod process;
 mod readiness;
-mod registry_figures;
+mod registry_metrics;
 mod series;
 mod server;
 mod shard_series;
-mod tls_figures;
+mod tls_metrics;
 
 use corelog_http::{own_client, viewer, worker};
 

@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::metrics_page::api_name;
 use corelog_base::metrics::{
-    ApiFigures, Counter, Deletion, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardFigures,
+    ApiMetrics, Counter, Deletion, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardMetricValues,
     Stage,
 };
 
@@ -69,11 +69,11 @@ type Label = (&'static str, String);
 /// The shards that one series covers; at least one.
 struct Scope<'a> {
     labels: Vec<Label>,
-    shards: &'a [Arc<ShardFigures>],
+    shards: &'a [Arc<ShardMetricValues>],
 }
 
 impl Scope<'_> {
-    fn sum(&self, read: impl Fn(&ShardFigures) -> u64) -> u64 {
+    fn sum(&self, read: impl Fn(&ShardMetricValues) -> u64) -> u64 {
         self.shards.iter().map(|shard| read(shard)).sum()
     }
 
@@ -147,17 +147,17 @@ impl<'a> ShardSeries<'a> {
                 ConstGauge::new(scope.gauge(gauge)).encode(family.encode_family(&scope.labels)?)?;
             }
         }
-        type ReadDeleted = fn(&ShardFigures, Deletion) -> u64;
+        type ReadDeleted = fn(&ShardMetricValues, Deletion) -> u64;
         let deleted: [(&str, &str, ReadDeleted); 2] = [
             (
                 "corelog_segments_deleted",
                 "Segments deleted",
-                ShardFigures::deleted_segments,
+                ShardMetricValues::deleted_segments,
             ),
             (
                 "corelog_deleted_bytes",
                 "Bytes of deleted segments",
-                ShardFigures::deleted_bytes,
+                ShardMetricValues::deleted_bytes,
             ),
         ];
         let reasons: Vec<String> = Deletion::ALL
@@ -211,23 +211,23 @@ impl<'a> ShardSeries<'a> {
     }
 
     fn encode_apis(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        type Read = fn(&ApiFigures) -> u64;
+        type Read = fn(&ApiMetrics) -> u64;
         let apis = self.apis();
         let counters: [(&str, &str, Read); 3] = [
             (
                 "corelog_requests",
                 "Requests answered",
-                ApiFigures::requests,
+                ApiMetrics::requests,
             ),
             (
                 "corelog_request_bytes",
                 "Bytes of requests received",
-                ApiFigures::bytes_in,
+                ApiMetrics::bytes_in,
             ),
             (
                 "corelog_response_bytes",
                 "Bytes of responses sent",
-                ApiFigures::bytes_out,
+                ApiMetrics::bytes_out,
             ),
         ];
         for (name, help, read) in counters {
@@ -275,7 +275,7 @@ impl<'a> ShardSeries<'a> {
     }
 
     /// The labels of each API in each scope, with the metrics of the shards that have served that API.
-    fn apis(&self) -> Vec<(Vec<Label>, Vec<&'a ApiFigures>)> {
+    fn apis(&self) -> Vec<(Vec<Label>, Vec<&'a ApiMetrics>)> {
         let mut apis = Vec::new();
         for &Scope { ref labels, shards } in &self.0 {
             let mut by_key = BTreeMap::<i16, Vec<_>>::new();

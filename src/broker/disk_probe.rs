@@ -87,7 +87,7 @@ impl DiskProbe {
             ) {
                 // The file must not appear under the mount point of a disk that was unmounted.
                 (Ok(()), Some(_)) => may_create = false,
-                (Err(error), Some(log_dir)) if error.is_of_the_device() => log_dir.fail(&error),
+                (Err(error), Some(log_dir)) if error.is_device_error() => log_dir.fail(&error),
                 _ => {}
             }
         }

@@ -20,10 +20,10 @@ pub mod memory_budget;
 mod memory_watch;
 mod metadata_publisher;
 pub mod node;
-mod node_life;
+mod node_lifecycle;
 mod recovery;
 mod shard_executor;
-mod shard_lanes;
+mod shard_queues;
 mod shard_limit;
 mod tls_stores;
 
@@ -153,8 +153,8 @@ impl Broker {
         let descriptors = DescriptorBudget::of_process(&config, plan.shards.len())?;
         let memory = MemoryBudget::of_process(&config, plan.shards.len(), descriptors.connections)?;
         match memory.is_plenty {
-            true => tracing::debug!("memory: {}", memory.told()),
-            false => tracing::info!("memory: {}", memory.told()),
+            true => tracing::debug!("memory: {}", memory.summary()),
+            false => tracing::info!("memory: {}", memory.summary()),
         }
         if let Some(warning) = memory.too_large_setting(&config) {
             tracing::warn!("{warning}");

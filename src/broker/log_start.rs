@@ -17,7 +17,7 @@ use corelog_shard::lifecycle::opening;
 use corelog_shard::lifecycle::recovered_set::RecoveredSet;
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::{self, LogDirs, LogDirsError, StartedLogDirs};
-use corelog_shard::upkeep::strays::tell_of_strays;
+use corelog_shard::upkeep::strays::log_stray_directories;
 use corelog_storage::journal::rings::PreparedJournal;
 use corelog_storage::journal::stored::StoredJournal;
 
@@ -94,7 +94,7 @@ impl LogStart<'_> {
             &parts.readiness,
             self.progress,
         )?;
-        tell_of_strays(&recovered.displaced);
+        log_stray_directories(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
         sync_opened(&log_dirs, &mut recovered)?;
         CreatedReplicas::write_at_start(config, image, shard_count)?;
@@ -118,7 +118,7 @@ impl LogStart<'_> {
             if !is_replica && !unsound.contains(&copy.id) && log_dir.failure().is_none() {
                 match copy.remove() {
                     Ok(renamed) => {
-                        tell_of_strays(renamed.as_slice());
+                        log_stray_directories(renamed.as_slice());
                         strays.found.extend(renamed);
                     }
                     Err(error) => {
@@ -155,7 +155,7 @@ impl LogStart<'_> {
             all.earlier.extend(strays.earlier);
         }
         // Log the strays before anything can fail this startup, because the next startup removes them.
-        tell_of_strays(&all.found);
+        log_stray_directories(&all.found);
         all
     }
 }

@@ -17,10 +17,10 @@ use std::path::PathBuf;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{
-    FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
-    INFLATED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
-    REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
-    TOUCHED_AHEAD_BYTES_MIN,
+    FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, DECOMPRESS_WINDOWS_PER_SHARD,
+    DECOMPRESSED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
+    REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, PREFAULT_BYTES_MAX,
+    PREFAULT_BYTES_MIN,
 };
 use corelog_io::memory_limit::MemoryLimit;
 use corelog_io::net::TLS_BYTES_PER_CONNECTION;
@@ -280,7 +280,7 @@ impl MemoryBudget {
                 fetch_session_bytes: fetch_sessions / shard_count,
                 group_bytes: groups / shard_count,
                 cleaner_key_bytes: cleaner_keys / shard_count,
-                inflate_window_bytes: decompression / shard_count / INFLATE_WINDOWS_PER_SHARD,
+                inflate_window_bytes: decompression / shard_count / DECOMPRESS_WINDOWS_PER_SHARD,
             },
             connections: connections / demand.bytes_per_connection,
             is_plenty: is_cache_whole && beside_cache >= wanted_above,
@@ -297,7 +297,7 @@ impl MemoryBudget {
     }
 
     /// Describes the budget in one line, for the log and the preflight check.
-    pub fn told(&self) -> String {
+    pub fn summary(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
             // The names are metric labels, which cannot change.
@@ -354,8 +354,8 @@ impl Requirements {
         let tail_cache_wanted = demand.tail_cache_bytes.unwrap_or(limit_bytes / CACHE_PART);
         let reserve_bytes = tail_cache_wanted / CACHE_RESERVE_PART;
         let group_bytes = GROUP_BYTES_PER_PARTITION_MAX as u64 * demand.offsets_partition_count;
-        let windows = INFLATE_WINDOWS_PER_SHARD as u64;
-        let decompression_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
+        let windows = DECOMPRESS_WINDOWS_PER_SHARD as u64;
+        let decompression_wanted = (shards * windows * DECOMPRESSED_BATCH_BYTES_MAX as u64)
             .min(limit_bytes / DECOMPRESSION_PART)
             .max(shards * windows * DECOMPRESSION_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * demand.bytes_per_connection as u64;
@@ -372,8 +372,8 @@ impl Requirements {
             of_process(
                 8 * MIB,
                 reserve_bytes.clamp(
-                    TOUCHED_AHEAD_BYTES_MIN as u64,
-                    TOUCHED_AHEAD_BYTES_MAX as u64,
+                    PREFAULT_BYTES_MIN as u64,
+                    PREFAULT_BYTES_MAX as u64,
                 ),
             ),
             // Leave room for a larger buffer, because the config can be raised while the broker runs.
@@ -459,6 +459,14 @@ fn describe_source(limit: &MemoryLimit) -> String {
     path.map_or_else(String::new, |path| format!(" (by {})", path.display()))
 }
 
+/// The names of 0.2.0.
+impl MemoryBudget {
+    #[doc(hidden)]
+    pub fn told(&self) -> String {
+        self.summary()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -503,8 +511,8 @@ mod tests {
             REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX
         );
         assert_eq!(budget.share.reply_bytes, REPLY_BYTES_PER_SHARD_MAX);
-        assert_eq!(budget.touched_ahead_bytes, TOUCHED_AHEAD_BYTES_MAX);
-        assert_eq!(budget.share.inflate_window_bytes, INFLATED_BATCH_BYTES_MAX);
+        assert_eq!(budget.touched_ahead_bytes, PREFAULT_BYTES_MAX);
+        assert_eq!(budget.share.inflate_window_bytes, DECOMPRESSED_BATCH_BYTES_MAX);
         assert_eq!(budget.connections, 8_000);
         assert!(sum(&budget) < 24 * GIB);
     }
@@ -569,10 +577,10 @@ mod tests {
         assert!(window_bytes >= DECOMPRESSION_WINDOW_BYTES_MIN, "{window_bytes}");
         let small = MemoryBudget::divide(limit(600 * MIB), demand(2)).unwrap();
         let window_bytes = small.share.inflate_window_bytes;
-        assert!(window_bytes < INFLATED_BATCH_BYTES_MAX, "{window_bytes}");
+        assert!(window_bytes < DECOMPRESSED_BATCH_BYTES_MAX, "{window_bytes}");
         let parts = small.parts();
         let part = parts.iter().find(|(name, _)| *name == "inflating").unwrap();
-        assert!(part.1 >= 2 * INFLATE_WINDOWS_PER_SHARD as u64 * DECOMPRESSION_WINDOW_BYTES_MIN);
+        assert!(part.1 >= 2 * DECOMPRESS_WINDOWS_PER_SHARD as u64 * DECOMPRESSION_WINDOW_BYTES_MIN);
     }
 
     #[test]

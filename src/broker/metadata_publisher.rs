@@ -16,7 +16,7 @@ use corelog_metadata::MetadataImage;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, Message, MetadataApplied};
 
-use super::shard_lanes::ShardQueues;
+use super::shard_queues::ShardQueues;
 
 /// How often the metadata lag of the shards is checked.
 const LAG_WATCH_MS: u64 = 500;
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use corelog_base::metrics::Gauge;
     use corelog_io::answer::answer;
-    use corelog_io::mesh::foreign_lane;
+    use corelog_io::mesh::foreign_queue;
     use corelog_io::simulation::run_alone;
     use corelog_metadata::ClusterId;
 
@@ -150,7 +150,7 @@ mod tests {
     fn a_stalled_shard_shows_in_the_lag_metric_and_does_not_block_replies_forever() {
         run_alone(async |_| {
             let image = || Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
-            let (queue, _never_read) = foreign_lane(4);
+            let (queue, _never_read) = foreign_queue(4);
             let metrics = MetricsRegistry::new(1);
             let publisher =
                 MetadataPublisher::start(image(), ShardQueues::new(vec![queue]), metrics.clone());

@@ -21,7 +21,7 @@ use corelog_io::boot;
 use corelog_io::clock::Clock;
 use corelog_io::descriptors::DescriptorShare;
 use corelog_io::executor::{self, Core, ExecutorThread};
-use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
+use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_queue};
 use corelog_io::net::{self, BoundListener, NetError};
 use corelog_metadata::quota::Budgets;
 use corelog_metadata::{DirectoryId, Loss, MetadataImage, Registration};
@@ -38,10 +38,10 @@ use corelog_tiering::Store;
 
 use super::controller_executor::{ControllerExecutor, ControllerInputs};
 use super::log_start::LogStart;
-use super::node_life::{NodeLifecycle, Service, StartedShards};
+use super::node_lifecycle::{NodeLifecycle, Service, StartedShards};
 use super::recovery::{Progress, RecoveredAll};
 use super::shard_executor::{self, ShardInputs};
-use super::shard_lanes::ShardQueues;
+use super::shard_queues::ShardQueues;
 use super::{StartError, StopError, disk_probe, initial_users};
 
 /// The capacity of a shard's command queue: the metadata updates, one preview, and one command each for start, leadership transfer, stop and exit.
@@ -169,7 +169,7 @@ impl JoiningNode {
             .iter()
             .any(|it| it.port() == 0)
             .then_some(bound);
-        let (commands, commanded) = foreign_lane(CONTROLLER_COMMANDS_MAX);
+        let (commands, commanded) = foreign_queue(CONTROLLER_COMMANDS_MAX);
         let inputs = ControllerInputs {
             controller,
             log,
@@ -248,7 +248,7 @@ impl JoiningNode {
         }
         let initial_users = initial_users::read(config, &image)?;
         initial_users::admit(&initial_users, &self.connection_rules, &image);
-        let (asks_to_stop, stop) = foreign_lane(1);
+        let (asks_to_stop, stop) = foreign_queue(1);
         let mut node = Node {
             addresses: Vec::new(),
             log_dirs: None,
@@ -371,16 +371,16 @@ impl Node {
         let mut queues = Vec::with_capacity(threads);
         let mut all_ended = Vec::with_capacity(threads);
         let mut streams = Vec::with_capacity(threads);
-        let per_shard = mesh::seats(threads)
+        let per_shard = mesh::pending_ends(threads)
             .into_iter()
             .zip(partitions)
             .zip(&parts.shard_cores);
         for (index, ((mesh_end, partitions), core)) in per_shard.enumerate() {
             let (ended, has_ended) = answer();
             all_ended.push(has_ended);
-            let (queue, from_outside) = foreign_lane(FOREIGN_MESSAGES_MAX);
+            let (queue, from_outside) = foreign_queue(FOREIGN_MESSAGES_MAX);
             queues.push(queue);
-            let (passed_on, peer_streams) = foreign_lane(MEMBERS_MAX);
+            let (passed_on, peer_streams) = foreign_queue(MEMBERS_MAX);
             streams.push(passed_on);
             let inputs = ShardInputs {
                 shard: ShardId(index as u16),
@@ -450,7 +450,7 @@ fn by_owner(
         let owner = placement::owner_of(partition.partition, shard_count);
         partitions[owner.index()].unopened.push(partition);
     }
-    opening::tell_of_losses(recovered.lost.iter().map(|(_, why)| why));
+    opening::log_lost_replicas(recovered.lost.iter().map(|(_, why)| why));
     for (partition, _) in recovered.lost {
         let owner = placement::owner_of(partition, shard_count);
         partitions[owner.index()].lost.push(partition);

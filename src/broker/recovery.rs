@@ -188,7 +188,7 @@ fn open<'a>(
             found.lost.push((*partition, error));
             Ok(None)
         }
-        Err(error) if error.leaves_the_rest_sound() => leave_unopened(error.to_string().into()),
+        Err(error) if error.allows_startup() => leave_unopened(error.to_string().into()),
         Err(source) => {
             let error = RecoverAllError::Partition {
                 topic: topic.name.to_string(),

@@ -22,7 +22,7 @@ use corelog_io::clock::Clock;
 use corelog_io::descriptors::DescriptorShare;
 use corelog_io::disk::{LogFile, OpenMode};
 use corelog_io::fs;
-use corelog_io::mesh::{ForeignReceiver, ForeignSender, MeshSeat};
+use corelog_io::mesh::{ForeignReceiver, ForeignSender, PendingMeshEnd};
 use corelog_io::net::BoundListener;
 use corelog_io::{blocking, executor};
 use corelog_metadata::MetadataImage;
@@ -47,7 +47,7 @@ use corelog_storage::journal::rings::PreparedRing;
 pub struct ShardInputs {
     pub shard: ShardId,
     pub shard_count: u16,
-    pub mesh: MeshSeat<Message>,
+    pub mesh: PendingMeshEnd<Message>,
     pub from_outside: ForeignReceiver<Message>,
     pub commands: ForeignSender<ControllerCommand>,
     pub peer_streams: ForeignReceiver<ShardStream>,

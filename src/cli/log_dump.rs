@@ -10,7 +10,7 @@ use corelog_base::model::limits::INDEX_FILE_BYTES_MAX;
 use corelog_base::model::{FilePosition, Offset, TransactionOutcome};
 use corelog_base::record::marker;
 use corelog_base::record::records::{Record, RecordReader};
-use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader, TimestampType};
 use corelog_io::atomic_file;
 use corelog_io::file_error::FileError;
 use corelog_storage::directory::partition_files::PartitionFiles;
@@ -466,7 +466,7 @@ impl<'a> BatchLine<'a> {
 
 /// Reads records until the end of the batch or the first error, and returns that error.
 fn read_records(batch: &[u8], records: &mut Vec<RecordLine>) -> Option<String> {
-    let mut reader = match RecordReader::new(batch, InflateBounds::WIDEST) {
+    let mut reader = match RecordReader::new(batch, DecompressionLimits::WIDEST) {
         Ok(reader) => reader,
         Err(error) => return Some(error.to_string()),
     };

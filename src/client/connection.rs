@@ -17,7 +17,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use corelog_base::protocol::shape;
 
 use super::error::{ClientError, ErrorCode};
-use super::response_shapes::spoken;
+use super::response_shapes::supported_api;
 use super::security::{Security, SecurityFailure};
 use super::wait::{POLL_INTERVAL, Wait};
 pub use nonblocking::NonblockingConnection;
@@ -45,9 +45,9 @@ pub struct ClientOptions {
 
 /// The version range that a broker supports for each API key.
 #[derive(Clone, Debug, Default)]
-pub struct ServedVersions(HashMap<i16, (i16, i16)>);
+pub struct SupportedVersions(HashMap<i16, (i16, i16)>);
 
-impl ServedVersions {
+impl SupportedVersions {
     /// Returns the highest version that both the client and the broker support.
     pub fn choose(
         &self,
@@ -79,7 +79,7 @@ pub struct Connection {
     early_responses: VecDeque<Vec<u8>>,
     address: String,
     options: ClientOptions,
-    versions: ServedVersions,
+    versions: SupportedVersions,
     next_correlation_id: i32,
     traffic: Traffic,
     wait: Wait,
@@ -131,12 +131,12 @@ impl Connection {
             wait: wait.clone(),
             address: address.to_owned(),
             options: *options,
-            versions: ServedVersions::default(),
+            versions: SupportedVersions::default(),
             next_correlation_id: 0,
             traffic: Traffic::default(),
         };
         let request = ApiVersionsRequest::default();
-        let version = spoken(ApiKey::ApiVersions).max;
+        let version = supported_api(ApiKey::ApiVersions).max;
         connection.set_timeout(options.greeting_timeout)?;
         connection.shake_hands()?;
         let sent = connection.send_version(&request, version)?;
@@ -147,7 +147,7 @@ impl Connection {
             .api_keys
             .iter()
             .map(|api| (api.api_key, (api.min_version, api.max_version)));
-        connection.versions = ServedVersions(ranges.collect());
+        connection.versions = SupportedVersions(ranges.collect());
         connection.log_in()?;
         Ok(connection)
     }
@@ -184,7 +184,7 @@ impl Connection {
         &self.address
     }
 
-    pub fn versions(&self) -> &ServedVersions {
+    pub fn versions(&self) -> &SupportedVersions {
         &self.versions
     }
 
@@ -206,7 +206,7 @@ impl Connection {
         min: i16,
         max: i16,
     ) -> Result<R::Response, ClientError> {
-        let api = spoken(api_of::<R>());
+        let api = supported_api(api_of::<R>());
         let (min, max) = (min.max(api.min), max.min(api.max));
         let version = self.versions.choose(&self.address, api.key, min, max)?;
         let sent = self.send_version(request, version)?;
@@ -229,7 +229,7 @@ impl Connection {
         &mut self,
         request: &R,
     ) -> Result<(i16, Bytes), ClientError> {
-        let api = spoken(api_of::<R>());
+        let api = supported_api(api_of::<R>());
         let version = self
             .versions
             .choose(&self.address, api.key, api.min, api.max)?;
@@ -252,7 +252,7 @@ impl Connection {
 
     /// Sends `request` in the highest version that both sides support, without waiting for the response.
     pub fn send<R: Request>(&mut self, request: &R) -> Result<Sent, ClientError> {
-        let api = spoken(api_of::<R>());
+        let api = supported_api(api_of::<R>());
         let version = self
             .versions
             .choose(&self.address, api.key, api.min, api.max)?;
@@ -301,7 +301,7 @@ impl Connection {
 
     /// Checks the header of a response and the shape of its body.
     fn checked_body(&self, key: ApiKey, sent: Sent, mut body: Bytes) -> Result<Bytes, ClientError> {
-        let api = spoken(key);
+        let api = supported_api(key);
         let header_version = api.key.response_header_version(sent.version);
         let correlation_id = body
             .get(..4)

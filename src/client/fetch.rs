@@ -12,7 +12,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId, FetchRequest};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_base::record::records::{Record, RecordReader};
-use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader, TimestampType};
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
@@ -291,7 +291,7 @@ impl Fetched {
         let mut rest: &[u8] = &self.records;
         while let Some(batch) = whole_batch(rest).map_err(&unreadable)? {
             rest = &rest[batch.len()..];
-            let mut reader = RecordReader::new(batch, InflateBounds::WIDEST)
+            let mut reader = RecordReader::new(batch, DecompressionLimits::WIDEST)
                 .map_err(|error| unreadable(error.to_string()))?;
             let header = *reader.header();
             if !header.crc_fits(batch) {

@@ -20,7 +20,7 @@ use super::error::{ClientError, ErrorCode};
 use super::groups::{Committer, group_id};
 use super::metadata::text;
 use super::range_assignor::Subscriber;
-use super::response_shapes::spoken;
+use super::response_shapes::supported_api;
 
 #[derive(Clone, Debug)]
 pub struct MemberSettings {
@@ -176,7 +176,7 @@ impl GroupMember {
     }
 
     fn version(&self, coordinator: &Connection, key: ApiKey) -> Result<i16, ClientError> {
-        let api = spoken(key);
+        let api = supported_api(key);
         let max = match self.settings.versions {
             Versions::Newest => api.max,
             // Version 3 reports a member's error only in a list.

@@ -29,7 +29,7 @@ use super::connection::Connection;
 use super::consumer_protocol::{PROTOCOL_TYPE, decode_assignment};
 use super::error::{ClientError, ErrorCode};
 use super::metadata::{Broker, TopicPartition, by_topic, text, topic_name};
-use super::response_shapes::spoken;
+use super::response_shapes::supported_api;
 
 /// The state that DescribeGroups up to version 5 reports for a group that does not exist.
 const STATE_DEAD: &str = "Dead";
@@ -193,7 +193,7 @@ impl Cluster {
     }
 
     fn coordinator_speaks(&mut self, group: &str, key: ApiKey) -> Result<bool, ClientError> {
-        let api = spoken(key);
+        let api = supported_api(key);
         self.ask_coordinator(group, |broker| {
             let chosen = broker
                 .versions()

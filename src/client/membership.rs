@@ -27,7 +27,7 @@ const REJOIN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether the member's assignment is still valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum AssignmentStatus {
     Holds,
     /// The group is rebalancing or has removed this member. The caller should commit the processed records and then rejoin.
     MustRejoin,
@@ -120,12 +120,12 @@ impl Membership {
     }
 
     /// Sends a heartbeat if one is due, and returns whether the assignment is still valid.
-    pub fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<Standing, ClientError> {
+    pub fn heartbeat(&mut self, cluster: &mut Cluster) -> Result<AssignmentStatus, ClientError> {
         if Instant::now() < self.heartbeat_at {
-            return Ok(Standing::Holds);
+            return Ok(AssignmentStatus::Holds);
         }
         if self.member.identity().is_none() {
-            return Ok(Standing::MustRejoin);
+            return Ok(AssignmentStatus::MustRejoin);
         }
         let beat = cluster.until_ready(|cluster| {
             let coordinator = cluster.coordinator(self.group())?;
@@ -141,10 +141,10 @@ impl Membership {
         &mut self,
         cluster: &mut Cluster,
         offsets: &BTreeMap<TopicPartition, Offset>,
-    ) -> Result<Standing, ClientError> {
+    ) -> Result<AssignmentStatus, ClientError> {
         // An empty group would accept a commit without a member id, and so undo what an operator has set.
         match self.member.identity() {
-            None => Ok(Standing::MustRejoin),
+            None => Ok(AssignmentStatus::MustRejoin),
             Some(committer) => {
                 let committed = cluster.commit(self.group(), committer, offsets);
                 self.standing(committed)
@@ -152,10 +152,10 @@ impl Membership {
         }
     }
 
-    fn standing(&mut self, answer: Result<(), ClientError>) -> Result<Standing, ClientError> {
+    fn standing(&mut self, answer: Result<(), ClientError>) -> Result<AssignmentStatus, ClientError> {
         match answer {
-            Ok(()) => Ok(Standing::Holds),
-            Err(error) if self.member.must_rejoin_after(&error) => Ok(Standing::MustRejoin),
+            Ok(()) => Ok(AssignmentStatus::Holds),
+            Err(error) if self.member.must_rejoin_after(&error) => Ok(AssignmentStatus::MustRejoin),
             Err(error) => Err(error),
         }
     }

@@ -34,7 +34,7 @@ impl Outage {
 
     /// Prepares a retry after `error`: backs off, and then reconnects or clears the cached routes. Returns the error if it is not retriable or
     /// the time limit has passed. Calls `report` at most once per outage.
-    pub fn bear(
+    pub fn prepare_retry(
         &mut self,
         cluster: &mut Cluster,
         error: ClientError,
@@ -70,5 +70,18 @@ impl Outage {
     pub fn end(&mut self) -> bool {
         self.since = None;
         std::mem::take(&mut self.is_reported)
+    }
+}
+
+/// The names of 0.2.0.
+impl Outage {
+    #[doc(hidden)]
+    pub fn bear(
+        &mut self,
+        cluster: &mut Cluster,
+        error: ClientError,
+        report: impl FnOnce(&ClientError),
+    ) -> Result<(), ClientError> {
+        self.prepare_retry(cluster, error, report)
     }
 }

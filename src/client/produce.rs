@@ -168,7 +168,7 @@ impl Cluster {
                 delayed = Some(delivery.retriable(error)?);
             }
             if let Some(error) = delayed {
-                outage.bear(self, error, &mut report)?;
+                outage.prepare_retry(self, error, &mut report)?;
             }
         }
         Ok(())

@@ -8,7 +8,7 @@ use kafka_protocol::messages::ApiKey;
 use corelog_base::protocol::field::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SpokenApi {
+pub struct SupportedApi {
     pub key: ApiKey,
     pub min: i16,
     pub max: i16,
@@ -18,7 +18,7 @@ pub struct SpokenApi {
 }
 
 /// In the order of the keys. After a change, run `scripts/generate-message-shapes`.
-pub const SPOKEN: &[SpokenApi] = &[
+pub const SUPPORTED_APIS: &[SupportedApi] = &[
     api(ApiKey::Produce, 3, 12),
     api(ApiKey::Fetch, 4, 12),
     api(ApiKey::ListOffsets, 1, 10),
@@ -79,11 +79,11 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DeleteShareGroupOffsets, 0, 0),
 ];
 
-const RESPONSE_SHAPES: &[SpokenApi] = include!("response_shapes.in");
+const RESPONSE_SHAPES: &[SupportedApi] = include!("response_shapes.in");
 
 /// A generated row, which covers all of Kafka's versions.
-const fn shape(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> SpokenApi {
-    SpokenApi {
+const fn shape(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> SupportedApi {
+    SupportedApi {
         key,
         min: 0,
         max: i16::MAX,
@@ -92,7 +92,7 @@ const fn shape(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> Sp
     }
 }
 
-const fn api(key: ApiKey, min: i16, max: i16) -> SpokenApi {
+const fn api(key: ApiKey, min: i16, max: i16) -> SupportedApi {
     let mut index = 0;
     while RESPONSE_SHAPES[index].key as i16 != key as i16 {
         index += 1;
@@ -101,7 +101,7 @@ const fn api(key: ApiKey, min: i16, max: i16) -> SpokenApi {
             "run scripts/generate-message-shapes"
         );
     }
-    SpokenApi {
+    SupportedApi {
         min,
         max,
         ..RESPONSE_SHAPES[index]
@@ -109,8 +109,8 @@ const fn api(key: ApiKey, min: i16, max: i16) -> SpokenApi {
 }
 
 /// Panics if the client does not support the API.
-pub fn spoken(key: ApiKey) -> &'static SpokenApi {
-    SPOKEN
+pub fn supported_api(key: ApiKey) -> &'static SupportedApi {
+    SUPPORTED_APIS
         .iter()
         .find(|api| api.key == key)
         .unwrap_or_else(|| panic!("the client sends {key:?} but has no response shape for it"))

@@ -19,7 +19,7 @@ use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
-use corelog_metadata::{ClusterId, MetadataImage, Seat};
+use corelog_metadata::{ClusterId, MetadataImage, QuorumRole};
 use corelog_peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
 /// How long an answer or a refusal stays valid. A node that could form a cluster alone also waits this long for a refusal.
@@ -255,7 +255,7 @@ impl Admission {
         founded(
             &MetadataImage::new(ClusterId::random()),
             voters().map(|voter| voter.levels.initial_level()).min()?,
-            voters().map(|voter| voter.as_member(Seat::Voter)),
+            voters().map(|voter| voter.as_member(QuorumRole::Voter)),
         )
         .ok()
     }

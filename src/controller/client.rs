@@ -6,7 +6,7 @@ use crate::{ControllerCommand, Reply};
 use corelog_io::answer::answer;
 use corelog_io::executor;
 use corelog_io::mesh::ForeignSendError;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// Enqueues a command for the controller's thread.
 type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>>;
@@ -16,7 +16,7 @@ type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerC
 pub struct ControllerClient {
     send: Rc<Send>,
     /// Makes callers send in FIFO order when the queue is full.
-    turns: Rc<Turns>,
+    fifo_lock: Rc<FifoLock>,
 }
 
 /// The controller no longer accepts commands, or dropped this command, because the broker is stopping.
@@ -31,7 +31,7 @@ impl ControllerClient {
     ) -> Self {
         Self {
             send: Rc::new(send),
-            turns: Rc::default(),
+            fifo_lock: Rc::default(),
         }
     }
 
@@ -42,7 +42,7 @@ impl ControllerClient {
     ) -> Result<T, ControllerGone> {
         let (replier, answer) = answer();
         let mut command = make(Box::new(move |value| replier.send(value)));
-        let turn = self.turns.take().await.ok_or(ControllerGone)?;
+        let turn = self.fifo_lock.take().await.ok_or(ControllerGone)?;
         loop {
             match (self.send)(command) {
                 Ok(()) => break,
@@ -60,7 +60,7 @@ impl ControllerClient {
 mod tests {
     use super::*;
     use corelog_base::model::ProducerId;
-    use corelog_io::mesh::foreign_lane;
+    use corelog_io::mesh::foreign_queue;
     use futures_lite::future::block_on;
     use std::thread;
 
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_command_waits_while_the_queue_is_full() {
         executor::block_on(async {
-            let (sender, mut receiver) = foreign_lane(1);
+            let (sender, mut receiver) = foreign_queue(1);
             let client = ControllerClient::new(move |command| sender.try_send(command));
             let asked: Vec<_> = (0..3)
                 .map(|_| {

@@ -14,7 +14,7 @@ use corelog_base::model::{
 };
 use corelog_metadata::store_identity::StoreIdentity;
 use corelog_metadata::{
-    Acl, AclFilter, DirectoryId, LogDirReport, MetadataImage, Petition, QuotaEntity, Registration,
+    Acl, AclFilter, DirectoryId, LogDirReport, MetadataImage, PartitionRequest, QuotaEntity, Registration,
     RemotePointer, RemoteRequest, Topic,
 };
 
@@ -62,7 +62,7 @@ pub enum ControllerCommand {
     /// Partition changes that this broker's replicas request, like Kafka's AlterPartition, with at most one per partition. The reply
     /// carries no result: it only tells the replicas to check the metadata again.
     Petitions {
-        petitions: Vec<Petition>,
+        petitions: Vec<PartitionRequest>,
         reply: Reply<()>,
     },
     /// Commits of remote logs, and finished deletions. The reply carries no result: the sender reads that from the metadata.

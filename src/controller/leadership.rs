@@ -15,8 +15,8 @@ use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
-use corelog_peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
+use corelog_metadata::{BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, Registration, QuorumRole};
+use corelog_peer::{HeartbeatAck, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
 /// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
 /// new partitions.
@@ -74,7 +74,7 @@ impl Leadership {
         (self.listening_since, self.witnesses) = (now, None);
     }
 
-    pub fn on_heard(&mut self, by: NodeId, heard: &Heard, now: Monotonic) {
+    pub fn on_heard(&mut self, by: NodeId, heard: &HeartbeatAck, now: Monotonic) {
         if heard.term == self.term
             && !heard.silences_ms.is_empty()
             && let Some(witnesses) = &mut self.witnesses
@@ -214,10 +214,10 @@ impl Leadership {
         }
         let mut learners = nodes
             .members()
-            .filter(|it| it.seat == Seat::Learner && it.may_vote);
+            .filter(|it| it.seat == QuorumRole::Learner && it.may_vote);
         let caught_up = learners.find(|it| progress_of(it, quorum, contacts, now).is_following);
         let promoted = caught_up.map(|it| Member {
-            seat: Seat::Voter,
+            seat: QuorumRole::Voter,
             ..it.clone()
         });
         let mut reachable = contacts
@@ -287,8 +287,8 @@ pub(super) fn member_for(new: &Identity, nodes: &Nodes) -> Result<Member, Refusa
                 address: known.address.clone(),
             });
         }
-        Some(known) if known.seat != Seat::Observer => Seat::Learner,
-        Some(_) | None => Seat::Observer,
+        Some(known) if known.seat != QuorumRole::Observer => QuorumRole::Learner,
+        Some(_) | None => QuorumRole::Observer,
     });
     nodes
         .check_room(&member)

@@ -11,7 +11,7 @@ use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::{ImageVersion, Nodes};
-use corelog_peer::Heard;
+use corelog_peer::HeartbeatAck;
 
 /// The length of a lease as a percentage of the session timeout. The remainder allows for clock drift.
 const LEASE_PERCENT: u64 = 90;
@@ -45,7 +45,7 @@ impl Lease {
         std::mem::take(&mut self.grant).until
     }
 
-    pub fn on_heard(&mut self, by: NodeId, heard: &Heard, nodes: &Nodes, now: Monotonic) {
+    pub fn on_heard(&mut self, by: NodeId, heard: &HeartbeatAck, nodes: &Nodes, now: Monotonic) {
         let sent = match Planted::LeaseFromAnswer.is_here() {
             true => now,
             false => now.min(Monotonic::ZERO + Duration::from_nanos(heard.sent_ns)),
@@ -85,7 +85,7 @@ mod tests {
         let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
         let mut lease = Lease::default();
         let mut hear = |by, term, last_entry| {
-            let heard = Heard {
+            let heard = HeartbeatAck {
                 incarnation: 0,
                 sent_ns: at(100).as_ns(),
                 term,
@@ -106,7 +106,7 @@ mod tests {
         let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
         let hear = |lease: &mut Lease, sent_ms| {
             for by in [1, 2] {
-                let heard = Heard {
+                let heard = HeartbeatAck {
                     incarnation: 0,
                     sent_ns: at(sent_ms).as_ns(),
                     term: 1,

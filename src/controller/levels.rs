@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::contacts::PRESENCE;
     use corelog_base::model::BrokerEpoch;
-    use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, Registration, Seat};
+    use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, Registration, QuorumRole};
     use corelog_peer::Heartbeat;
 
     const OLD: LevelSupport = LevelSupport::UNANNOUNCED;
@@ -139,7 +139,7 @@ mod tests {
             let mut records = vec![NodeRecord::FeatureLevelFinalized(1)];
             records.extend(
                 [1, 2, 3]
-                    .map(|node| NodeRecord::MemberSet(process(node, OLD).as_member(Seat::Voter))),
+                    .map(|node| NodeRecord::MemberSet(process(node, OLD).as_member(QuorumRole::Voter))),
             );
             records.extend([1, 2].map(|node| {
                 NodeRecord::BrokerRegistered(Registration::example(NodeId(node), None))

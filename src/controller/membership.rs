@@ -14,7 +14,7 @@ use super::leader_news::LeaderNews;
 use super::leadership::Leadership;
 use super::lease::Lease;
 use super::levels::Announcements;
-use super::log::{CHANGE_BYTES_MAX, Life, Save, SaveFailure};
+use super::log::{CHANGE_BYTES_MAX, LifecycleState, Save, SaveFailure};
 use super::plan::Basis;
 use super::quorum::{Quorum, QuorumEvent};
 use super::requests::Requests;
@@ -24,7 +24,7 @@ use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
 use corelog_peer::{
-    Heard, Heartbeat, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage,
+    HeartbeatAck, Heartbeat, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage,
     Refusal,
 };
 
@@ -46,7 +46,7 @@ pub(super) struct Membership {
     /// Raft is suspended until this time. Set when a sole voter starts or a save fails, and cleared by the next successful save.
     suspended_until: Option<Monotonic>,
     /// The data directory is an outdated copy. The node exits once its new directory id is saved.
-    is_older_copy: bool,
+    has_outdated_directory: bool,
 }
 
 impl Membership {
@@ -73,7 +73,7 @@ impl Membership {
             lease: Lease::default(),
             ticked_at: now,
             suspended_until: listens.then_some(now + ANSWER_TIME),
-            is_older_copy: false,
+            has_outdated_directory: false,
         })
     }
 
@@ -119,7 +119,7 @@ impl Membership {
         Some((self.leadership.as_mut()?.healer(), self.basis.image.nodes()))
     }
 
-    pub fn set_life(&mut self, life: Life, epoch: BrokerEpoch) {
+    pub fn set_lifecycle_state(&mut self, life: LifecycleState, epoch: BrokerEpoch) {
         let state = self.quorum.state_mut();
         (state.life, state.epoch) = (life, epoch);
     }
@@ -162,7 +162,7 @@ impl Membership {
         heartbeat: Heartbeat,
         contacts: &Contacts,
         now: Monotonic,
-    ) -> Heard {
+    ) -> HeartbeatAck {
         let is_to_leader = self.quorum.leader() == Some(from.directory.raft_id());
         let silences = contacts.iter().filter(|_| is_to_leader).filter_map(|it| {
             Some((
@@ -170,7 +170,7 @@ impl Membership {
                 now.since(it.heartbeat?.1).as_millis() as u64,
             ))
         });
-        Heard {
+        HeartbeatAck {
             incarnation: from.incarnation,
             sent_ns: heartbeat.sent_ns,
             term: self.quorum.saved().term,
@@ -181,7 +181,7 @@ impl Membership {
         }
     }
 
-    pub fn on_heard(&mut self, by: &Identity, heard: &Heard, now: Monotonic) {
+    pub fn on_heard(&mut self, by: &Identity, heard: &HeartbeatAck, now: Monotonic) {
         let nodes = self.basis.image.nodes();
         if nodes
             .member(by.node)
@@ -212,7 +212,7 @@ impl Membership {
         message: RaftMessage,
         now: Monotonic,
     ) -> Result<(), Refusal> {
-        if self.is_suspended(now) || self.is_older_copy {
+        if self.is_suspended(now) || self.has_outdated_directory {
             return Ok(());
         }
         self.quorum.receive(from.directory, message)
@@ -245,8 +245,8 @@ impl Membership {
         if self.quorum.is_only_voter() {
             return Err(ControllerError::OlderCopyOfOnlyVoter);
         }
-        if !self.is_older_copy {
-            (self.is_older_copy, self.quorum.state_mut().directory) = (true, DirectoryId::random());
+        if !self.has_outdated_directory {
+            (self.has_outdated_directory, self.quorum.state_mut().directory) = (true, DirectoryId::random());
         }
         Ok(())
     }
@@ -268,7 +268,7 @@ impl Membership {
             is_lasting,
             saved,
         } = failure;
-        if self.is_older_copy || is_lasting && self.nodes().members().count() > 1 {
+        if self.has_outdated_directory || is_lasting && self.nodes().members().count() > 1 {
             return Err(error.into());
         }
         if self.suspended_until.is_none() {
@@ -291,7 +291,7 @@ impl Membership {
     pub fn tick(&mut self, now: Monotonic) {
         self.note_pause(now);
         self.ticked_at = now;
-        if !self.is_suspended(now) && !self.is_older_copy {
+        if !self.is_suspended(now) && !self.has_outdated_directory {
             self.quorum.tick();
         }
     }
@@ -336,7 +336,7 @@ impl Membership {
             }
         }
         actions.extend(self.requests.take_done().into_iter().map(Action::Reply));
-        if self.is_older_copy && self.quorum.is_state_saved() {
+        if self.has_outdated_directory && self.quorum.is_state_saved() {
             return Err(ControllerError::OlderCopy);
         }
         Ok(())

@@ -20,7 +20,7 @@ use super::plan::{Basis, Planner};
 use super::quorum::Quorum;
 use corelog_io::clock::Monotonic;
 use corelog_io::random;
-use corelog_metadata::{ImageVersion, MetadataImage, Petition, RemoteRequest};
+use corelog_metadata::{ImageVersion, MetadataImage, PartitionRequest, RemoteRequest};
 use corelog_peer::Proposal;
 
 /// A command fails with REQUEST_TIMED_OUT after waiting this long, unless another command succeeded during that time.
@@ -88,7 +88,7 @@ impl Requests {
 
     /// Queues partition changes ahead of all commands that have not started, because producers wait for them. The requests of all shards
     /// are merged into one change.
-    fn push_partition_requests(&mut self, mut more: Vec<Petition>, also: Reply<()>, now: Monotonic) {
+    fn push_partition_requests(&mut self, mut more: Vec<PartitionRequest>, also: Reply<()>, now: Monotonic) {
         let place = usize::from(!matches!(self.step, Step::New));
         if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
             self.queue.get_mut(place)

@@ -13,7 +13,7 @@ use super::disk_health::{DiskMonitor, relay_image};
 use super::error::ControllerError;
 use super::leadership::member_for;
 use super::levels::refusal_of;
-use super::log::{Life, NodeState, Save, SaveFailure};
+use super::log::{LifecycleState, NodeState, Save, SaveFailure};
 use super::membership::Membership;
 use super::quorum::{Quorum, TICK, check_snapshot};
 use super::view::{ClusterView, ClusterWatch};
@@ -21,7 +21,7 @@ use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::model::BrokerEpoch;
 use corelog_io::clock::Monotonic;
 use corelog_io::random;
-use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, Seat};
+use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, QuorumRole};
 use corelog_peer::{
     Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
 };
@@ -148,16 +148,16 @@ impl Controller {
         self.me.epoch = Some(epoch);
     }
 
-    /// Sets the broker's lifecycle state. `is_life_settled` returns true once the save has succeeded or failed.
-    pub fn set_life(&mut self, life: Life) {
+    /// Sets the broker's lifecycle state. `is_lifecycle_state_settled` returns true once the save has succeeded or failed.
+    pub fn set_lifecycle_state(&mut self, life: LifecycleState) {
         if let Stage::Member(membership) = &mut self.stage
             && let Some(epoch) = self.me.epoch
         {
-            membership.set_life(life, epoch);
+            membership.set_lifecycle_state(life, epoch);
         }
     }
 
-    pub fn is_life_settled(&self) -> bool {
+    pub fn is_lifecycle_state_settled(&self) -> bool {
         self.quorum().is_none_or(Quorum::is_state_saved)
     }
 
@@ -333,7 +333,7 @@ impl Controller {
         if image
             .as_ref()
             .and_then(|it| it.nodes().broker(from.node))
-            .is_some_and(|it| from.is_older_copy(it))
+            .is_some_and(|it| from.has_outdated_directory(it))
         {
             return Err(Refusal::OlderCopy(from.node));
         }
@@ -526,7 +526,7 @@ impl Controller {
                 membership
                     .nodes()
                     .members()
-                    .filter(|member| can_rise || member.seat == Seat::Voter)
+                    .filter(|member| can_rise || member.seat == QuorumRole::Voter)
                     .filter(|it| it.directory != self.me.directory)
                     .map(|it| it.address.clone()),
             );
@@ -579,6 +579,19 @@ impl Controller {
 
     fn quorum(&self) -> Option<&Quorum> {
         self.membership().map(Membership::quorum)
+    }
+}
+
+/// The names of 0.2.0.
+impl Controller {
+    #[doc(hidden)]
+    pub fn set_life(&mut self, life: LifecycleState) {
+        self.set_lifecycle_state(life)
+    }
+
+    #[doc(hidden)]
+    pub fn is_life_settled(&self) -> bool {
+        self.is_lifecycle_state_settled()
     }
 }
 

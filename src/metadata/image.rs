@@ -11,7 +11,7 @@ use super::group_configs::GroupConfigs;
 use super::level::ClusterLevel;
 use super::nodes::{NodeRecord, Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
-use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
+use super::record::{AssignmentRecord, ReplicationRecord, MetadataRecord, PartitionRecord};
 use super::remote::{RemoteRecord, RemoteTable};
 use super::replica_counts::ReplicaCounts;
 use super::scram_credentials::ScramCredentials;
@@ -367,7 +367,7 @@ impl MetadataImage {
                 copies,
             } => {
                 let it = self.partition_mut(*topic_id, *index)?;
-                CopiesRecord {
+                ReplicationRecord {
                     elr: it.elr,
                     last_known: it.last_known,
                     candidates: it.candidates,

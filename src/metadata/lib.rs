@@ -24,7 +24,7 @@ mod member;
 mod nodes;
 mod partition;
 mod partitions;
-mod petition;
+mod partition_request;
 #[doc(hidden)]
 pub mod placement;
 pub mod quota;
@@ -55,14 +55,14 @@ pub use level::{ClusterLevel, LevelSupport};
 pub use log_bounds::LogBounds;
 #[doc(hidden)]
 pub use log_dirs::{LogDirReport, ReportedLogDir};
-pub use member::{DirectoryId, Member, Seat};
+pub use member::{DirectoryId, Member, QuorumRole};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};
 pub use partitions::Partitions;
-pub use petition::{IsrChange, Petition, Wish};
+pub use partition_request::{IsrChange, PartitionRequest, RequestedChange};
 pub use reassignment::AssignmentHistory;
 pub use record::{
-    AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION,
+    AssignmentRecord, ReplicationRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION,
     RecordError, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};

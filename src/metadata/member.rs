@@ -50,19 +50,19 @@ pub struct Member {
     /// Whether `process.roles` includes `controller`.
     pub may_vote: bool,
     /// The node's role in the Raft quorum.
-    pub seat: Seat,
+    pub seat: QuorumRole,
 }
 
 /// A node's role in the Raft quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum Seat {
+pub enum QuorumRole {
     Voter,
     /// The node was a voter with another directory id. It becomes a voter again when it has caught up.
     Learner,
     Observer,
 }
 
-impl Seat {
+impl QuorumRole {
     pub fn name(self) -> &'static str {
         match self {
             Self::Voter => "voter",

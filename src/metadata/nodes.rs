@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::fault::BrokerFault;
 use super::level::ClusterLevel;
 use super::log_dirs::LogDirReport;
-use super::member::{Member, Seat};
+use super::member::{Member, QuorumRole};
 use super::partition::Loss;
 use super::record::MetadataRecord;
 use super::registration::Registration;
@@ -77,7 +77,7 @@ impl Nodes {
                     node,
                     directory: broker.directory,
                     address: broker.listeners[0].1.clone(),
-                    seat: Seat::Voter,
+                    seat: QuorumRole::Voter,
                     may_vote: true,
                 },
             );
@@ -109,7 +109,7 @@ impl Nodes {
     }
 
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members().filter(|it| it.seat == Seat::Voter)
+        self.members().filter(|it| it.seat == QuorumRole::Voter)
     }
 
     pub fn broker(&self, node: NodeId) -> Option<&Registration> {

@@ -128,7 +128,7 @@ impl Partition {
     }
 
     /// Whether the replica on `node` is in the ISR or the ELR, and so has all committed records.
-    pub fn is_electable(&self, node: NodeId) -> bool {
+    pub fn is_eligible(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
 
@@ -136,13 +136,13 @@ impl Partition {
     pub fn counts_on(&self, node: NodeId, loss: Loss) -> bool {
         match loss {
             Loss::Nothing => false,
-            Loss::Something => self.is_electable(node),
-            Loss::Everything => self.is_electable(node) || self.last_known.contains(&node),
+            Loss::Something => self.is_eligible(node),
+            Loss::Everything => self.is_eligible(node) || self.last_known.contains(&node),
         }
     }
 
     /// The log end that the replica on `node` has reported for the election, if any.
-    pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
+    pub fn reported_log_end(&self, node: NodeId) -> Option<LogEnd> {
         Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }
 
@@ -201,7 +201,7 @@ impl Partition {
 
     /// Demotes the replica on `node` according to `loss`, and ends its leadership. Call [`Self::elect`] afterwards.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
-        let (was_eligible, was_known) = (self.is_electable(node), self.last_known.contains(&node));
+        let (was_eligible, was_known) = (self.is_eligible(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
             self.leader = None;
         } else if loss == Loss::Nothing && Planted::FencedReplicaCounted.is_here() {
@@ -252,7 +252,7 @@ impl Partition {
             && self
                 .last_known
                 .iter()
-                .all(|it| self.told_end(*it).is_some());
+                .all(|it| self.reported_log_end(*it).is_some());
         if is_time && self.needs_witness() {
             let leader = self.last_known[0];
             self.set_verified(leader, false);
@@ -268,7 +268,7 @@ impl Partition {
     /// partition's directories, which leaves all replicas out. An empty log on a new disk proves nothing.
     fn was_never_written(&self, nodes: &Nodes) -> bool {
         self.replicas.iter().all(|&node| {
-            self.told_end(node)
+            self.reported_log_end(node)
                 .is_some_and(|it| it.offset == Offset::ZERO)
                 && nodes
                     .broker(node)
@@ -279,11 +279,11 @@ impl Partition {
     /// The replica with the longest reported log among those that `counts` accepts. The first replica wins a tie.
     fn longest_log(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let replicas = self.replicas.iter().copied().filter(|it| counts(*it));
-        replicas.rev().max_by_key(|it| self.told_end(*it))
+        replicas.rev().max_by_key(|it| self.reported_log_end(*it))
     }
 
     fn elect_with_remaining_log(&mut self, leader: NodeId) {
-        let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
+        let end = self.reported_log_end(leader).map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
         self.set_verified(leader, true);
         self.bounds.limit_compacted_end(end);
@@ -332,5 +332,18 @@ impl Partition {
         self.elr.retain(|it| *it != node);
         self.last_known.retain(|it| *it != node);
         self.candidates.retain(|it| it.node != node);
+    }
+}
+
+/// The names of 0.2.0.
+impl Partition {
+    #[doc(hidden)]
+    pub fn is_electable(&self, node: NodeId) -> bool {
+        self.is_eligible(node)
+    }
+
+    #[doc(hidden)]
+    pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
+        self.reported_log_end(node)
     }
 }

@@ -108,7 +108,7 @@ impl Partition {
     pub fn can_revert_cleanly(&self) -> bool {
         let original = self.original_replicas();
         let mut counted = self.isr.iter().chain(&self.elr).chain(&self.last_known);
-        original.iter().any(|node| self.is_electable(*node))
+        original.iter().any(|node| self.is_eligible(*node))
             || !self.last_known.is_empty() && counted.all(|node| original.contains(node))
     }
 

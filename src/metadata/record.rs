@@ -65,7 +65,7 @@ pub enum MetadataRecord {
     CopiesSet {
         topic_id: u128,
         index: i32,
-        copies: Box<CopiesRecord>,
+        copies: Box<ReplicationRecord>,
     },
     /// Since layout version 3.
     Node(Box<NodeRecord>),
@@ -113,7 +113,7 @@ pub struct PartitionRecord {
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
-pub struct CopiesRecord {
+pub struct ReplicationRecord {
     pub elr: Vec<NodeId>,
     pub last_known: Vec<NodeId>,
     pub candidates: Vec<Candidate>,
@@ -219,14 +219,14 @@ impl MetadataRecord {
     }
 
     fn of_replication(id: TopicPartition, partition: &Partition) -> Option<Self> {
-        let copies = CopiesRecord {
+        let copies = ReplicationRecord {
             elr: partition.elr.clone(),
             last_known: partition.last_known.clone(),
             candidates: partition.candidates.clone(),
             successor: partition.successor,
             log_start: partition.log_start,
         };
-        (copies != CopiesRecord::default()).then(|| Self::CopiesSet {
+        (copies != ReplicationRecord::default()).then(|| Self::CopiesSet {
             topic_id: id.topic.0.as_u128(),
             index: id.partition.0,
             copies: Box::new(copies),

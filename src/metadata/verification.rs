@@ -117,7 +117,7 @@ impl Partition {
             return;
         };
         let awaited = self.awaited_replicas();
-        let has_reported = |node: &NodeId| self.told_end(*node).is_some();
+        let has_reported = |node: &NodeId| self.reported_log_end(*node).is_some();
         if awaited.is_empty() {
             self.set_verified(leader, true);
             if !has_epoch_begun {
@@ -131,7 +131,7 @@ impl Partition {
     /// The partition after its unverified leader has stopped waiting. `None` if the partition has no such leader.
     pub fn after_ending_wait(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.leader.filter(|leader| self.is_unverified(*leader))?;
-        let can_compare = self.told_end(leader).is_some();
+        let can_compare = self.reported_log_end(leader).is_some();
         Some(
             self.changed(|state| {
                 state.elect_longest(|node| node == leader || can_compare);
@@ -154,13 +154,13 @@ impl Partition {
     fn elect_longest(&mut self, counts: impl Fn(NodeId) -> bool) {
         let mut compared = self.replicas.clone();
         compared.retain(|node| counts(*node));
-        let rank = |node: &NodeId| (self.told_end(*node), self.is_electable(*node));
+        let rank = |node: &NodeId| (self.reported_log_end(*node), self.is_eligible(*node));
         // A record may have named a leader that is not a replica.
         let Some(winner) = compared.iter().copied().rev().max_by_key(rank) else {
             return;
         };
-        let end = self.told_end(winner);
-        compared.retain(|node| self.told_end(*node) == end);
+        let end = self.reported_log_end(winner);
+        compared.retain(|node| self.reported_log_end(*node) == end);
         for node in compared {
             self.set_verified(node, true);
         }
@@ -175,7 +175,7 @@ impl Partition {
     pub(super) fn prune_verification(&mut self) {
         let mut kept = std::mem::take(&mut self.verification);
         kept.unverified
-            .retain(|node| self.is_replicated() && self.is_electable(*node));
+            .retain(|node| self.is_replicated() && self.is_eligible(*node));
         kept.witnesses.retain(|node| {
             self.isr.len() <= 1
                 && self.replicas.contains(node)

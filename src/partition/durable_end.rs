@@ -16,24 +16,24 @@ pub struct DurableEnd {
     flush_messages: u64,
     /// The records below this offset count only when they are synced.
     sync_required_end: Offset,
-    confirmed: Offset,
+    durable_offset: Offset,
 }
 
 /// The durable end after a write or a sync has completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Confirmed {
+pub struct DurableProgress {
     pub up_to: Offset,
     /// An fdatasync must run before the remaining written records can be acknowledged.
     pub needs_sync: bool,
 }
 
 impl DurableEnd {
-    pub fn new(flush_messages: u64, confirmed: Offset) -> Self {
+    pub fn new(flush_messages: u64, durable_offset: Offset) -> Self {
         assert!(flush_messages > 0, "flush.messages is at least 1");
         Self {
             flush_messages,
             sync_required_end: Offset::ZERO,
-            confirmed,
+            durable_offset,
         }
     }
 
@@ -51,22 +51,30 @@ impl DurableEnd {
         self.flush_messages == 1 || self.sync_required_end > synced
     }
 
-    pub fn confirmed(&self) -> Offset {
-        self.confirmed
+    pub fn durable_offset(&self) -> Offset {
+        self.durable_offset
     }
 
     /// Advances the durable end, given that the log is written up to `written` and synced up to `synced`.
-    pub fn advance(&mut self, written: Offset, synced: Offset) -> Confirmed {
+    pub fn advance(&mut self, written: Offset, synced: Offset) -> DurableProgress {
         let unsynced_count =
             u64::try_from(written.since(synced)).expect("synced records have been written");
         let needs_sync = unsynced_count >= self.flush_messages
             || unsynced_count > 0 && self.syncs_next_ack(synced);
         let candidate = if needs_sync { synced } else { written };
-        self.confirmed = self.confirmed.max(candidate);
-        Confirmed {
-            up_to: self.confirmed,
+        self.durable_offset = self.durable_offset.max(candidate);
+        DurableProgress {
+            up_to: self.durable_offset,
             needs_sync,
         }
+    }
+}
+
+/// The names of 0.2.0.
+impl DurableEnd {
+    #[doc(hidden)]
+    pub fn confirmed(&self) -> Offset {
+        self.durable_offset()
     }
 }
 
@@ -79,7 +87,7 @@ mod tests {
         let mut durable_end = DurableEnd::new(u64::MAX, Offset(0));
         assert_eq!(
             durable_end.advance(Offset(9), Offset(0)),
-            Confirmed {
+            DurableProgress {
                 up_to: Offset(9),
                 needs_sync: false
             }
@@ -91,7 +99,7 @@ mod tests {
         let mut durable_end = DurableEnd::new(1, Offset(0));
         assert_eq!(
             durable_end.advance(Offset(9), Offset(0)),
-            Confirmed {
+            DurableProgress {
                 up_to: Offset(0),
                 needs_sync: true
             }
@@ -99,7 +107,7 @@ mod tests {
         assert_eq!(durable_end.advance(Offset(12), Offset(9)).up_to, Offset(9));
         assert_eq!(
             durable_end.advance(Offset(12), Offset(12)),
-            Confirmed {
+            DurableProgress {
                 up_to: Offset(12),
                 needs_sync: false
             }
@@ -112,7 +120,7 @@ mod tests {
         assert_eq!(durable_end.advance(Offset(9), Offset(0)).up_to, Offset(9));
         assert_eq!(
             durable_end.advance(Offset(11), Offset(0)),
-            Confirmed {
+            DurableProgress {
                 up_to: Offset(9),
                 needs_sync: true
             }

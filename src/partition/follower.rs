@@ -57,7 +57,7 @@ impl Follower {
     }
 
     /// The follower's high watermark, given that its log is durable up to `durable`. `None` until the leader has accepted the log.
-    pub(super) fn confirmed_of(&self, durable: Offset) -> Option<Offset> {
+    pub(super) fn committed_up_to(&self, durable: Offset) -> Option<Offset> {
         self.leader_high_watermark
             .map(|it| match Planted::FollowerBeyondHighWatermark.is_here() {
                 true => durable,

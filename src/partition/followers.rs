@@ -176,7 +176,7 @@ impl Followers {
     }
 
     /// The in-sync follower with the highest durable end, and that offset. `preferred` wins a tie.
-    pub fn foremost(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
+    pub fn most_advanced(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
         let reported = self.in_sync().filter_map(|it| Some((it.node, it.durable?)));
         reported.max_by_key(|(node, durable)| (*durable, *node == preferred))
     }
@@ -208,7 +208,7 @@ impl Followers {
 
     /// The offset up to which the log is committed, given that the leader's log is durable up to `own`. `None` while the high watermark
     /// cannot advance.
-    pub fn confirmed_of(&self, own: Offset) -> Option<Offset> {
+    pub fn committed_up_to(&self, own: Offset) -> Option<Offset> {
         if self.are_too_few() {
             return Planted::HighWatermarkUnderMinIsr.is_here().then_some(own);
         }
@@ -413,6 +413,19 @@ impl FollowerProgress {
     }
 }
 
+/// The names of 0.2.0.
+impl Followers {
+    #[doc(hidden)]
+    pub fn confirmed_of(&self, own: Offset) -> Option<Offset> {
+        self.committed_up_to(own)
+    }
+
+    #[doc(hidden)]
+    pub fn foremost(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
+        self.most_advanced(preferred)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -446,7 +459,7 @@ mod tests {
             },
             OWN,
         );
-        assert_eq!(followers.confirmed_of(OWN), None);
+        assert_eq!(followers.committed_up_to(OWN), None);
         for (node, durable) in (2..).zip(durable) {
             followers.on_report(NodeId(node), subscription(1), Offset(durable), OWN, at(0));
         }
@@ -466,11 +479,11 @@ mod tests {
     #[test]
     fn the_high_watermark_is_the_lowest_durable_end_in_the_isr_and_stops_below_min_isr() {
         assert_eq!(
-            followers(&[1, 2, 3], [8, 5]).confirmed_of(OWN),
+            followers(&[1, 2, 3], [8, 5]).committed_up_to(OWN),
             Some(Offset(5))
         );
-        assert_eq!(followers(&[1, 2], [12, 5]).confirmed_of(OWN), Some(OWN));
-        assert_eq!(followers(&[1], [10, 10]).confirmed_of(OWN), None);
+        assert_eq!(followers(&[1, 2], [12, 5]).committed_up_to(OWN), Some(OWN));
+        assert_eq!(followers(&[1], [10, 10]).committed_up_to(OWN), None);
     }
 
     #[test]
@@ -478,7 +491,7 @@ mod tests {
         let mut followers = followers(&[1, 2, 3], [10, 5]);
         assert_eq!(review(&mut followers, 5, 30), None);
         assert_eq!(review(&mut followers, 5, 31).unwrap().leaving, [NodeId(3)]);
-        assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+        assert_eq!(followers.committed_up_to(OWN), Some(Offset(5)));
     }
 
     #[test]
@@ -487,7 +500,7 @@ mod tests {
         followers.on_report(NodeId(3), subscription(2), Offset(8), OWN, at(0));
         for late in [Offset(6), OWN] {
             followers.on_report(NodeId(3), subscription(1), late, OWN, at(0));
-            assert_eq!(followers.confirmed_of(OWN), Some(Offset(8)));
+            assert_eq!(followers.committed_up_to(OWN), Some(Offset(8)));
         }
         followers.on_unsubscribed(NodeId(3), subscription(1));
         assert_eq!(followers.subscribed_count(), 3);
@@ -554,7 +567,7 @@ mod tests {
             review(&mut followers, 5, 1).unwrap().joining,
             [(NodeId(3), BrokerEpoch(1))]
         );
-        assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+        assert_eq!(followers.committed_up_to(OWN), Some(Offset(5)));
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub enum Acks {
 /// A leadership transfer or controlled shutdown in progress. The leader stops accepting batches, so that its successor has every batch that
 /// the leader has acknowledged.
 #[derive(Clone, Copy, Debug)]
-pub struct HandOver {
+pub struct LeadershipTransfer {
     /// The successor. `None` if the broker is shutting down and no replica can take over.
     pub to: Option<NodeId>,
     pub since: Monotonic,
@@ -41,7 +41,7 @@ pub struct Leader<A> {
     /// A previous leader may have committed records up to this offset.
     inherited_end: Offset,
     followers: Followers,
-    hand_over: Option<HandOver>,
+    leadership_transfer: Option<LeadershipTransfer>,
     /// Whether the leader accepts batches again, because no controller can complete the leadership transfer at present.
     is_transfer_paused: bool,
     acks_of_leader: PendingAcks<A>,
@@ -78,7 +78,7 @@ impl<A> Leader<A> {
             is_transfer_paused: false,
             inherited_end,
             followers: Followers::default(),
-            hand_over: None,
+            leadership_transfer: None,
             acks_of_leader: PendingAcks::default(),
             acks_of_all: PendingAcks::default(),
         }
@@ -109,25 +109,25 @@ impl<A> Leader<A> {
         &mut self.followers
     }
 
-    pub fn hand_over(&self) -> Option<HandOver> {
-        self.hand_over
+    pub fn leadership_transfer(&self) -> Option<LeadershipTransfer> {
+        self.leadership_transfer
     }
 
     /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
-    pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
-        self.hand_over.get_or_insert(HandOver { to, since: now });
+    pub fn begin_leadership_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
+        self.leadership_transfer.get_or_insert(LeadershipTransfer { to, since: now });
     }
 
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
     /// is acknowledged only when the whole ISR has it.
-    pub fn set_hand_over_paused(&mut self, is_paused: bool) {
+    pub fn set_leadership_transfer_paused(&mut self, is_paused: bool) {
         self.is_transfer_paused = is_paused;
     }
 
     /// Whether new batches wait for the successor.
     pub fn holds_batches(&self) -> bool {
-        self.hand_over
-            .is_some_and(|hand_over| hand_over.to.is_none() || !self.is_transfer_paused)
+        self.leadership_transfer
+            .is_some_and(|leadership_transfer| leadership_transfer.to.is_none() || !self.is_transfer_paused)
     }
 
     pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {
@@ -179,5 +179,23 @@ impl<A> Leader<A> {
             "no ack waits below the high watermark {high_watermark}"
         );
         self.followers.assert_invariants();
+    }
+}
+
+/// The names of 0.2.0.
+impl<A> Leader<A> {
+    #[doc(hidden)]
+    pub fn hand_over(&self) -> Option<LeadershipTransfer> {
+        self.leadership_transfer()
+    }
+
+    #[doc(hidden)]
+    pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
+        self.begin_leadership_transfer(to, now)
+    }
+
+    #[doc(hidden)]
+    pub fn set_hand_over_paused(&mut self, is_paused: bool) {
+        self.set_leadership_transfer_paused(is_paused)
     }
 }

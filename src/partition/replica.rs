@@ -14,7 +14,7 @@ use corelog_base::model::{
 };
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::{Admission, Ahead, Extent, Log};
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
@@ -37,7 +37,7 @@ pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
     durable: DurableEnd,
-    confirmed_end: HighWatermark,
+    committed_mark: HighWatermark,
     role: Role<A>,
     waiters: FetchWaiters<W>,
     /// The `read_committed` fetches, which wait for the last stable offset.
@@ -141,8 +141,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         high_watermark: LogMark,
         flush_messages: u64,
     ) -> Self {
-        let mut confirmed_end = HighWatermark::new(high_watermark);
-        confirmed_end.on_appended(log.end());
+        let mut committed_mark = HighWatermark::new(high_watermark);
+        committed_mark.on_appended(log.end());
         let mut replica = Self {
             role: Role::Resigned,
             waiters: FetchWaiters::default(),
@@ -152,7 +152,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             syncs_transactions: false,
             was_settled: false,
             durable: DurableEnd::new(flush_messages, log.end().offset),
-            confirmed_end,
+            committed_mark,
             log,
             producers,
         };
@@ -279,7 +279,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// The high watermark: the end of the records that consumers may see.
     pub fn high_watermark(&self) -> Offset {
-        self.confirmed_end().offset
+        self.committed_mark().offset
     }
 
     /// The high watermark to report to a client. `None` if this replica is not the leader, or if a previous leader may have reported a
@@ -325,13 +325,13 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// The high watermark as an exact byte position.
-    pub fn confirmed_end(&self) -> LogMark {
-        self.confirmed_end.mark()
+    pub fn committed_mark(&self) -> LogMark {
+        self.committed_mark.mark()
     }
 
     /// The offset up to which this replica's log is written or synced, as `flush.messages` requires.
     pub fn durable_end(&self) -> Offset {
-        self.durable.confirmed()
+        self.durable.durable_offset()
     }
 
     pub fn log_end(&self) -> LogEnd {
@@ -358,7 +358,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
     /// Returns the waiting fetches that now have enough bytes.
     #[must_use]
-    pub fn hear_leader(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
+    pub fn on_leader_high_watermark(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
         let Role::Follower(follower) = &mut self.role else {
             return Vec::new();
         };
@@ -379,12 +379,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends batches received from the leader. Returns them as the error if the log has no room yet.
-    pub fn append_copied(
+    pub fn append_replicated(
         &mut self,
-        run: CopiedRun,
+        run: ReplicatedRun,
         now: TimestampMs,
         now_ns: u64,
-    ) -> Result<(), CopiedRun> {
+    ) -> Result<(), ReplicatedRun> {
         let follower = self
             .follower()
             .expect("only a follower appends replicated batches");
@@ -392,8 +392,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             return Err(run);
         }
         let mut transactional = Vec::new();
-        self.log.append_copied(run, now, |header, end| {
-            self.confirmed_end.on_appended(end);
+        self.log.append_replicated(run, now, |header, end| {
+            self.committed_mark.on_appended(end);
             if header.attributes.is_transactional() {
                 transactional.push((*header, end));
             }
@@ -529,7 +529,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let appended = self
             .log
             .append(batch.valid(), batch.bytes(), leader.epoch(), now);
-        self.confirmed_end.on_appended(self.log.end());
+        self.committed_mark.on_appended(self.log.end());
         if header.attributes.is_transactional() {
             self.on_transactional(header, self.log.end(), now);
             if kind == TransactionalAppend::Marker(TransactionFlow::Classic) {
@@ -585,10 +585,33 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Returns the number of bytes by which the high watermark advanced.
     fn raise_high_watermark(&mut self) -> u64 {
         let committed = match &self.role {
-            Role::Leader(leader) => leader.followers().confirmed_of(self.durable_end()),
-            Role::Follower(follower) => follower.confirmed_of(self.durable_end()),
+            Role::Leader(leader) => leader.followers().committed_up_to(self.durable_end()),
+            Role::Follower(follower) => follower.committed_up_to(self.durable_end()),
             Role::Resigned => None,
         };
-        committed.map_or(0, |it| self.confirmed_end.advance(it))
+        committed.map_or(0, |it| self.committed_mark.advance(it))
+    }
+}
+
+/// The names of 0.2.0.
+impl<A, W: WaitsForBytes> Replica<A, W> {
+    #[doc(hidden)]
+    pub fn confirmed_end(&self) -> LogMark {
+        self.committed_mark()
+    }
+
+    #[doc(hidden)]
+    pub fn hear_leader(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
+        self.on_leader_high_watermark(subscription, high_watermark)
+    }
+
+    #[doc(hidden)]
+    pub fn append_copied(
+        &mut self,
+        run: ReplicatedRun,
+        now: TimestampMs,
+        now_ns: u64,
+    ) -> Result<(), ReplicatedRun> {
+        self.append_replicated(run, now, now_ns)
     }
 }

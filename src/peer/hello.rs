@@ -15,7 +15,7 @@ use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::archive;
 use corelog_metadata::{
-    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
+    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, QuorumRole,
 };
 
 /// The longest host name (RFC 1035).
@@ -82,7 +82,7 @@ impl Identity {
         })
     }
 
-    pub fn as_member(&self, seat: Seat) -> Member {
+    pub fn as_member(&self, seat: QuorumRole) -> Member {
         Member {
             node: self.node,
             directory: self.directory,
@@ -94,7 +94,7 @@ impl Identity {
 
     /// Whether the data directory is outdated: it has served in a later broker epoch than the one that it stores. The node may then have
     /// lost Raft votes and entries too.
-    pub fn is_older_copy(&self, broker: &Registration) -> bool {
+    pub fn has_outdated_directory(&self, broker: &Registration) -> bool {
         broker.directory == self.directory
             && broker.incarnation != self.incarnation
             && broker.served_epoch > self.last_epoch
@@ -168,6 +168,14 @@ impl Hello {
             }
             _ => Ok(me.incarnation),
         }
+    }
+}
+
+/// The names of 0.2.0.
+impl Identity {
+    #[doc(hidden)]
+    pub fn is_older_copy(&self, broker: &Registration) -> bool {
+        self.has_outdated_directory(broker)
     }
 }
 

@@ -33,7 +33,7 @@ pub use flow::{Flow, Inflow, Outflow, UntilEnd};
 pub use hello::{Hello, Identity, Target, Verdict};
 pub use local::{PeerEvent, Sender};
 pub use message::{
-    Entry, Heard, Heartbeat, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage, Proposal,
+    Entry, HeartbeatAck, Heartbeat, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage, Proposal,
     RaftKind, RaftMessage, Snapshot,
 };
 pub use network::PeerNetwork;

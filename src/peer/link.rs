@@ -20,7 +20,7 @@ use corelog_base::config::HostPort;
 use corelog_io::event::Signal;
 use corelog_io::executor::{sleep, timeout};
 use corelog_io::net::{self, Connection, Reader, Writer};
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_io::{archive, blocking};
 
 /// While this many bytes are queued for a peer, further messages to it are dropped.
@@ -42,7 +42,7 @@ pub(super) struct Link {
     address: HostPort,
     local: Rc<LocalEnd>,
     /// All links resolve one host name at a time, so that a slow resolver leaves a blocking thread free for the metadata log.
-    lookups: Rc<Turns>,
+    lookups: Rc<FifoLock>,
     /// The peer's addresses, cached until `FAILURES_PER_LOOKUP` attempts have failed, so that a slow resolver does not delay reconnects.
     resolved: RefCell<Vec<SocketAddr>>,
     queue: RefCell<VecDeque<AlignedVec>>,
@@ -56,7 +56,7 @@ enum ConnectFailure {
 }
 
 impl Link {
-    pub fn new(address: HostPort, local: Rc<LocalEnd>, lookups: Rc<Turns>) -> Rc<Self> {
+    pub fn new(address: HostPort, local: Rc<LocalEnd>, lookups: Rc<FifoLock>) -> Rc<Self> {
         Rc::new(Self {
             address,
             local,

@@ -11,7 +11,7 @@ use corelog_metadata::{ClusterLevel, ImageVersion};
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum PeerMessage {
     Heartbeat(Heartbeat),
-    HeartbeatAnswer(HeartbeatAnswer, Option<Heard>),
+    HeartbeatAnswer(HeartbeatAnswer, Option<HeartbeatAck>),
     /// To an empty node: an image in which it is a member. To a broker whose disk hangs: the image to show its clients.
     Welcome(Snapshot),
     /// Rejects the process with this incarnation id. Another process may be listening at its address.
@@ -55,7 +55,7 @@ pub struct Heartbeat {
 
 /// A member's acknowledgement of a heartbeat. Brokers derive their leases from these acknowledgements.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub struct Heard {
+pub struct HeartbeatAck {
     /// The incarnation id of the heartbeat's sender.
     pub incarnation: u128,
     pub sent_ns: u64,

@@ -17,7 +17,7 @@ use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
 use corelog_io::mesh::ForeignSender;
 use corelog_io::net::BoundListener;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// A link that has been unused for this long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ const UNUSED_MAX: Duration = Duration::from_secs(10);
 pub struct PeerNetwork {
     local: Rc<LocalEnd>,
     acceptor: Rc<Acceptor>,
-    lookups: Rc<Turns>,
+    lookups: Rc<FifoLock>,
     /// The most links. At the limit, messages to further addresses are dropped.
     links_max: usize,
     links: BTreeMap<HostPort, RunningLink>,
@@ -119,7 +119,7 @@ mod tests {
     use crate::{StreamEnd, Target};
     use corelog_base::metrics::MetricsRegistry;
     use corelog_base::model::{BrokerEpoch, NodeId, ShardId};
-    use corelog_io::mesh::foreign_lane;
+    use corelog_io::mesh::foreign_queue;
     use corelog_io::net::bind;
     use corelog_io::simulation::run_alone;
     use corelog_metadata::{ClusterId, DirectoryId, LevelSupport};
@@ -151,7 +151,7 @@ mod tests {
                 refusals.clone(),
                 |_| {},
             );
-            let (queue, mut streams) = foreign_lane(1);
+            let (queue, mut streams) = foreign_queue(1);
             network.set_shards(vec![queue]);
             network.set_cluster_shard_count(CLUSTER_SHARD_COUNT);
             let metrics = MetricsRegistry::new(1).shard(ShardId(0));

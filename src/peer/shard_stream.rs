@@ -10,14 +10,14 @@ use super::transport::PeerTransport;
 use corelog_base::config::HostPort;
 use corelog_base::metrics::ShardMetrics;
 use corelog_io::blocking;
-use corelog_io::descriptors::DescriptorPlace;
+use corelog_io::descriptors::DescriptorPermit;
 use corelog_io::executor::timeout;
 use corelog_io::net::{self, Accepted, Connection};
 
 /// An accepted connection that is being passed to the shard that its hello names. The hello has been read but not yet answered.
 pub struct ShardStream {
     socket: Accepted,
-    place: DescriptorPlace,
+    place: DescriptorPermit,
     hello: Hello,
     incarnation: u128,
 }
@@ -25,7 +25,7 @@ pub struct ShardStream {
 impl ShardStream {
     pub(super) fn new(
         socket: Accepted,
-        place: DescriptorPlace,
+        place: DescriptorPermit,
         hello: Hello,
         incarnation: u128,
     ) -> Self {

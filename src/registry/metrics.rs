@@ -7,18 +7,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use crate::rules::Store;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FigureKind {
+pub enum MetricKind {
     Counter,
     Gauge,
 }
 
 /// The value of one metric.
 #[derive(Clone, Copy, Debug)]
-pub struct Figure {
+pub struct MetricValue {
     /// Without the prefix `corelog_schema_registry_`.
     pub name: &'static str,
     pub help: &'static str,
-    pub kind: FigureKind,
+    pub kind: MetricKind,
     pub value: u64,
 }
 
@@ -38,17 +38,17 @@ pub(crate) struct Metrics {
 pub struct BackupMetrics(pub(crate) Arc<Metrics>);
 
 impl BackupMetrics {
-    pub fn metric_value(&self) -> Figure {
+    pub fn metric_value(&self) -> MetricValue {
         self.0.backup_metric()
     }
 }
 
 impl Metrics {
-    fn backup_metric(&self) -> Figure {
-        Figure {
+    fn backup_metric(&self) -> MetricValue {
+        MetricValue {
             name: "backup_failing",
             help: "1 if this broker's last attempt to back up _schemas to the remote store failed",
-            kind: FigureKind::Gauge,
+            kind: MetricKind::Gauge,
             value: self.is_backup_failing.load(Relaxed).into(),
         }
     }
@@ -61,17 +61,17 @@ impl Metrics {
             .fetch_add(matches!(status, 429 | 500..).into(), Relaxed);
     }
 
-    pub(crate) fn figures(&self, store: &Store) -> Vec<Figure> {
-        let counter = |name, help, value: &AtomicU64| Figure {
+    pub(crate) fn metric_values(&self, store: &Store) -> Vec<MetricValue> {
+        let counter = |name, help, value: &AtomicU64| MetricValue {
             name,
             help,
-            kind: FigureKind::Counter,
+            kind: MetricKind::Counter,
             value: value.load(Relaxed),
         };
-        let gauge = |name, help, value: usize| Figure {
+        let gauge = |name, help, value: usize| MetricValue {
             name,
             help,
-            kind: FigureKind::Gauge,
+            kind: MetricKind::Gauge,
             value: value as u64,
         };
         let state = store.read_partial();

@@ -13,7 +13,7 @@ use crate::error::{ApiError, Code};
 use crate::log::follower::Follower;
 use crate::log::topic::{Link, TOPIC};
 use crate::log::writer::Writer;
-use crate::metrics::{Figure, Metrics};
+use crate::metrics::{MetricValue, Metrics};
 use crate::reader::Reader;
 use crate::rules::{Plan, Store};
 use corelog_base::config::BrokerConfig;
@@ -95,8 +95,8 @@ impl Registry {
         &self.store.worker
     }
 
-    pub fn figures(&self) -> Vec<Figure> {
-        self.metrics.figures(&self.store)
+    pub fn metric_values(&self) -> Vec<MetricValue> {
+        self.metrics.metric_values(&self.store)
     }
 
     /// A reader that may lag behind the topic.
@@ -196,5 +196,13 @@ impl Registry {
             drop(self.with_writer(Writer::maintain).await);
             sleep(MAINTENANCE_INTERVAL).await;
         }
+    }
+}
+
+/// The names of 0.2.0.
+impl Registry {
+    #[doc(hidden)]
+    pub fn figures(&self) -> Vec<MetricValue> {
+        self.metric_values()
     }
 }

@@ -13,14 +13,14 @@ use crate::handshake;
 use crate::in_flight::ShardQuota;
 use crate::login::Login;
 use crate::pending_logins::PendingLogins;
-use crate::roster::{Roster, SweepLimits};
+use crate::roster::{OpenConnections, SweepLimits};
 use corelog_api::context::ApiContext;
 use corelog_api::reply_budget::ShardReplies;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use corelog_base::model::{Principal, SecurityProtocol};
 use corelog_io::clock::Monotonic;
-use corelog_io::descriptors::{DescriptorPlace, DescriptorShare};
+use corelog_io::descriptors::{DescriptorPermit, DescriptorShare};
 use corelog_io::executor::{self, Task};
 use corelog_io::net::{Accepted, Listener};
 use corelog_io::recv::RecvPool;
@@ -59,7 +59,7 @@ pub struct Server {
 
 struct State {
     shard: Rc<Shard>,
-    roster: Roster,
+    roster: OpenConnections,
     quota: ShardQuota,
     replies: ShardReplies,
     pool: RecvPool,
@@ -103,7 +103,7 @@ impl Server {
         let memory = shard.memory();
         let state = Rc::new(State {
             shard,
-            roster: Roster::default(),
+            roster: OpenConnections::default(),
             quota: ShardQuota::new(memory.request_bytes),
             replies: ShardReplies::with_limits(REPLY_BYTES_PER_CONNECTION_MAX, memory.reply_bytes),
             pool: RecvPool::new(memory.free_buffers_bytes),
@@ -301,7 +301,7 @@ impl State {
         }
     }
 
-    fn close_after(&self, wait: Duration, accepted: Accepted, place: DescriptorPlace) {
+    fn close_after(&self, wait: Duration, accepted: Accepted, place: DescriptorPermit) {
         if let Some(held) = self.over_quota.take(OVER_QUOTA_HELD_MAX) {
             executor::spawn_local(async move {
                 executor::sleep(wait.min(OVER_QUOTA_HOLD_MAX)).await;

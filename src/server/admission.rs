@@ -68,7 +68,7 @@ mod tests {
     use corelog_base::model::ShardId;
     use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
     use corelog_io::executor::{Core, sleep, spawn, spawn_local, yield_now};
-    use corelog_io::mesh::seats;
+    use corelog_io::mesh::pending_ends;
     use corelog_shard::command::Message;
 
     /// Each connection has received one buffer of small requests, all addressed to a busy shard.
@@ -78,8 +78,8 @@ mod tests {
         const CONNECTIONS: usize = 300;
         const FRAMES: usize = 1000;
         let is_busy = Arc::new(AtomicBool::new(true));
-        let mut seats = seats::<Message>(2).into_iter();
-        let (sending, taking) = (seats.next().unwrap(), seats.next().unwrap());
+        let mut pending_ends = pending_ends::<Message>(2).into_iter();
+        let (sending, taking) = (pending_ends.next().unwrap(), pending_ends.next().unwrap());
         let busy = is_busy.clone();
         let taker = spawn("taker", Core::Unpinned, move || async move {
             let mut mesh = taking.join().await;

@@ -14,7 +14,7 @@ use crate::in_flight::Unfinished;
 use crate::login::Login;
 use crate::pace::Pace;
 use crate::response_order::{Completed, Dispatched, ResponseOrder};
-use crate::roster::{Entry, Presence, Sending};
+use crate::roster::{Entry, ConnectionActivity, Sending};
 use corelog_api::admin_context::AdminContext;
 use corelog_api::context::ApiContext;
 use corelog_api::dispatch;
@@ -141,7 +141,7 @@ async fn receive(
     admission: Admission,
     order: &ResponseOrder,
     pace: &Pace,
-    presence: &Presence,
+    presence: &ConnectionActivity,
 ) -> Result<(), ConnectionEnd> {
     let mut receiver = FrameReceiver::new(pool, context.config().request_max_bytes);
     let router = context.shard.router();
@@ -149,10 +149,10 @@ async fn receive(
     loop {
         // A connection that a client quota has muted reads nothing, so it holds no request memory.
         let unmuted = context.throttle.unmuted(&context.shard, &context.principal);
-        presence.without_haste(context.shard.clock(), unmuted).await;
+        presence.pause_request_timeout(context.shard.clock(), unmuted).await;
         let wanted_bytes = receiver.wanted_bytes();
         let ready = admission.ready_to_receive(router, &mut unfinished, wanted_bytes);
-        presence.without_haste(context.shard.clock(), ready).await;
+        presence.pause_request_timeout(context.shard.clock(), ready).await;
         pace.before_receive(receiver.missing_bytes());
         let frames = match receiver.receive(&mut reader).await? {
             Received::Part => {
@@ -191,7 +191,7 @@ async fn receive(
                         .throttle
                         .admit(&context.shard, &context.principal, request, is_crowded);
                 presence
-                    .without_haste(context.shard.clock(), admitted)
+                    .pause_request_timeout(context.shard.clock(), admitted)
                     .await?;
             }
             let key = request.as_ref().ok().map(|request| request.key);
@@ -203,7 +203,7 @@ async fn receive(
                 }
                 admission.ready_to_dispatch(router, size).await;
             };
-            presence.without_haste(context.shard.clock(), ready).await;
+            presence.pause_request_timeout(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
             // The quota never refuses a small fetch, so charging its long poll would only block larger requests.
             if size != ReplySize::OfGrant || frame.len() > RECV_BUF_BYTES_MIN {
@@ -249,7 +249,7 @@ async fn receive(
             }
             if dispatched.is_exclusive {
                 let drained = order.drained();
-                presence.without_haste(context.shard.clock(), drained).await;
+                presence.pause_request_timeout(context.shard.clock(), drained).await;
             }
             // One buffer can hold thousands of small requests, so yield to the other connections.
             executor::yield_if_needed().await;
@@ -262,7 +262,7 @@ async fn send_replies(
     order: ResponseOrder,
     pace: &Pace,
     context: &ApiContext,
-    presence: &Rc<Presence>,
+    presence: &Rc<ConnectionActivity>,
 ) -> Result<(), NetError> {
     while let Some(first) = order.next().await {
         let mut ready = vec![first];

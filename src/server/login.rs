@@ -15,12 +15,12 @@ use crate::pending_logins::{PendingLogins, SMALL_FRAME_BYTES_MAX};
 use corelog_api::context::ApiContext;
 use corelog_api::dispatch::{self, Dispatch};
 use corelog_api::reply::{Reply, RequestId};
-use corelog_api::sasl_session::{ListenerLogin, LoginError, Session, Turn};
+use corelog_api::sasl_session::{ListenerLogin, LoginError, Session, LoginStep};
 use corelog_base::model::Principal;
 use corelog_base::protocol::frame::{self, SIZE_PREFIX_BYTES};
 use corelog_base::protocol::request::{Request, RequestError};
 use corelog_io::clock::Monotonic;
-use corelog_io::descriptors::DescriptorPlace;
+use corelog_io::descriptors::DescriptorPermit;
 use corelog_io::executor;
 use corelog_io::net::{Closer, Reader, Writer};
 use corelog_sasl::ServerLogin;
@@ -106,7 +106,7 @@ impl Login {
                     }
                     self.answer(context, frame.into()).await?
                 }
-                Err(error) => self.settle(context, Turn::closing(error)).await,
+                Err(error) => self.settle(context, LoginStep::closing(error)).await,
             };
             let mut slices: Vec<_> = reply
                 .pieces
@@ -144,7 +144,7 @@ impl Login {
     }
 
     /// Only a token needs a large frame. The limit also bounds the time and memory that decoding takes.
-    fn admit_frame(&self, length: usize) -> Result<Option<DescriptorPlace>, LoginError> {
+    fn admit_frame(&self, length: usize) -> Result<Option<DescriptorPermit>, LoginError> {
         let bytes_max = match self.session.is_in_exchange() {
             true => ServerLogin::MESSAGE_BYTES_MAX + SMALL_FRAME_BYTES_MAX,
             false => SMALL_FRAME_BYTES_MAX,
@@ -193,7 +193,7 @@ impl Login {
     }
 
     /// Returns the response. If the login failed, first reports the failure and waits for the failure delay.
-    async fn settle(&self, context: &ApiContext, turn: Turn) -> Reply {
+    async fn settle(&self, context: &ApiContext, turn: LoginStep) -> Reply {
         if let Some(error) = turn.error {
             self.pending.report(context, &error);
             executor::sleep(self.session.settings().failure_delay).await;

@@ -9,7 +9,7 @@ use corelog_api::context::ApiContext;
 use corelog_api::sasl_session::LoginError;
 use corelog_base::metrics::Counter;
 use corelog_io::clock::Monotonic;
-use corelog_io::descriptors::{DescriptorPlace, DescriptorShare};
+use corelog_io::descriptors::{DescriptorPermit, DescriptorShare};
 use corelog_io::net::Closer;
 
 /// The most connections per shard that have not logged in. At the limit the oldest is closed, so that idle sockets cannot lock clients out.
@@ -74,7 +74,7 @@ impl PendingLogins {
         Pending { logins: self, key }
     }
 
-    pub fn take_large_frame(&self) -> Option<DescriptorPlace> {
+    pub fn take_large_frame(&self) -> Option<DescriptorPermit> {
         self.large_frames.take(LARGE_FRAMES_MAX)
     }
 

@@ -21,7 +21,7 @@ const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
 const UNDISTURBED_REQUEST_BYTES_MAX: usize = 4096;
 
 /// A connection's activity, which the periodic sweep checks for timeouts.
-pub struct Presence {
+pub struct ConnectionActivity {
     closer: Closer,
     /// The arrival time of the first byte of a partly received request.
     pub receiving_since: Cell<Option<Monotonic>>,
@@ -31,14 +31,14 @@ pub struct Presence {
     requests: OnceCell<ConnectionQuota>,
 }
 
-impl Presence {
+impl ConnectionActivity {
     /// Lets the roster see how much memory the connection's requests hold.
     pub(crate) fn watch_requests(&self, quota: &ConnectionQuota) {
         self.requests.get_or_init(|| quota.clone());
     }
 
     /// Awaits a delay that the broker causes, such as a quota. The delay does not count towards the timeout of a partly received request.
-    pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
+    pub async fn pause_request_timeout<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
         let mut wait = pin!(wait);
         if let Some(result) = future::poll_once(wait.as_mut()).await {
             return result;
@@ -107,15 +107,15 @@ impl Sending {
 }
 
 #[derive(Clone, Default)]
-pub struct Roster {
-    present: Rc<RefCell<Slab<Rc<Presence>>>>,
+pub struct OpenConnections {
+    present: Rc<RefCell<Slab<Rc<ConnectionActivity>>>>,
 }
 
 /// Keeps a connection in the shard's list of open connections until it is dropped.
 pub struct Entry {
-    roster: Roster,
+    roster: OpenConnections,
     key: usize,
-    pub presence: Rc<Presence>,
+    pub presence: Rc<ConnectionActivity>,
 }
 
 /// The number of connections that one sweep closed, by reason.
@@ -136,9 +136,9 @@ pub struct SweepLimits {
     pub replies_are_full: bool,
 }
 
-impl Roster {
+impl OpenConnections {
     pub fn enter(&self, closer: Closer, replies: ReplyBudget, now: Monotonic) -> Entry {
-        let presence = Rc::new(Presence {
+        let presence = Rc::new(ConnectionActivity {
             closer,
             receiving_since: Cell::new(None),
             idle_since: Cell::new(Some(now)),
@@ -229,6 +229,14 @@ impl Drop for Entry {
     }
 }
 
+/// The names of 0.2.0.
+impl ConnectionActivity {
+    #[doc(hidden)]
+    pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
+        self.pause_request_timeout(clock, wait).await
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -275,7 +283,7 @@ mod tests {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
-            let roster = Roster::default();
+            let roster = OpenConnections::default();
             let entry = roster.enter(connection.closer(), replies.clone(), seconds(0));
             entry.presence.idle_since.set(None);
             assert_eq!(
@@ -312,7 +320,7 @@ mod tests {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
-            let roster = Roster::default();
+            let roster = OpenConnections::default();
             let entry = roster.enter(connection.closer(), replies, seconds(0));
             entry.presence.idle_since.set(None);
             entry.presence.sending.begins();
@@ -333,7 +341,7 @@ mod tests {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
-            let roster = Roster::default();
+            let roster = OpenConnections::default();
             let entry = roster.enter(connection.closer(), replies, seconds(0));
             entry.presence.idle_since.set(None);
             entry.presence.sending.begins();
@@ -350,7 +358,7 @@ mod tests {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
-            let roster = Roster::default();
+            let roster = OpenConnections::default();
             let clock = Clock::manual(corelog_base::model::TimestampMs(0));
             let entry = roster.enter(connection.closer(), replies, seconds(0));
             let presence = &entry.presence;
@@ -361,7 +369,7 @@ mod tests {
                 assert!(presence.receiving_since.get().is_none());
                 clock.advance(Duration::from_secs(100));
             };
-            presence.without_haste(&clock, wait).await;
+            presence.pause_request_timeout(&clock, wait).await;
             let since = presence.receiving_since.get().unwrap();
             assert_eq!(since.since(late), Duration::from_secs(100));
         });

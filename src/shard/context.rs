@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::log_dirs::LogDirs;
@@ -21,7 +21,7 @@ use crate::unanswered_batches::UnansweredBatches;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicName, TopicPartition};
-use corelog_base::record::InflateBounds;
+use corelog_base::record::DecompressionLimits;
 use corelog_controller::{ClusterWatch, ControllerClient};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::clock::Clock;
@@ -225,20 +225,20 @@ impl ShardContext {
     }
 
     /// The limits for decompressing one batch on this shard.
-    pub(super) fn decompression_limits(&self) -> InflateBounds {
-        InflateBounds::holding(self.memory.inflate_window_bytes)
+    pub(super) fn decompression_limits(&self) -> DecompressionLimits {
+        DecompressionLimits::holding(self.memory.inflate_window_bytes)
     }
 
     /// The bounds that a broker with one shard would have. `None` if they are no larger than this shard's.
-    pub(super) fn large_decompression_limits(&self) -> Option<InflateBounds> {
-        let bounds = InflateBounds::holding(self.of_all_shards(self.memory.inflate_window_bytes));
+    pub(super) fn large_decompression_limits(&self) -> Option<DecompressionLimits> {
+        let bounds = DecompressionLimits::holding(self.of_all_shards(self.memory.inflate_window_bytes));
         (bounds != self.decompression_limits()).then_some(bounds)
     }
 
     /// Waits until no other check or lookup of the broker uses the large bounds.
     pub(super) async fn reserve_large_decompression_limits(
         &self,
-    ) -> Option<(InflateBounds, Reservation)> {
+    ) -> Option<(DecompressionLimits, Reservation)> {
         let bounds = self.large_decompression_limits()?;
         Some((bounds, self.budgets.large_decompression.reserve_all().await))
     }

@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use corelog_io::event::Event;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// When the budget is used up, recompressions wait in FIFO order.
 pub struct GrowthBudget {
     shared: Rc<Shared>,
-    queue: Turns,
+    queue: FifoLock,
     limit_bytes: usize,
 }
 
@@ -31,7 +31,7 @@ impl GrowthBudget {
                 free_bytes: Cell::new(limit_bytes),
                 released: Event::new(),
             }),
-            queue: Turns::default(),
+            queue: FifoLock::default(),
             limit_bytes,
         }
     }

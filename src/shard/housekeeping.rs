@@ -143,7 +143,7 @@ impl Housekeeping {
 
     /// Reports the files that could not be opened for lack of file descriptors: counts each in a metric, and logs a rate-limited warning.
     fn report_descriptor_refusals(&mut self, context: &ShardContext) {
-        let refused = context.files().take_given_up();
+        let refused = context.files().take_timeout_count();
         if refused == 0 {
             return;
         }

@@ -12,7 +12,7 @@
 //!
 //! A borrow of a partition's replica is never held across an await.
 
-mod attention;
+mod partition_queue;
 pub mod call;
 pub mod command;
 pub mod context;

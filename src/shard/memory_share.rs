@@ -35,7 +35,7 @@ pub struct MemoryShare {
     pub fetch_session_bytes: usize,
     /// Consumer groups and transactional ids. At the limit a request that needs more is refused.
     pub group_bytes: usize,
-    /// The memory for decompressing one batch (`InflateBounds`). A produced batch that needs more waits for the broker's large window or is rejected.
+    /// The memory for decompressing one batch (`DecompressionLimits`). A produced batch that needs more waits for the broker's large window or is rejected.
     pub inflate_window_bytes: usize,
     /// The keys of the log that is being compacted. A log with more keys takes several passes.
     pub cleaner_key_bytes: usize,

@@ -181,7 +181,7 @@ impl Parts {
             let is_transferring = partition
                 .replica()
                 .leader()
-                .is_ok_and(|it| it.hand_over().is_some());
+                .is_ok_and(|it| it.leadership_transfer().is_some());
             if is_transferring || partition.replication().is_replicated() {
                 self.roles.resign(&partition, &PartitionError::Stopping);
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// The responses that a connection sends together wait for a turn each time they have sent this much.
 pub const PIECE_BYTES: usize = 256 * 1024;
@@ -29,7 +29,7 @@ pub struct SendTurns {
     has_produced: Cell<bool>,
     producing_until: Cell<Option<Monotonic>>,
     turn_ends: Cell<Option<Monotonic>>,
-    turns: Turns,
+    fifo_lock: FifoLock,
 }
 
 impl SendTurns {
@@ -39,7 +39,7 @@ impl SendTurns {
             has_produced: Cell::new(false),
             producing_until: Cell::new(None),
             turn_ends: Cell::new(None),
-            turns: Turns::default(),
+            fifo_lock: FifoLock::default(),
         }
     }
 
@@ -57,7 +57,7 @@ impl SendTurns {
         if Some(now) >= self.producing_until.get() || Some(now) < self.turn_ends.get() {
             return;
         }
-        let _turn = self.turns.take().await;
+        let _turn = self.fifo_lock.take().await;
         let started = self.clock.monotonic();
         if Some(started) < self.turn_ends.get() {
             return;
@@ -79,13 +79,13 @@ mod tests {
     #[test]
     fn a_long_response_waits_only_while_the_shard_has_producers() {
         run_alone(async |_disk| {
-            let turns = SendTurns::new(Clock::system());
-            assert!(poll_once(turns.wait()).await.is_some());
-            turns.on_produce();
-            assert!(poll_once(turns.wait()).await.is_none());
-            turns.wait().await;
+            let fifo_lock = SendTurns::new(Clock::system());
+            assert!(poll_once(fifo_lock.wait()).await.is_some());
+            fifo_lock.on_produce();
+            assert!(poll_once(fifo_lock.wait()).await.is_none());
+            fifo_lock.wait().await;
             executor::sleep(PRODUCING_FOR).await;
-            assert!(poll_once(turns.wait()).await.is_some());
+            assert!(poll_once(fifo_lock.wait()).await.is_some());
         });
     }
 }

@@ -22,7 +22,7 @@ use crate::parts::Parts;
 use crate::router::Router;
 use crate::shared_budgets::SharedBudgets;
 use corelog_base::config::BrokerConfig;
-use corelog_base::metrics::{MetricsRegistry, ShardFigures};
+use corelog_base::metrics::{MetricsRegistry, ShardMetricValues};
 use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId,
     TopicPartition,
@@ -35,7 +35,7 @@ use corelog_io::simulation::{TestDisk, run_alone};
 use corelog_io::{dir, executor, fs, mesh, random};
 use corelog_metadata::{
     ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Nodes, Partition,
-    Petition, Wish,
+    PartitionRequest, RequestedChange,
 };
 use corelog_partition::leader::Acks;
 use corelog_storage::cache::CacheBudget;
@@ -56,7 +56,7 @@ pub struct TestShard {
     pub parts: Rc<Parts>,
     pub disk: TestDisk,
     pub store: SimulatedStore,
-    pub metrics: Arc<ShardFigures>,
+    pub metrics: Arc<ShardMetricValues>,
     /// The last metadata update that was sent to the shard.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
     /// They end with this shard, so that they do not write to the files of the next one.
@@ -120,7 +120,7 @@ impl TestShard {
         let recovered: Vec<_> = recovered.map(|(id, _)| id).collect();
         let setup = ShardSetup {
             ring: None,
-            router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
+            router: Router::new(ShardId(0), 1, mesh::pending_ends(1).remove(0).join().await.outbox),
             controller: ControllerClient::new(|_| Ok(())),
             cluster: ClusterWatch::default(),
             clock: Clock::system(),
@@ -421,8 +421,8 @@ pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
 }
 
 /// The state after the controller has considered the leader's request.
-pub fn granted(id: TopicPartition, state: Partition, wish: Wish) -> Partition {
-    let request = Petition {
+pub fn granted(id: TopicPartition, state: Partition, wish: RequestedChange) -> Partition {
+    let request = PartitionRequest {
         partition: id,
         from: TestShard::NODE,
         broker_epoch: BrokerEpoch(1),

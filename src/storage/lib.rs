@@ -11,7 +11,7 @@ pub mod cache;
 pub mod caching_mark;
 pub mod checkpoint;
 pub mod cleaner;
-pub mod copied_run;
+pub mod replicated_run;
 pub mod directory;
 #[cfg(test)]
 mod fault_sweep;

@@ -17,7 +17,7 @@ use crate::appender::Appender;
 use crate::cache::TailCache;
 use crate::cleaner::cleaned_file::CleanedSegment;
 use crate::cleaner::segment_group::SegmentGroup;
-use crate::copied_run::CopiedRun;
+use crate::replicated_run::ReplicatedRun;
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::IndexTail;
 use crate::index::segment_indexes::SegmentIndexes;
@@ -355,9 +355,9 @@ impl Log {
     }
 
     /// Appends replicated batches, which already have offsets and epochs and start at the log end. `admission` must have returned `Now`.
-    pub fn append_copied(
+    pub fn append_replicated(
         &mut self,
-        run: CopiedRun,
+        run: ReplicatedRun,
         now: TimestampMs,
         mut on_batch: impl FnMut(&RecordBatchHeader, LogMark),
     ) {
@@ -592,5 +592,18 @@ impl Log {
         let evicted = self.sealed.drop_below(to);
         self.assert_invariants();
         evicted
+    }
+}
+
+/// The names of 0.2.0.
+impl Log {
+    #[doc(hidden)]
+    pub fn append_copied(
+        &mut self,
+        run: ReplicatedRun,
+        now: TimestampMs,
+        on_batch: impl FnMut(&RecordBatchHeader, LogMark),
+    ) {
+        self.append_replicated(run, now, on_batch)
     }
 }

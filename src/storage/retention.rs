@@ -176,7 +176,7 @@ fn is_active_due(
 }
 
 /// The newest timestamp of a log's oldest segment.
-pub fn oldest_newest(log: &Log) -> TimestampMs {
+pub fn oldest_segment_timestamp(log: &Log) -> TimestampMs {
     let oldest = log.sealed().iter().next();
     oldest.map_or(log.active().max_timestamp(), |segment| segment.newest())
 }

@@ -2,7 +2,7 @@ use std::path::{Path, PathBuf};
 
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
 use corelog_base::record::records::{RecordReader, RecordsError};
-use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader, TimestampType};
 
 use super::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use super::directory::partition_files::PartitionFiles;
@@ -427,7 +427,7 @@ impl<'a> Verifier<'a> {
 
 /// Reads every record of a batch, and returns the largest timestamp.
 fn max_timestamp(batch: &[u8]) -> Result<TimestampMs, RecordsError> {
-    let mut reader = RecordReader::new(batch, InflateBounds::WIDEST)?;
+    let mut reader = RecordReader::new(batch, DecompressionLimits::WIDEST)?;
     let mut latest = TimestampMs::NONE;
     while let Some(record) = reader.next_record()? {
         latest = latest.max(record.timestamp);

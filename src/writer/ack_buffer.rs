@@ -22,7 +22,7 @@ use corelog_io::disk::MappedFile;
 use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::block::BlockBuilder;
 use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, Ring, RingPlace};
@@ -59,7 +59,7 @@ pub struct AckBuffer {
     awaited_below: Cell<BlockSequence>,
     /// No power loss leaves a header with an earlier tail.
     synced_tail: Cell<BlockSequence>,
-    syncs: Turns,
+    syncs: FifoLock,
     is_preparing: Cell<bool>,
     /// Entries were freed, pages were prepared, or the log directory went offline.
     changes: Event,
@@ -83,7 +83,7 @@ impl AckBuffer {
             requested_count: Cell::new(0),
             awaited_below: Cell::default(),
             synced_tail: Cell::default(),
-            syncs: Turns::default(),
+            syncs: FifoLock::default(),
             is_preparing: Cell::new(false),
             changes: Event::new(),
         })

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use crate::write_back::WriteBack;
 use corelog_io::event::Event;
 use corelog_io::reached::Reached;
-use corelog_io::turns::{Turn, Turns};
+use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendPriority {
@@ -26,7 +26,7 @@ pub struct AppendMemory {
     /// What appends have allocated since the flusher last counted the logs' memory.
     uncounted_bytes: Cell<usize>,
     freed: Event,
-    waiters: Turns,
+    waiters: FifoLock,
 }
 
 impl AppendMemory {
@@ -42,7 +42,7 @@ impl AppendMemory {
             reserve_bytes: unacknowledged_bytes / 2,
             uncounted_bytes: Cell::new(0),
             freed: Event::new(),
-            waiters: Turns::default(),
+            waiters: FifoLock::default(),
         }
     }
 
@@ -73,7 +73,7 @@ impl AppendMemory {
     }
 
     /// Completes when there is room, in the order of the calls. The next waiter continues when the result is dropped.
-    pub async fn wait(&self) -> Option<Turn> {
+    pub async fn wait(&self) -> Option<FifoLockGuard> {
         Reached::AppendAwaitedMemory.count();
         let lock = self.waiters.take().await;
         while !self.has_room(AppendPriority::Normal) {

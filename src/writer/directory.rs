@@ -5,25 +5,25 @@ use std::path::Path;
 use std::sync::Arc;
 
 use corelog_io::blocking;
-use corelog_io::turns::{Turn, Turns};
+use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
 
 pub struct Directory {
     path: Arc<Path>,
-    mutex: Turns,
+    mutex: FifoLock,
 }
 
 /// While this guard exists, no other task changes the directory's files, and its path belongs to this partition.
 #[must_use = "the lock is released when this guard is dropped"]
 pub struct DirectoryLock {
     path: Arc<Path>,
-    _lock: Turn,
+    _lock: FifoLockGuard,
 }
 
 impl Directory {
     pub(crate) fn new(path: &Path) -> Self {
         Self {
             path: path.into(),
-            mutex: Turns::default(),
+            mutex: FifoLock::default(),
         }
     }
 
@@ -47,7 +47,7 @@ impl Directory {
         async { self.guard(last.await) }
     }
 
-    fn guard(&self, lock: Turn) -> DirectoryLock {
+    fn guard(&self, lock: FifoLockGuard) -> DirectoryLock {
         DirectoryLock {
             path: self.path.clone(),
             _lock: lock,

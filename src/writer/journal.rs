@@ -18,7 +18,7 @@ use corelog_io::disk::{DiskError, LogFile};
 use corelog_io::event::Event;
 use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_io::{blocking, executor};
 use corelog_storage::journal::block::BlockBuilder;
 use corelog_storage::journal::ring::{BlockSequence, Ring, RingPlace};
@@ -60,7 +60,7 @@ pub struct Journal {
     in_flight: RefCell<VecDeque<InFlight>>,
     /// The ranges of the written blocks, until the flusher takes them.
     written: RefCell<BlockRanges>,
-    syncs: Turns,
+    syncs: FifoLock,
     /// Fires when a block is written, space is freed, or the log directory goes offline.
     changes: Event,
 }
@@ -76,7 +76,7 @@ impl Journal {
             in_use: Cell::new(Some(open.prepared.in_use)),
             in_flight: RefCell::default(),
             written: RefCell::default(),
-            syncs: Turns::default(),
+            syncs: FifoLock::default(),
             changes: Event::new(),
         })
     }

@@ -17,7 +17,7 @@ use crate::space_check::check_space;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PREPARE_STEP_BYTES_MIN;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// What an active partition may preallocate on top of a quarter of its log.
 pub const BASE_BYTES: u64 = 256 * 1024;
@@ -29,7 +29,7 @@ pub struct Preallocation {
     context: Rc<WriterContext>,
     activity: Rc<Activity>,
     /// Allocations that exhaust the guard's budget together share one measurement.
-    checks: Turns,
+    checks: FifoLock,
 }
 
 impl Preallocation {
@@ -37,7 +37,7 @@ impl Preallocation {
         Rc::new(Self {
             context: context.clone(),
             activity: activity.clone(),
-            checks: Turns::default(),
+            checks: FifoLock::default(),
         })
     }
 

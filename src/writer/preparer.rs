@@ -24,7 +24,7 @@ use corelog_io::disk::{DiskError, OpenMode};
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turn;
+use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::{dir, executor, fs};
 use corelog_storage::log::{Admission, SegmentKey};
 use corelog_storage::segment::next_segment::NextSegment;
@@ -117,7 +117,7 @@ impl Preparer {
         &self,
         partition: &OpenPartition,
         waiting: &dyn WaitingAppends,
-    ) -> Option<Turn> {
+    ) -> Option<FifoLockGuard> {
         let needs_memory = || waiting.first().is_some_and(|first| first.needs_memory);
         if self.memory.has_room(AppendPriority::Normal) || !needs_memory() {
             return None;
@@ -433,7 +433,7 @@ impl Preparer {
             let file = self
                 .context
                 .files()
-                .open_apart(&path, OpenMode::Create)
+                .open_uncached(&path, OpenMode::Create)
                 .await?;
             file.allocate(prepared.0).await
         };

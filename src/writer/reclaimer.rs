@@ -21,7 +21,7 @@ use crate::write_back::WriteBack;
 use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 
@@ -49,7 +49,7 @@ pub struct Reclaimer {
     queue: Rc<WriteQueue>,
     write_back: Rc<WriteBack>,
     syncer: Rc<Syncer>,
-    headers: Turns,
+    headers: FifoLock,
 }
 
 impl Reclaimer {
@@ -66,7 +66,7 @@ impl Reclaimer {
             queue: queue.clone(),
             write_back: write_back.clone(),
             syncer: syncer.clone(),
-            headers: Turns::default(),
+            headers: FifoLock::default(),
         })
     }
 

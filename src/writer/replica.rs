@@ -35,7 +35,7 @@ impl<A, W: WaitsForBytes> WrittenReplica for Replica<A, W> {
     }
 
     fn high_watermark(&self) -> LogMark {
-        self.confirmed_end()
+        self.committed_mark()
     }
 
     fn syncs_next_ack(&self) -> bool {

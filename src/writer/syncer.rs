@@ -362,7 +362,7 @@ impl Syncer {
             .metrics()
             .record_fdatasync(took.as_nanos() as u64);
         if let Err(error) = synced {
-            if error.is_of_the_device() {
+            if error.is_device_error() {
                 self.context.fail(&error);
             }
             return;

@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::TimestampMs;
-use corelog_base::model::limits::{INFLATED_BATCH_BYTES_MAX, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::limits::{DECOMPRESSED_BATCH_BYTES_MAX, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::record::compression::Codec;
 use corelog_base::record::crc::crc32c;
 use corelog_base::record::encode::BatchBuilder;
@@ -394,7 +394,7 @@ fn a_decompression_bomb_is_refused_at_the_size_limit() {
     let broker = Broker::start(data.path(), &["cores=0"]);
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[]);
-    let zeros = vec![0; INFLATED_BATCH_BYTES_MAX + 1];
+    let zeros = vec![0; DECOMPRESSED_BATCH_BYTES_MAX + 1];
     for codec in [Codec::Gzip, Codec::Zstd] {
         let bomb: Bytes = BatchBuilder::new()
             .codec(codec)

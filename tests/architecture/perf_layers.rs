@@ -19,7 +19,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ),
     (
         "load",
-        "range_set record size_mix payload keys schedule load_stage live producer audit consumer crew ledger_part timeline committer",
+        "range_set record size_mix payload keys schedule load_stage live producer audit consumer thread_group ledger_part timeline committer",
     ),
     (
         "setup",
@@ -106,7 +106,7 @@ fn a_perf_module_imports_only_earlier_modules() {
     assert_eq!(
         count(
             "perf/engine/src/load/keys/mod.rs",
-            "use crate::load::crew::Crew;"
+            "use crate::load::thread_group::ThreadGroup;"
         ),
         1
     );

@@ -3,7 +3,7 @@
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::{
-    Attributes, Codec, InflateBounds, InvalidBatch, RecordValidation, TimestampType, ValidBatch,
+    Attributes, Codec, DecompressionLimits, InvalidBatch, RecordValidation, TimestampType, ValidBatch,
     Validation, ValidationRules, validate,
 };
 
@@ -55,7 +55,7 @@ pub fn in_steps(
     step_bytes: usize,
 ) -> (Result<ValidBatch, InvalidBatch>, usize) {
     let mut step_count = 1;
-    let mut validation = match Validation::begin(batch, rules, InflateBounds::WIDEST, NOW) {
+    let mut validation = match Validation::begin(batch, rules, DecompressionLimits::WIDEST, NOW) {
         Ok(validation) => validation,
         Err(refused) => return (Err(refused), step_count),
     };

@@ -1,9 +1,9 @@
 //! Records in compressed batches must pass the same validation as uncompressed records, and no bytes may follow the last record.
 
 use corelog_base::model::TimestampMs;
-use corelog_base::model::limits::INFLATE_BUFFER_BYTES;
+use corelog_base::model::limits::DECOMPRESS_BUFFER_BYTES;
 use corelog_base::record::encode::{BatchBuilder, seal};
-use corelog_base::record::inflater::InflateError;
+use corelog_base::record::decompressor::DecompressError;
 use corelog_base::record::records::RecordProblem;
 use corelog_base::record::{Codec, InvalidBatch, RecordValidation, ValidationRules, validate};
 use proptest::prelude::*;
@@ -56,7 +56,7 @@ fn the_records_of_a_compressed_batch_must_be_valid() {
 #[test]
 fn a_large_record_of_a_compressed_batch_must_be_valid() {
     use RecordProblem::*;
-    let large = vec![7; 3 * INFLATE_BUFFER_BYTES];
+    let large = vec![7; 3 * DECOMPRESS_BUFFER_BYTES];
     let length = &varint(large.len())[..];
     let too_long = &varint(2 * large.len())[..];
     let prefix = &[0, 0, 0][..];
@@ -172,7 +172,7 @@ fn noise_and_trailing_bytes_after_the_compressed_data_are_corrupt() {
             assert!(
                 matches!(
                     refused,
-                    InvalidBatch::Inflate(InflateError::Corrupt { .. })
+                    InvalidBatch::Inflate(DecompressError::Corrupt { .. })
                         | InvalidBatch::BytesBehindStream { .. }
                 ),
                 "{codec:?} {more:?}: {refused:?}"

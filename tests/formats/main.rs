@@ -3,7 +3,7 @@
 mod compaction;
 mod compressed_batches;
 mod compressed_records;
-mod inflating_costs;
+mod decompression_costs;
 mod kafka_dump_log;
 mod kafka_settings;
 mod principal_rules;

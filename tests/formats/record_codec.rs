@@ -3,12 +3,12 @@
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::encode::{BatchBuilder, restamp, seal};
-use corelog_base::record::inflater::{InflateError, Inflater};
+use corelog_base::record::decompressor::{DecompressError, Decompressor};
 use corelog_base::record::records::{
     RecordReader, RecordsError, first_at_or_after, first_of_max_timestamp,
 };
 use corelog_base::record::{
-    Attributes, Codec, InflateBounds, RecordBatchHeader, RecordValidation, TimestampType,
+    Attributes, Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
 };
 use kafka_protocol::protocol::StrBytes;
@@ -39,7 +39,7 @@ struct Plain {
 }
 
 fn read(batch: &[u8]) -> Result<Vec<Plain>, RecordsError> {
-    let mut reader = RecordReader::new(batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX))?;
+    let mut reader = RecordReader::new(batch, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX))?;
     let mut read = Vec::new();
     while let Some(record) = reader.next_record()? {
         let header = |(name, value): (&[u8], Option<&[u8]>)| {
@@ -189,10 +189,10 @@ proptest! {
         let batch = built(&records, codec);
         let place = |record: &Plain| (Offset(record.offset), TimestampMs(record.timestamp));
         let at_or_after = records.iter().find(|record| record.timestamp >= at).map(place);
-        prop_assert_eq!(first_at_or_after(&batch, TimestampMs(at), InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), at_or_after);
+        prop_assert_eq!(first_at_or_after(&batch, TimestampMs(at), DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), at_or_after);
         let max = records.iter().map(|record| record.timestamp).max().unwrap();
         let latest = records.iter().find(|record| record.timestamp == max).map(place);
-        prop_assert_eq!(first_of_max_timestamp(&batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), latest);
+        prop_assert_eq!(first_of_max_timestamp(&batch, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap(), latest);
     }
 
     #[test]
@@ -240,12 +240,12 @@ fn with_log_append_time_every_record_has_the_time_of_the_batch() {
         first_at_or_after(
             &batch,
             TimestampMs(25),
-            InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)
+            DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)
         ),
         Ok(first)
     );
     assert_eq!(
-        first_of_max_timestamp(&batch, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)),
+        first_of_max_timestamp(&batch, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)),
         Ok(first)
     );
 }
@@ -254,18 +254,18 @@ fn with_log_append_time_every_record_has_the_time_of_the_batch() {
 fn decompression_stops_at_the_limit_and_not_before() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let batch = one_record(codec);
-        let inflated_bytes = one_record(Codec::None).len() - 61;
+        let decompressed_bytes = one_record(Codec::None).len() - 61;
         let count = |cap| {
-            let mut reader = RecordReader::new(&batch, InflateBounds::up_to(cap))?;
+            let mut reader = RecordReader::new(&batch, DecompressionLimits::up_to(cap))?;
             reader.next_record().map(|record| record.is_some())
         };
-        assert_eq!(count(inflated_bytes), Ok(true), "{codec:?}");
-        let too_large = InflateError::TooLarge {
+        assert_eq!(count(decompressed_bytes), Ok(true), "{codec:?}");
+        let too_large = DecompressError::TooLarge {
             codec,
-            inflated_bytes_max: inflated_bytes - 1,
+            inflated_bytes_max: decompressed_bytes - 1,
         };
         assert_eq!(
-            count(inflated_bytes - 1),
+            count(decompressed_bytes - 1),
             Err(too_large.into()),
             "{codec:?}"
         );
@@ -277,7 +277,7 @@ fn a_truncated_batch_is_reported_as_truncated() {
     let batch = one_record(Codec::None);
     let cut = RecordReader::new(
         &batch[..batch.len() - 1],
-        InflateBounds::up_to(DECOMPRESSED_BYTES_MAX),
+        DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX),
     )
     .map(|_| ())
     .unwrap_err();
@@ -326,18 +326,18 @@ fn unframed_snappy_decompresses_too() {
     let text = b"some text, some text, some text".repeat(50);
     let bare = snap::raw::Encoder::new().compress_vec(&text).unwrap();
     for compressed in [&bare, &Codec::Snappy.compress(&text).unwrap()] {
-        let mut inflater = Inflater::new(
+        let mut decompressor = Decompressor::new(
             Codec::Snappy,
             compressed,
-            InflateBounds::up_to(DECOMPRESSED_BYTES_MAX),
+            DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX),
         )
         .unwrap();
         let mut out = Vec::new();
-        inflater
+        decompressor
             .append_to(&mut out, text.len(), usize::MAX)
             .unwrap();
         assert_eq!(out, text);
-        assert_eq!(inflater.is_at_end(), Ok(true));
+        assert_eq!(decompressor.is_at_end(), Ok(true));
     }
 }
 
@@ -348,13 +348,13 @@ fn a_snappy_block_that_declares_gigabytes_allocates_nothing() {
         &b"\xff\xff\xff\xff\x0f"[..],
         b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0\0\x05\xff\xff\xff\xff\x0f",
     ] {
-        let mut inflater =
-            Inflater::new(Codec::Snappy, compressed, InflateBounds::up_to(usize::MAX)).unwrap();
-        let refused = inflater.peek(1).unwrap_err();
+        let mut decompressor =
+            Decompressor::new(Codec::Snappy, compressed, DecompressionLimits::up_to(usize::MAX)).unwrap();
+        let refused = decompressor.peek(1).unwrap_err();
         assert!(
             matches!(
                 refused,
-                InflateError::Corrupt {
+                DecompressError::Corrupt {
                     codec: Codec::Snappy,
                     ..
                 }
@@ -371,10 +371,10 @@ fn several_gzip_members_are_one_stream() {
         Codec::Gzip.compress(b"second").unwrap(),
     ]
     .concat();
-    let mut inflater =
-        Inflater::new(Codec::Gzip, &both, InflateBounds::up_to(DECOMPRESSED_BYTES_MAX)).unwrap();
+    let mut decompressor =
+        Decompressor::new(Codec::Gzip, &both, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap();
     let mut out = Vec::new();
-    inflater.append_to(&mut out, 12, usize::MAX).unwrap();
+    decompressor.append_to(&mut out, 12, usize::MAX).unwrap();
     assert_eq!(out, b"first second");
 }
 

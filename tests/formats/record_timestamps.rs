@@ -4,7 +4,7 @@ use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequen
 use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::records::{RecordProblem, RecordReader};
 use corelog_base::record::{
-    Codec, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
+    Codec, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,
 };
 
@@ -116,7 +116,7 @@ fn log_append_time_replaces_the_producers_timestamp_and_updates_the_crc() {
             TimestampType::LogAppendTime
         );
         assert_eq!(stored.attributes.codec(), Ok(codec));
-        let mut reader = RecordReader::new(&batch, InflateBounds::up_to(1 << 20)).unwrap();
+        let mut reader = RecordReader::new(&batch, DecompressionLimits::up_to(1 << 20)).unwrap();
         assert_eq!(reader.next_record().unwrap().unwrap().timestamp, NOW);
     }
 }

@@ -1,6 +1,6 @@
 //! Tests each validation rule for produced batches with a batch that breaks only that rule.
 
-use corelog_base::model::limits::INFLATED_BATCH_BYTES_MAX;
+use corelog_base::model::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use corelog_base::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::compression::UnknownCodec;
 use corelog_base::record::encode::{BatchBuilder, seal};
@@ -9,7 +9,7 @@ use corelog_base::record::records::RECORD_HEADERS_MAX;
 use corelog_base::record::records::{RecordProblem, RecordReader};
 use corelog_base::record::validate::{BatchProducer, validate_within};
 use corelog_base::record::{
-    Codec, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
+    Codec, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     Validation, ValidationRules, validate,
 };
 use proptest::prelude::*;
@@ -422,7 +422,7 @@ fn record_headers_count_towards_the_work_of_a_step() {
     let again = validate_within(&batch, RULES, NOW, &mut 10_000);
     assert_eq!(again, Ok(None), "it needs more than that");
 
-    let mut validation = Validation::begin(&batch, RULES, InflateBounds::WIDEST, NOW).unwrap();
+    let mut validation = Validation::begin(&batch, RULES, DecompressionLimits::WIDEST, NOW).unwrap();
     let mut step_count = 1;
     while validation.step(20_000).unwrap().is_none() {
         step_count += 1;
@@ -489,13 +489,13 @@ fn compressed_garbage_is_refused_if_it_is_decompressed() {
 
 #[test]
 fn a_batch_that_decompresses_beyond_the_limit_is_too_large() {
-    let value = vec![0; INFLATED_BATCH_BYTES_MAX];
+    let value = vec![0; DECOMPRESSED_BATCH_BYTES_MAX];
     let batch = BatchBuilder::new()
         .codec(Codec::Zstd)
         .record(TimestampMs(1000), Some(b"k"), Some(&value))
         .build();
     let too_large = InvalidBatch::InflatesTooLarge {
-        inflated_bytes_max: INFLATED_BATCH_BYTES_MAX,
+        inflated_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
     assert_eq!(validate(&batch, &RULES, NOW), Err(too_large));
 }
@@ -564,7 +564,7 @@ proptest! {
             let stamped = valid.stamped_header(Offset(1), LeaderEpoch(1));
             store(&mut batch, &stamped);
             prop_assert!(valid.header.crc_fits(&batch));
-            let mut reader = RecordReader::new(&batch, InflateBounds::WIDEST).unwrap();
+            let mut reader = RecordReader::new(&batch, DecompressionLimits::WIDEST).unwrap();
             let mut read_count = 0;
             while reader.next_record().unwrap().is_some() {
                 read_count += 1;

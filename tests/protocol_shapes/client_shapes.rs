@@ -2,14 +2,14 @@
 //!
 //! `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
-use corelog_client::response_shapes::SPOKEN;
+use corelog_client::response_shapes::SUPPORTED_APIS;
 use kafka_protocol::messages::ApiKey;
 
 use crate::message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 
 #[test]
 fn response_shapes_are_those_of_kafkas_message_schemas() {
-    for api in SPOKEN {
+    for api in SUPPORTED_APIS {
         let schema = schema(&format!("{:?}Response", api.key));
         assert_eq!(schema["apiKey"], api.key as i16);
         let valid = versions_of(&schema["validVersions"]).expect("a response has versions");
@@ -34,7 +34,7 @@ fn response_shapes_are_those_of_kafkas_message_schemas() {
 
 #[test]
 fn the_codec_supports_every_version_that_the_client_uses() {
-    for api in SPOKEN {
+    for api in SUPPORTED_APIS {
         let mut reach = api.key.valid_versions();
         // The client reads version 1 of this response itself.
         if api.key == ApiKey::DescribeShareGroupOffsets {

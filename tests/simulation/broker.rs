@@ -279,8 +279,8 @@ impl Broker {
     /// Starts a process without waiting, and drops the state of the previous process. After `None`, `poll` reports the outcome.
     pub fn begin(&mut self, world: &World, setup: &Setup) -> Option<Started> {
         (self.stage, self.lacks_directory) = (Stage::Off, false);
-        world.begin_life(self.node);
-        world.tell(format_args!("{setup:?}"));
+        world.start_process(self.node);
+        world.trace_line(format_args!("{setup:?}"));
         self.tail_cache_bytes = setup.tail_cache_bytes;
         self.unwritten_bytes_max =
             setup.write_back_bytes + setup.request_bytes() + APPEND_BYTES_MAX;

@@ -46,7 +46,7 @@ pub struct Counts {
     pub virtual_seconds: u64,
     pub events: u64,
     /// The most I/O calls that a task made without yielding.
-    pub turn_steps_max: u64,
+    pub io_calls_max: u64,
     /// In the order of [`all_paths`].
     reached: [u64; Reached::ALL.len() + Reached::LATER.len()],
 }
@@ -202,7 +202,7 @@ impl Counts {
         }
         self.virtual_seconds += other.virtual_seconds;
         self.events += other.events;
-        self.turn_steps_max = self.turn_steps_max.max(other.turn_steps_max);
+        self.io_calls_max = self.io_calls_max.max(other.io_calls_max);
         for (count, more) in self.reached.iter_mut().zip(other.reached) {
             *count += more;
         }
@@ -250,7 +250,7 @@ impl fmt::Display for Counts {
             self.transactions_aborted,
             self.virtual_seconds,
             self.events,
-            self.turn_steps_max,
+            self.io_calls_max,
         )?;
         if self.tiering.store_faults > 0 {
             let tiering = self

@@ -4,13 +4,13 @@ use corelog_io::simulation::DiskFaults;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use crate::struck;
+use crate::killed_steps;
 
 pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
     if rng.random_bool(0.4) {
         // Aim at steps that random failures seldom hit.
         let words = [
-            struck::some_word(rng),
+            killed_steps::some_word(rng),
             "Write of",
             "Resize of /data/__metadata",
         ];

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use corelog_io::executor;
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeProducersRequest, MetadataRequest};
@@ -296,7 +296,7 @@ async fn partition(
                 executor::sleep(Duration::from_millis(100)).await;
                 continue 'again;
             }
-            tell(format_args!(
+            trace_line(format_args!(
                 "{name} {place:?}: {start}..{end}, from {next}: {} records, up to {:?}",
                 fetched.records.len(),
                 fetched.next

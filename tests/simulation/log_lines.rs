@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::fmt::{self, Write};
 
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -48,7 +48,7 @@ impl Subscriber for LogLines {
     fn event(&self, event: &Event<'_>) {
         let mut line = Line(String::new());
         event.record(&mut line);
-        tell(format_args!("{} {}", event.metadata().level(), line.0));
+        trace_line(format_args!("{} {}", event.metadata().level(), line.0));
         if line.0.starts_with("read failed") && line.0.ends_with("is damaged") {
             DAMAGED_READ.with_borrow_mut(|first| _ = first.get_or_insert(line.0));
         }

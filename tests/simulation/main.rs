@@ -29,7 +29,7 @@ mod producer;
 mod replication_timing;
 mod runner;
 mod scenario;
-mod struck;
+mod killed_steps;
 mod topic_traffic;
 mod wire;
 

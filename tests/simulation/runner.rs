@@ -18,7 +18,7 @@ use crate::copies::Workload;
 use crate::counts::Counts;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::struck::KilledSteps;
+use crate::killed_steps::KilledSteps;
 use crate::{cluster, copies, groups, pinned, replication_timing};
 
 /// Each planted fault must be detected within this many seeds.
@@ -112,7 +112,7 @@ struct Tally {
     passed: u64,
     failed: u64,
     counts: Counts,
-    struck: KilledSteps,
+    killed_steps: KilledSteps,
 }
 
 impl Tally {
@@ -131,7 +131,7 @@ impl Tally {
         let mut all = Self::default();
         tallies.iter().for_each(|tally| all.add(tally));
         println!("injected and done: {}", all.counts);
-        println!("killed inside: {}", all.struck);
+        println!("killed inside: {}", all.killed_steps);
         let seed_count = all.passed + all.failed;
         println!(
             "{} passed, {} failed, {:.1} seeds a second",
@@ -153,14 +153,14 @@ impl Tally {
         self.passed += other.passed;
         self.failed += other.failed;
         self.counts.add(&other.counts);
-        self.struck.add(&other.struck);
+        self.killed_steps.add(&other.killed_steps);
     }
 
     fn run_one(&mut self, seed: u64, options: &Options) {
         let planted = options.planted.map(|fault| fault.0);
         let report = play(options.kind(), seed, options.trace, planted, Clients::ALL);
         self.counts.add(&report.counts);
-        self.struck.add(&report.struck);
+        self.killed_steps.add(&report.killed_steps);
         let mut failure = report.failure.clone();
         if options.twice && failure.is_none() {
             let again = play(options.kind(), seed, false, planted, Clients::ALL);
@@ -202,11 +202,11 @@ fn on_all_cores<T: Send>(work: impl Fn() -> T + Sync) -> Vec<T> {
 /// Formats a failure: the seed, the violation, and the end of the trace with the fewest clients that reproduce it.
 fn format_failure(seed: u64, failure: &str, options: &Options) -> String {
     let mut text = format!("seed {seed} FAILED\n");
-    let mut tell = |line: fmt::Arguments<'_>| {
+    let mut trace_line = |line: fmt::Arguments<'_>| {
         writeln!(text, "{line}").expect("a string takes everything");
     };
     for line in failure.lines().take(40) {
-        tell(format_args!("    {line}"));
+        trace_line(format_args!("    {line}"));
     }
     if options.trace {
         return text;
@@ -226,19 +226,19 @@ fn format_failure(seed: u64, failure: &str, options: &Options) -> String {
     let Report { trace, failure, .. } = play(options.kind(), seed, true, planted, clients);
     let first = failure.as_deref().and_then(|it| it.lines().next());
     if options.kind() == Kind::Single {
-        tell(format_args!(
+        trace_line(format_args!(
             "  it fails with {clients}: {}",
             first.unwrap_or("not any more")
         ));
     }
-    tell(format_args!(
+    trace_line(format_args!(
         "  the last of {} lines (all of them: {}--seed {seed} --trace):",
         trace.len(),
         options.kind().flag()
     ));
     for line in &trace[trace.len().saturating_sub(TRACE_LINES_SHOWN)..] {
         let end = line.char_indices().nth(TRACE_CHARS_SHOWN);
-        tell(format_args!(
+        trace_line(format_args!(
             "  {}",
             &line[..end.map_or(line.len(), |(at, _)| at)]
         ));

@@ -13,7 +13,7 @@ use crate::counts::Counts;
 use crate::disk_set::DiskSet;
 use crate::ledger::Ending;
 use crate::load::Load;
-use crate::struck::{self, KilledSteps};
+use crate::killed_steps::{self, KilledSteps};
 use crate::{disk_moves, faults, inspection, log_lines};
 
 mod disturbances;
@@ -32,7 +32,7 @@ pub struct Report {
     pub digest: u64,
     pub trace: Vec<String>,
     pub counts: Counts,
-    pub struck: KilledSteps,
+    pub killed_steps: KilledSteps,
 }
 
 struct Scenario {
@@ -46,7 +46,7 @@ struct Scenario {
     disks: Option<DiskSet>,
     load: Load,
     counts: Counts,
-    struck: KilledSteps,
+    killed_steps: KilledSteps,
     settings: Vec<(String, String)>,
     ending: Option<Ending>,
     /// The disk has failed in this incarnation. The only guarantee left is that acknowledged records are present after the next start.
@@ -78,13 +78,13 @@ pub fn run(
 ) -> Report {
     let world = World::new(seed, keeps_trace);
     world.plant(planted);
-    world.limit_turn_steps(OPERATIONS_WITHOUT_YIELD_MAX);
+    world.limit_io_calls(OPERATIONS_WITHOUT_YIELD_MAX);
     let mut rng = world.fork_rng();
     let truncation_interval = Duration::from_millis(rng.random_range(200..5_000));
     world.set_truncation_interval(rng.random_bool(0.6).then_some(truncation_interval));
     let node = world.add_node(DISK_BYTES);
     let clients = world.add_node(1 << 20);
-    world.begin_life(clients);
+    world.start_process(clients);
     let broker = Broker::new(node);
     let load = Load::new(
         broker.address(),
@@ -104,7 +104,7 @@ pub fn run(
         broker,
         load,
         counts: Counts::default(),
-        struck: KilledSteps::default(),
+        killed_steps: KilledSteps::default(),
         settings,
         ending: None,
         is_disk_broken: false,
@@ -125,7 +125,7 @@ pub fn run(
         world,
         load,
         mut counts,
-        struck,
+        killed_steps,
         ..
     } = scenario;
     let failure = world.failure().or_else(|| {
@@ -143,13 +143,13 @@ pub fn run(
     counts.virtual_seconds = world.now().as_secs();
     counts.set_reached(&world);
     counts.events = world.event_count();
-    counts.turn_steps_max = world.turn_steps_max();
+    counts.io_calls_max = world.io_calls_max();
     Report {
         failure,
         digest: world.digest(),
         trace: world.trace(),
         counts,
-        struck,
+        killed_steps,
     }
 }
 
@@ -359,7 +359,7 @@ impl Scenario {
 
     fn note_killed_step(&mut self) {
         if let Some(killed_in) = self.world.take_killed_in(self.node) {
-            self.struck.note(self.seed, &killed_in);
+            self.killed_steps.note(self.seed, &killed_in);
         }
     }
 
@@ -423,7 +423,7 @@ impl Scenario {
             6..9 => End::PowerLossAtOperation,
             _ => End::Stop,
         };
-        self.world.tell(format_args!("this life ends: {end:?}"));
+        self.world.trace_line(format_args!("this life ends: {end:?}"));
         let mut is_clean = false;
         match end {
             End::Kill | End::PowerLoss => {}
@@ -438,7 +438,7 @@ impl Scenario {
                         self.world.kill_in(self.node, word, after);
                     }
                     true => {
-                        let word = struck::some_word(&mut self.rng);
+                        let word = killed_steps::some_word(&mut self.rng);
                         self.world.kill_in(self.node, word, after);
                     }
                     false => self.world.kill_at_operation(self.node, after),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use corelog_io::executor::timeout;
 use corelog_io::net::{Connection, Reader, Writer};
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
@@ -23,7 +23,7 @@ fn trace(key: i16, request: &impl fmt::Debug, outcome: &impl fmt::Debug) {
         let text = text
             .replace(", unknown_tagged_fields: {}", "")
             .replace("topic_id: 00000000-0000-0000-0000-000000000000, ", "");
-        tell(format_args!(
+        trace_line(format_args!(
             "{}",
             text.split("configs: Some([").next().unwrap_or_default()
         ));

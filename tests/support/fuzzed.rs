@@ -11,7 +11,7 @@ use corelog_base::record::encode::seal;
 use corelog_base::record::header::LOG_OVERHEAD_BYTES;
 use corelog_base::record::records::{RecordReader, first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
-    Codec, InflateBounds, RecordBatchHeader, RecordValidation, TimestampType, ValidationRules,
+    Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType, ValidationRules,
     validate,
 };
 use corelog_metadata::MetadataImage;
@@ -114,13 +114,13 @@ pub fn record_batch(input: &[u8]) {
             assert_eq!(read, Some(valid.record_count()));
         }
     }
-    let _ = first_at_or_after(&batch, TimestampMs(1), InflateBounds::WIDEST);
-    let _ = first_of_max_timestamp(&batch, InflateBounds::WIDEST);
+    let _ = first_at_or_after(&batch, TimestampMs(1), DecompressionLimits::WIDEST);
+    let _ = first_of_max_timestamp(&batch, DecompressionLimits::WIDEST);
 }
 
 /// Returns the number of records, or `None` if one of them is unreadable.
 fn read_all(batch: &[u8]) -> Option<i32> {
-    let mut reader = RecordReader::new(batch, InflateBounds::WIDEST).ok()?;
+    let mut reader = RecordReader::new(batch, DecompressionLimits::WIDEST).ok()?;
     let mut read_count = 0;
     while let Some(record) = reader.next_body().ok()? {
         assert_eq!(record.headers.iter().count(), record.headers.len());

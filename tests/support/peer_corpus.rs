@@ -7,14 +7,14 @@ use corelog_base::model::{
 use corelog_io::archive;
 use corelog_metadata::{
     DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION,
-    Seat, encode_records,
+    QuorumRole, encode_records,
 };
 use corelog_peer::frame::{FrameKind, header_of};
 use corelog_peer::transaction_message::{
     MarkerResult, Request, RequestNumber, Requests, Response, Verification, Verify, WriteMarkers,
 };
 use corelog_peer::{
-    Entry, Heard, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
+    Entry, HeartbeatAck, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
     RaftMessage, Snapshot, Target,
 };
 use rand::RngExt;
@@ -105,7 +105,7 @@ fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
     let [term, index, log_term, commit, commit_term, reject_hint] =
         [(); 6].map(|()| rng.random_range(0..=number_max));
     let [own, other] = [1, 2].map(|node| {
-        let seat = [Seat::Voter, Seat::Learner, Seat::Observer][rng.random_range(0..3)];
+        let seat = [QuorumRole::Voter, QuorumRole::Learner, QuorumRole::Observer][rng.random_range(0..3)];
         MetadataRecord::from(NodeRecord::MemberSet(identity(node).as_member(seat)))
     });
     let one = change(&[if rng.random() {
@@ -120,7 +120,7 @@ fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
     };
     let kind = match rng.random_range(0..20) {
         19 => {
-            let heard = Heard {
+            let heard = HeartbeatAck {
                 incarnation: 0,
                 sent_ns: rng.random(),
                 term,

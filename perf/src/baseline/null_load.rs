@@ -9,7 +9,7 @@ use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::client::error::ClientError;
 use crate::kafka::null_broker::{NullBroker, NullBrokerError};
-use crate::load::crew::{ThreadGroup, LoadEvent, LoadOrder, ProducerOrder};
+use crate::load::thread_group::{ThreadGroup, LoadEvent, LoadOrder, ProducerOrder};
 use crate::load::payload::PayloadPool;
 use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;

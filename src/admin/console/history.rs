@@ -8,7 +8,7 @@ use kafka_protocol::messages::ApiKey;
 use serde::Serialize;
 
 use corelog_base::metrics::{
-    Counter, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardFigures, Stage,
+    Counter, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardMetricValues, Stage,
 };
 
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
@@ -99,7 +99,7 @@ impl History {
 }
 
 impl Track {
-    fn sample(&mut self, uptime: Duration, shards: &[Arc<ShardFigures>], cpu_seconds: f64) {
+    fn sample(&mut self, uptime: Duration, shards: &[Arc<ShardMetricValues>], cpu_seconds: f64) {
         let now = Totals::read(uptime, shards, cpu_seconds);
         if let Some(last) = self.last.as_ref().filter(|last| last.uptime < uptime) {
             let seconds = (uptime - last.uptime).as_secs_f32();
@@ -129,7 +129,7 @@ impl Track {
 }
 
 impl Totals {
-    fn read(uptime: Duration, shards: &[Arc<ShardFigures>], cpu_seconds: f64) -> Self {
+    fn read(uptime: Duration, shards: &[Arc<ShardMetricValues>], cpu_seconds: f64) -> Self {
         let mut totals = Self {
             uptime,
             cpu_seconds,

@@ -22,7 +22,7 @@ use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use corelog_base::protocol::own_tags::NODE_FAULTS;
 use corelog_controller::ClusterView;
 use corelog_metadata::health::{METADATA_AGE_MAX, NodeFault};
-use corelog_metadata::{Member, Seat};
+use corelog_metadata::{Member, QuorumRole};
 
 const DIRECTORIES_FROM: i16 = 2;
 
@@ -119,7 +119,7 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
         .with_observers(
             nodes
                 .members()
-                .filter(|it| it.seat != Seat::Voter)
+                .filter(|it| it.seat != QuorumRole::Voter)
                 .map(state)
                 .collect(),
         );

@@ -552,7 +552,7 @@ mod tests {
     fn a_waiting_fetch_leaves_the_gauge_when_its_client_disconnects() {
         let registry = corelog_base::metrics::MetricsRegistry::new(1);
         let metrics = registry.shard(corelog_base::model::ShardId(0));
-        let waiting = || metrics.figures().gauge(Gauge::FetchesWaiting);
+        let waiting = || metrics.values().gauge(Gauge::FetchesWaiting);
         let poll = WaitingFetch::new(metrics.clone());
         let mut fetch = Box::pin(async move {
             let _poll = poll;

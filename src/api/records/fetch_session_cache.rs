@@ -438,9 +438,9 @@ mod tests {
         assert_eq!(fetch(&third, (0, 0), 1, 500), Ok(3));
         assert_eq!(fetch(&second, (2, 1), 0, 500), NOT_FOUND);
         assert_eq!(fetch(&first, (1, 2), 0, 500), Ok(1));
-        let figures = cache.budget.metrics.figures();
-        assert_eq!(figures.counter(Counter::FetchSessionEvictions), 1);
-        assert_eq!(figures.counter(Counter::FetchSessionsDeclined), 1);
+        let values = cache.budget.metrics.values();
+        assert_eq!(values.counter(Counter::FetchSessionEvictions), 1);
+        assert_eq!(values.counter(Counter::FetchSessionsDeclined), 1);
     }
 
     #[test]
@@ -454,9 +454,9 @@ mod tests {
         assert_eq!(fetch(&second, (2, 1), 4, 0), Ok(2));
         assert_eq!(fetch(&second, (2, 2), 5, 0), NOT_FOUND);
         assert_eq!(fetch(&first, (1, 1), 11, 0), NOT_FOUND);
-        let figures = cache.budget.metrics.figures();
-        assert_eq!(figures.gauge(Gauge::FetchSessions), 0);
-        assert_eq!(figures.gauge(Gauge::FetchSessionPartitions), 0);
-        assert_eq!(figures.gauge(Gauge::FetchSessionBytes), 0);
+        let values = cache.budget.metrics.values();
+        assert_eq!(values.gauge(Gauge::FetchSessions), 0);
+        assert_eq!(values.gauge(Gauge::FetchSessionPartitions), 0);
+        assert_eq!(values.gauge(Gauge::FetchSessionBytes), 0);
     }
 }

@@ -102,7 +102,7 @@ pub enum LoginError {
 
 /// The result of one request or bare frame.
 #[derive(Default)]
-pub struct Turn {
+pub struct LoginStep {
     /// May be empty, and may close the connection.
     pub reply: Reply,
     /// To be logged and counted. The reply must then wait for the failure delay.
@@ -189,11 +189,11 @@ impl Session {
     }
 
     /// `now` is the time that was passed to [`Self::intercepts`].
-    pub async fn answer(&mut self, context: &ApiContext, request: Request, now: Monotonic) -> Turn {
+    pub async fn answer(&mut self, context: &ApiContext, request: Request, now: Monotonic) -> LoginStep {
         let id = RequestId::from(&request);
         if let (Some(established), None) = (&self.established, &self.exchange) {
             if !self.may_reauthenticate(&request, now) {
-                return Turn::closing(LoginError::Expired(established.principal.clone()));
+                return LoginStep::closing(LoginError::Expired(established.principal.clone()));
             }
             self.reauthenticated_at = Some(now);
         }
@@ -202,7 +202,7 @@ impl Session {
             (ApiKey::ApiVersions, None) => match decode(request) {
                 Some(body) => {
                     let response = api_versions::handle(context.clone(), body, id.version).await;
-                    Some(Turn::of(&id, &response, 0, None))
+                    Some(LoginStep::of(&id, &response, 0, None))
                 }
                 None => None,
             },
@@ -218,20 +218,20 @@ impl Session {
             }
             (ApiKey::SaslHandshake, Some(_)) => {
                 let response = illegal_handshake();
-                Some(Turn::of(&id, &response, response.error_code, out_of_order))
+                Some(LoginStep::of(&id, &response, response.error_code, out_of_order))
             }
             (ApiKey::SaslAuthenticate, None) => {
                 let response = illegal_authenticate("SaslHandshake must come first");
-                Some(Turn::of(&id, &response, response.error_code, out_of_order))
+                Some(LoginStep::of(&id, &response, response.error_code, out_of_order))
             }
-            (key, None) => Some(Turn::closing(LoginError::NotLoggedIn(key))),
-            (key, Some(_)) => Some(Turn::closing(LoginError::OutOfOrder(key))),
+            (key, None) => Some(LoginStep::closing(LoginError::NotLoggedIn(key))),
+            (key, Some(_)) => Some(LoginStep::closing(LoginError::OutOfOrder(key))),
         };
-        login_step.unwrap_or_else(|| Turn::closing(LoginError::Undecodable(id.key)))
+        login_step.unwrap_or_else(|| LoginStep::closing(LoginError::Undecodable(id.key)))
     }
 
     /// Panics unless [`Self::expects_bare_frame`].
-    pub async fn answer_bare(&mut self, context: &ApiContext, frame: Bytes) -> Turn {
+    pub async fn answer_bare(&mut self, context: &ApiContext, frame: Bytes) -> LoginStep {
         let exchange = self.exchange.take().expect("SaslHandshake 0 came first");
         let (answer, error) = self.step(context, exchange, frame).await;
         let mut reply = Reply::default();
@@ -242,10 +242,10 @@ impl Session {
             }
             Answer::Refusal(_) | Answer::Close => reply.closes = true,
         }
-        Turn { reply, error }
+        LoginStep { reply, error }
     }
 
-    fn handshake(&mut self, id: &RequestId, request: &SaslHandshakeRequest) -> Turn {
+    fn handshake(&mut self, id: &RequestId, request: &SaslHandshakeRequest) -> LoginStep {
         let enabled = self.listener.authenticator.mechanisms();
         let names = enabled
             .iter()
@@ -255,14 +255,14 @@ impl Session {
         let Some(&mechanism) = enabled.iter().find(|own| own.name() == asked) else {
             let code = ResponseError::UnsupportedSaslMechanism.code();
             let error = LoginError::DisabledMechanism(Mechanism::parse(asked));
-            return Turn::of(id, &response.with_error_code(code), code, Some(error));
+            return LoginStep::of(id, &response.with_error_code(code), code, Some(error));
         };
         self.is_bare = id.version == 0;
         self.exchange = Some(match &self.established {
             Some(established) if established.mechanism != mechanism => Exchange::MechanismChanged,
             _ => Exchange::Running(mechanism, ServerLogin::new(mechanism)),
         });
-        Turn::of(id, &response, 0, None)
+        LoginStep::of(id, &response, 0, None)
     }
 
     async fn step(
@@ -415,7 +415,7 @@ impl Session {
 }
 
 impl Answer {
-    fn framed(self, id: &RequestId, error: Option<LoginError>) -> Turn {
+    fn framed(self, id: &RequestId, error: Option<LoginError>) -> LoginStep {
         let response = SaslAuthenticateResponse::default().with_error_message(None);
         let response = match self {
             Self::Message { bytes, lifetime } => response
@@ -424,13 +424,13 @@ impl Answer {
             Self::Refusal(reason) => response
                 .with_error_code(ResponseError::SaslAuthenticationFailed.code())
                 .with_error_message(message(reason)),
-            Self::Close => return error.map(Turn::closing).unwrap_or_default(),
+            Self::Close => return error.map(LoginStep::closing).unwrap_or_default(),
         };
-        Turn::of(id, &response, response.error_code, error)
+        LoginStep::of(id, &response, response.error_code, error)
     }
 }
 
-impl Turn {
+impl LoginStep {
     /// A response with an error code ends the connection.
     fn of(id: &RequestId, body: &impl Encodable, code: i16, error: Option<LoginError>) -> Self {
         let encoded = Reply::of(id, body);

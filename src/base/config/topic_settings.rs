@@ -3,7 +3,7 @@
 use super::check::{Check, parse_int};
 use super::setting::{Setting, Synonym};
 use super::throttled_replicas;
-use crate::model::limits::INFLATED_BATCH_BYTES_MAX;
+use crate::model::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 pub(super) const COMPRESSION_TYPES: Check =
     Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
@@ -16,7 +16,7 @@ pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 
 /// A value below the broker's own limit would not be enforced. The upper end is Kafka's.
 pub(super) const DECOMPRESSED_SIZES: Check =
-    Check::Between(INFLATED_BATCH_BYTES_MAX as i64, 2_147_483_639);
+    Check::Between(DECOMPRESSED_BATCH_BYTES_MAX as i64, 2_147_483_639);
 
 /// The configs of a topic, in the order of their names: every one that Kafka 4.4 describes. A value that changes no guarantee is stored even
 /// if it has no effect, because MirrorMaker 2 drops all configs of a topic if one is refused. A value that a user would rely on is refused.

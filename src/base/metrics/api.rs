@@ -12,7 +12,7 @@ const ERROR_CODE_FIRST: i16 = -1;
 
 /// The metrics of one Kafka API on one shard. They take about 45 KiB, so a shard allocates them at the API's first request.
 #[derive(Debug)]
-pub struct ApiFigures {
+pub struct ApiMetrics {
     requests: SingleWriterU64,
     bytes_in: SingleWriterU64,
     bytes_out: SingleWriterU64,
@@ -21,7 +21,7 @@ pub struct ApiFigures {
     errors: [SingleWriterU64; ERROR_CODES_COUNTED_MAX],
 }
 
-impl Default for ApiFigures {
+impl Default for ApiMetrics {
     fn default() -> Self {
         Self {
             requests: SingleWriterU64::default(),
@@ -33,7 +33,7 @@ impl Default for ApiFigures {
     }
 }
 
-impl ApiFigures {
+impl ApiMetrics {
     #[inline]
     pub(super) fn record_request(&self, bytes_in: usize, bytes_out: usize, total_ns: u64) {
         self.requests.add(1);

@@ -6,7 +6,7 @@ use super::single_writer::SingleWriterU64;
 
 /// The file system of the fullest log directory, as last measured. The values are only ever set, so any shard may write them.
 #[derive(Debug, Default)]
-pub struct DirectoryFigures {
+pub struct DirectoryMetrics {
     used_bytes: SingleWriterU64,
     free_bytes: SingleWriterU64,
     refused_from_bytes: SingleWriterU64,
@@ -40,7 +40,7 @@ pub struct DirectorySpace {
     pub guard_level: u64,
 }
 
-impl DirectoryFigures {
+impl DirectoryMetrics {
     pub(super) fn record(&self, space: DirectorySpace) {
         self.used_bytes.set(space.used_bytes);
         self.free_bytes.set(space.free_bytes);

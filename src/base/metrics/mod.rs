@@ -17,13 +17,13 @@ mod sample;
 mod shard;
 mod single_writer;
 
-pub use api::ApiFigures;
+pub use api::ApiMetrics;
 pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage};
-pub use directory::{DirectoryFigures, DirectorySpace, LogDirStatus};
+pub use directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
 pub use registry::{BudgetPart, MetricsRegistry};
 #[doc(hidden)]
 pub use sample::TieredSample;
 pub use sample::{GroupSample, LeaderSample, ReplicaSample, SampleReply, ShardSample, Traffic};
-pub use shard::{ShardFigures, ShardMetrics};
+pub use shard::{ShardMetricValues, ShardMetrics};

@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::directory::DirectoryFigures;
-use super::shard::{ShardFigures, ShardMetrics};
+use super::directory::DirectoryMetrics;
+use super::shard::{ShardMetricValues, ShardMetrics};
 use crate::model::ShardId;
 
 /// The metrics of all shards. The registry is created before the shards start, and is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct MetricsRegistry {
-    shards: Arc<[Arc<ShardFigures>]>,
-    directory: Arc<DirectoryFigures>,
+    shards: Arc<[Arc<ShardMetricValues>]>,
+    directory: Arc<DirectoryMetrics>,
     budgets: Arc<Budgets>,
 }
 
@@ -28,7 +28,7 @@ impl MetricsRegistry {
     pub fn new(shard_count: u16) -> Self {
         Self {
             shards: (0..shard_count)
-                .map(|shard| Arc::new(ShardFigures::new(ShardId(shard))))
+                .map(|shard| Arc::new(ShardMetricValues::new(ShardId(shard))))
                 .collect(),
             directory: Arc::default(),
             budgets: Arc::default(),
@@ -61,11 +61,11 @@ impl MetricsRegistry {
         ShardMetrics::new(self.shards[shard.index()].clone(), self.directory.clone())
     }
 
-    pub fn directory(&self) -> &DirectoryFigures {
+    pub fn directory(&self) -> &DirectoryMetrics {
         &self.directory
     }
 
-    pub fn shards(&self) -> &[Arc<ShardFigures>] {
+    pub fn shards(&self) -> &[Arc<ShardMetricValues>] {
         &self.shards
     }
 }

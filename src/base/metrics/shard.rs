@@ -6,9 +6,9 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
 
-use super::api::ApiFigures;
+use super::api::ApiMetrics;
 use super::catalogue::{Counter, Deletion, Gauge, Latency, Stage};
-use super::directory::{DirectoryFigures, DirectorySpace, LogDirStatus};
+use super::directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 use super::histogram::LatencyHistogram;
 use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
@@ -19,7 +19,7 @@ const API_KEYS_COUNTED_MAX: usize = 128;
 
 /// The metric values of one shard. Any thread may read them.
 #[derive(Debug)]
-pub struct ShardFigures {
+pub struct ShardMetricValues {
     shard: ShardId,
     writer: OnceLock<ThreadId>,
     counters: [SingleWriterU64; Counter::COUNT],
@@ -28,11 +28,11 @@ pub struct ShardFigures {
     deleted_bytes: [SingleWriterU64; Deletion::COUNT],
     latencies: [LatencyHistogram; Latency::COUNT],
     /// Indexed by API key. The last slot also counts all keys that are out of range.
-    apis: [OnceLock<Box<ApiFigures>>; API_KEYS_COUNTED_MAX],
+    apis: [OnceLock<Box<ApiMetrics>>; API_KEYS_COUNTED_MAX],
     sample_requests: SampleRequests,
 }
 
-impl ShardFigures {
+impl ShardMetricValues {
     pub(super) fn new(shard: ShardId) -> Self {
         Self {
             shard,
@@ -83,7 +83,7 @@ impl ShardFigures {
     }
 
     /// The metrics of each API that has had at least one request, with its key.
-    pub fn apis(&self) -> impl Iterator<Item = (i16, &ApiFigures)> {
+    pub fn apis(&self) -> impl Iterator<Item = (i16, &ApiMetrics)> {
         (0i16..)
             .zip(&self.apis)
             .filter_map(|(key, slot)| Some((key, slot.get()?.as_ref())))
@@ -95,24 +95,24 @@ impl ShardFigures {
 /// Every method takes a few nanoseconds. Only the first request of each API allocates.
 #[derive(Clone, Debug)]
 pub struct ShardMetrics {
-    figures: Arc<ShardFigures>,
-    directory: Arc<DirectoryFigures>,
+    values: Arc<ShardMetricValues>,
+    directory: Arc<DirectoryMetrics>,
     /// Makes the handle `!Send`, because only one thread may write the metrics.
     thread_bound: PhantomData<Rc<()>>,
 }
 
 impl ShardMetrics {
     /// Panics if another thread already writes these metrics, because two writers would lose counts.
-    pub(super) fn new(figures: Arc<ShardFigures>, directory: Arc<DirectoryFigures>) -> Self {
+    pub(super) fn new(values: Arc<ShardMetricValues>, directory: Arc<DirectoryMetrics>) -> Self {
         let here = thread::current().id();
-        let writer = *figures.writer.get_or_init(|| here);
+        let writer = *values.writer.get_or_init(|| here);
         assert_eq!(
             writer, here,
             "the metrics of shard {} are written by one thread only",
-            figures.shard
+            values.shard
         );
         Self {
-            figures,
+            values,
             directory,
             thread_bound: PhantomData,
         }
@@ -155,17 +155,17 @@ impl ShardMetrics {
 
     #[inline]
     pub fn record_latency(&self, latency: Latency, ns: u64) {
-        self.figures.latencies[latency.index()].record(ns);
+        self.values.latencies[latency.index()].record(ns);
     }
 
     #[inline]
     pub fn count(&self, counter: Counter, amount: u64) {
-        self.figures.counters[counter.index()].add(amount);
+        self.values.counters[counter.index()].add(amount);
     }
 
     pub fn count_deleted(&self, why: Deletion, segments: u64, bytes: u64) {
-        self.figures.deleted_segments[why.index()].add(segments);
-        self.figures.deleted_bytes[why.index()].add(bytes);
+        self.values.deleted_segments[why.index()].add(segments);
+        self.values.deleted_bytes[why.index()].add(bytes);
     }
 
     /// Records the space of the log directory's file system. Any shard may call this.
@@ -180,36 +180,44 @@ impl ShardMetrics {
 
     #[inline]
     pub fn set_gauge(&self, gauge: Gauge, value: u64) {
-        self.figures.gauges[gauge.index()].set(value);
+        self.values.gauges[gauge.index()].set(value);
     }
 
     #[inline]
     pub fn raise_gauge(&self, gauge: Gauge, amount: u64) {
-        self.figures.gauges[gauge.index()].add(amount);
+        self.values.gauges[gauge.index()].add(amount);
     }
 
     #[inline]
     pub fn lower_gauge(&self, gauge: Gauge, amount: u64) {
-        self.figures.gauges[gauge.index()].subtract(amount);
+        self.values.gauges[gauge.index()].subtract(amount);
     }
 
     /// Completes with the waiting requests for a sample, once there is at least one.
     pub async fn sample_requests(&self) -> Vec<SampleReply> {
-        poll_fn(|context| self.figures.sample_requests.poll_take(context)).await
+        poll_fn(|context| self.values.sample_requests.poll_take(context)).await
     }
 
     /// What was written so far, for tests.
     #[doc(hidden)]
-    pub fn figures(&self) -> &ShardFigures {
-        &self.figures
+    pub fn values(&self) -> &ShardMetricValues {
+        &self.values
     }
 
     #[inline]
-    fn api(&self, api_key: i16) -> &ApiFigures {
+    fn api(&self, api_key: i16) -> &ApiMetrics {
         let slot = usize::try_from(api_key)
             .unwrap_or(usize::MAX)
             .min(API_KEYS_COUNTED_MAX - 1);
-        self.figures.apis[slot].get_or_init(Box::default)
+        self.values.apis[slot].get_or_init(Box::default)
+    }
+}
+
+/// The names of 0.2.0.
+impl ShardMetrics {
+    #[doc(hidden)]
+    pub fn figures(&self) -> &ShardMetricValues {
+        self.values()
     }
 }
 
@@ -227,7 +235,7 @@ mod tests {
         metrics.record_request(PRODUCE, 1000, 50, 2_000_000);
         metrics.record_request(PRODUCE, 500, 50, 3_000_000);
         metrics.record_stage(PRODUCE, Stage::Disk, 1_000_000);
-        let apis: Vec<_> = metrics.figures().apis().collect();
+        let apis: Vec<_> = metrics.values().apis().collect();
         assert_eq!(apis.len(), 1);
         let (key, produce) = apis[0];
         assert_eq!(
@@ -255,13 +263,13 @@ mod tests {
             metrics.record_error(PRODUCE, code);
         }
         let by_key: Vec<_> = metrics
-            .figures()
+            .values()
             .apis()
             .map(|(key, api)| (key, api.requests()))
             .collect();
         assert_eq!(by_key, [(0, 0), (127, 4)]);
         let errors: Vec<_> = metrics
-            .figures()
+            .values()
             .apis()
             .next()
             .unwrap()
@@ -277,9 +285,9 @@ mod tests {
         let metrics = registry.shard(ShardId(0));
         metrics.raise_gauge(Gauge::Connections, 2);
         metrics.lower_gauge(Gauge::Connections, 5);
-        assert_eq!(metrics.figures().gauge(Gauge::Connections), 0);
+        assert_eq!(metrics.values().gauge(Gauge::Connections), 0);
         metrics.set_gauge(Gauge::Partitions, 7);
-        assert_eq!(metrics.figures().gauge(Gauge::Partitions), 7);
+        assert_eq!(metrics.values().gauge(Gauge::Partitions), 7);
     }
 
     #[test]

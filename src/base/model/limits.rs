@@ -17,8 +17,8 @@ pub const CHUNK_BYTES_MAX: usize = 512 * 1024;
 
 /// The bounds on how much chunk memory a background thread pre-faults. Within them, it pre-faults as much as has been used so far. If that
 /// memory runs out or the thread gets no CPU, the thread that first uses a page waits for the kernel to zero it.
-pub const TOUCHED_AHEAD_BYTES_MIN: usize = 32 * 1024 * 1024;
-pub const TOUCHED_AHEAD_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub const PREFAULT_BYTES_MIN: usize = 32 * 1024 * 1024;
+pub const PREFAULT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The size of a record batch header, which is the whole fixed part of a batch.
 pub const RECORD_BATCH_HEADER_BYTES: usize = 61;
@@ -62,14 +62,14 @@ pub const BLOCKING_THREADS_PER_EXECUTOR: usize = 2;
 pub const READ_MEMORY_BYTES_PER_EXECUTOR: usize = 8 * 1024 * 1024;
 
 /// The largest decompressed size of a batch that the broker must decompress. Beyond it, a producer gets MESSAGE_TOO_LARGE and a tool fails.
-pub const INFLATED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The size of the buffer between a decoder and the code that reads the records.
-pub const INFLATE_BUFFER_BYTES: usize = 16 * 1024;
+pub const DECOMPRESS_BUFFER_BYTES: usize = 16 * 1024;
 
 /// The minimum work charged for one read from a decoder, in decompressed bytes. Each gzip member or zstd frame needs its own decoder,
 /// which costs several microseconds even if the member is tiny.
-pub const INFLATE_READ_WORK_BYTES: usize = 4 * 1024;
+pub const DECOMPRESS_READ_WORK_BYTES: usize = 4 * 1024;
 
 /// The work in each step of a batch validation after the first, in checksummed or decompressed bytes. After each step the task yields if
 /// its time slice is over.
@@ -87,7 +87,7 @@ pub const CLEANED_BATCH_WINDOWS: usize = 4;
 /// The most memory that decompression uses per shard, in codec windows. It covers the validations and lookups above, and one compaction
 /// with its window, its largest record and its retained records. A recompression holds two windows, for its decoder and its encoder. The
 /// third window of each validation covers the growth of recompressed batches that are not written yet, which totals at most one window.
-pub const INFLATE_WINDOWS_PER_SHARD: usize =
+pub const DECOMPRESS_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 
 /// The most partitions in a cluster, over all topics. More are rejected with INVALID_PARTITIONS.
@@ -122,7 +122,7 @@ pub const INDEX_FILE_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 /// The most pending member ids per group: ids given to clients that have not rejoined with them yet (KIP-394). At the limit a new
 /// member gets GROUP_MAX_SIZE_REACHED.
-pub const GIVEN_MEMBER_IDS_PER_GROUP_MAX: usize = 10_000;
+pub const PENDING_MEMBER_IDS_PER_GROUP_MAX: usize = 10_000;
 
 /// The memory for the groups of one `__consumer_offsets` partition: about 1 KiB per member and 200 bytes per committed offset, plus their
 /// metadata. At the limit a request that needs more memory fails (a join with GROUP_MAX_SIZE_REACHED), but existing members continue.

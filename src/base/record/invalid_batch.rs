@@ -4,7 +4,7 @@ use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::compression::UnknownCodec;
 use super::header::MAGIC;
-use super::inflater::InflateError;
+use super::decompressor::DecompressError;
 use super::records::RecordProblem;
 
 /// The reason for rejecting a batch. Each variant's comment names the Kafka error that the producer gets.
@@ -110,7 +110,7 @@ pub enum InvalidBatch {
     },
     /// CORRUPT_MESSAGE: decompression failed.
     #[error(transparent)]
-    Inflate(InflateError),
+    Inflate(DecompressError),
     /// MESSAGE_TOO_LARGE: the decompressed size exceeds the limit.
     #[error("the batch decompresses to more than {inflated_bytes_max} bytes")]
     InflatesTooLarge { inflated_bytes_max: usize },

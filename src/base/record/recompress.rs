@@ -10,9 +10,9 @@ use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use super::compression::{Codec, Compression, Compressor};
 use super::crc::crc32c_append;
 use super::header::{CRC_COVERS_FROM, LOG_OVERHEAD_BYTES, RecordBatchHeader};
-use super::inflate_bounds::InflateBounds;
-use super::inflated_walk::refused;
-use super::inflater::Inflater;
+use super::decompression_limits::DecompressionLimits;
+use super::compressed_walk::refused;
+use super::decompressor::Decompressor;
 use super::invalid_batch::InvalidBatch;
 use super::validate::ValidBatch;
 
@@ -26,7 +26,7 @@ pub struct RecompressionPlan {
     /// `max.message.bytes`
     pub batch_bytes_max: usize,
     /// The decoder, the encoder and the growth of the batch may each take one window.
-    pub bounds: InflateBounds,
+    pub bounds: DecompressionLimits,
 }
 
 impl RecompressionPlan {
@@ -71,7 +71,7 @@ pub struct Recompression<'a> {
 enum Source<'a> {
     Plain(&'a [u8]),
     Compressed {
-        inflater: Box<Inflater<'a>>,
+        decompressor: Box<Decompressor<'a>>,
         piece: Vec<u8>,
     },
 }
@@ -86,7 +86,7 @@ impl<'a> Recompression<'a> {
         let source = match plan.batch.codec {
             Codec::None => Source::Plain(records),
             codec => Source::Compressed {
-                inflater: Box::new(Inflater::new(codec, records, plan.bounds).map_err(refused)?),
+                decompressor: Box::new(Decompressor::new(codec, records, plan.bounds).map_err(refused)?),
                 piece: Vec::new(),
             },
         };
@@ -118,9 +118,9 @@ impl<'a> Recompression<'a> {
             Source::Plain(rest) => rest
                 .split_off(..piece_bytes)
                 .expect("validation measured the records"),
-            Source::Compressed { inflater, piece } => {
+            Source::Compressed { decompressor, piece } => {
                 piece.clear();
-                inflater
+                decompressor
                     .append_to(piece, piece_bytes, usize::MAX)
                     .map_err(refused)?;
                 piece.as_slice()
@@ -210,7 +210,7 @@ mod tests {
     }
 
     fn plan(sent: &[u8], rules: ValidationRules, target: Compression) -> RecompressionPlan {
-        let bounds = InflateBounds::holding(2 << 20);
+        let bounds = DecompressionLimits::holding(2 << 20);
         let mut validation = Validation::begin(sent, rules, bounds, TimestampMs(5_000)).unwrap();
         RecompressionPlan {
             batch: validation.step(usize::MAX).unwrap().unwrap(),
@@ -238,12 +238,12 @@ mod tests {
             .codec()
             .unwrap();
         let records = &batch[RECORD_BATCH_HEADER_BYTES..];
-        let mut inflater = Inflater::new(codec, records, InflateBounds::holding(2 << 20)).unwrap();
+        let mut decompressor = Decompressor::new(codec, records, DecompressionLimits::holding(2 << 20)).unwrap();
         let mut plain = Vec::new();
-        inflater
+        decompressor
             .append_to(&mut plain, plain_bytes, usize::MAX)
             .unwrap();
-        assert!(inflater.is_at_end().unwrap());
+        assert!(decompressor.is_at_end().unwrap());
         plain
     }
 

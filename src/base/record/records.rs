@@ -1,12 +1,12 @@
 //! Iterates over the records in a batch.
 
-use crate::model::limits::{INFLATE_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES};
+use crate::model::limits::{DECOMPRESS_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::model::{Offset, TimestampMs};
 
 use super::compression::{Codec, UnknownCodec};
 use super::header::{HeaderError, RecordBatchHeader, TimestampType};
-use super::inflate_bounds::InflateBounds;
-use super::inflater::{InflateError, Inflater};
+use super::decompression_limits::DecompressionLimits;
+use super::decompressor::{DecompressError, Decompressor};
 use super::varint;
 
 /// The most headers per record. They are parsed without yielding, which takes about 0.3 ms. A record with more gets INVALID_RECORD.
@@ -165,7 +165,7 @@ pub enum RecordsError {
     Codec(#[from] UnknownCodec),
     /// Decompression failed.
     #[error(transparent)]
-    Inflate(#[from] InflateError),
+    Inflate(#[from] DecompressError),
     #[error("record {index} of the batch: {problem}")]
     Record { index: i32, problem: RecordProblem },
     #[error("extra bytes follow the batch's last record (declared record count: {declared})")]
@@ -192,7 +192,7 @@ pub struct RecordReader<'a> {
 enum Source<'a> {
     Plain(&'a [u8]),
     Compressed {
-        inflater: Box<Inflater<'a>>,
+        decompressor: Box<Decompressor<'a>>,
         /// The length of the next record, once it is known.
         next_length: Option<usize>,
         /// The decompressed part of the next record, if that record is larger than the decompressor's buffer.
@@ -203,7 +203,7 @@ enum Source<'a> {
 impl<'a> RecordReader<'a> {
     /// Starts reading the batch at the front of `bytes`, without checking its CRC. Reading fails if decompression exceeds `bounds`, or if a
     /// single record is larger than the window limit.
-    pub fn new(bytes: &'a [u8], bounds: InflateBounds) -> Result<Self, RecordsError> {
+    pub fn new(bytes: &'a [u8], bounds: DecompressionLimits) -> Result<Self, RecordsError> {
         let header = RecordBatchHeader::parse(bytes)?;
         let body = bytes
             .get(RECORD_BATCH_HEADER_BYTES..header.size_bytes())
@@ -214,7 +214,7 @@ impl<'a> RecordReader<'a> {
         let source = match header.attributes.codec()? {
             Codec::None => Source::Plain(body),
             codec => Source::Compressed {
-                inflater: Box::new(Inflater::new(codec, body, bounds)?),
+                decompressor: Box::new(Decompressor::new(codec, body, bounds)?),
                 next_length: None,
                 body: Vec::new(),
             },
@@ -232,7 +232,7 @@ impl<'a> RecordReader<'a> {
 
     /// Does about `work_bytes` of work to decompress the next record, and returns true once the record is ready. A record can be as large as
     /// its batch, so a caller that must not block its core yields between calls.
-    pub fn inflate_ahead(&mut self, work_bytes: usize) -> Result<bool, RecordsError> {
+    pub fn decompress_ahead(&mut self, work_bytes: usize) -> Result<bool, RecordsError> {
         if self.next_index >= self.header.record_count {
             return Ok(true);
         }
@@ -261,11 +261,11 @@ impl<'a> RecordReader<'a> {
         let body = match &mut self.source {
             Source::Plain(rest) => split_record(rest).map_err(problem)?,
             Source::Compressed {
-                inflater,
+                decompressor,
                 next_length,
                 body,
             } => match next_length.take() {
-                Some(length) if length <= INFLATE_BUFFER_BYTES => inflater.take(length)?,
+                Some(length) if length <= DECOMPRESS_BUFFER_BYTES => decompressor.take(length)?,
                 _ => body,
             },
         };
@@ -311,7 +311,7 @@ impl Source<'_> {
     /// Decompresses record `index` until it is ready or about `work_bytes` of work is done. Returns whether the record is ready.
     fn decompress(&mut self, index: i32, work_bytes: usize) -> Result<bool, RecordsError> {
         let Self::Compressed {
-            inflater,
+            decompressor,
             next_length,
             body,
         } = self
@@ -322,41 +322,41 @@ impl Source<'_> {
             Some(length) => length,
             None => {
                 let problem = RecordProblem::Length;
-                let length = read_record_length(inflater)?;
+                let length = read_record_length(decompressor)?;
                 let length = length.ok_or(RecordsError::Record { index, problem })?;
-                if length > INFLATE_BUFFER_BYTES {
-                    inflater.check_held(length)?;
+                if length > DECOMPRESS_BUFFER_BYTES {
+                    decompressor.check_held(length)?;
                 }
                 body.clear();
                 *next_length.insert(length)
             }
         };
-        if length <= INFLATE_BUFFER_BYTES {
+        if length <= DECOMPRESS_BUFFER_BYTES {
             return Ok(true);
         }
-        Ok(inflater.append_to(body, length, work_bytes)?)
+        Ok(decompressor.append_to(body, length, work_bytes)?)
     }
 
-    fn is_at_end(&mut self) -> Result<bool, InflateError> {
+    fn is_at_end(&mut self) -> Result<bool, DecompressError> {
         match self {
             Self::Plain(rest) => Ok(rest.is_empty()),
-            Self::Compressed { inflater, .. } => inflater.is_at_end(),
+            Self::Compressed { decompressor, .. } => decompressor.is_at_end(),
         }
     }
 }
 
-fn read_record_length(inflater: &mut Inflater<'_>) -> Result<Option<usize>, InflateError> {
-    let codec = inflater.codec();
-    let decompressed = inflater.peek(varint::I32_BYTES_MAX)?;
+fn read_record_length(decompressor: &mut Decompressor<'_>) -> Result<Option<usize>, DecompressError> {
+    let codec = decompressor.codec();
+    let decompressed = decompressor.peek(varint::I32_BYTES_MAX)?;
     let mut rest = decompressed;
     let Some(length) = varint::read_i32(&mut rest) else {
         return match decompressed.len() < varint::I32_BYTES_MAX {
-            true => Err(InflateError::CutShort { codec }),
+            true => Err(DecompressError::CutShort { codec }),
             false => Ok(None),
         };
     };
     let length_bytes = decompressed.len() - rest.len();
-    inflater.consume(length_bytes);
+    decompressor.consume(length_bytes);
     Ok(usize::try_from(length).ok())
 }
 
@@ -364,7 +364,7 @@ fn read_record_length(inflater: &mut Inflater<'_>) -> Result<Option<usize>, Infl
 pub fn first_at_or_after(
     bytes: &[u8],
     timestamp: TimestampMs,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
 ) -> Result<Option<(Offset, TimestampMs)>, RecordsError> {
     let mut reader = RecordReader::new(bytes, bounds)?;
     while let Some(record) = reader.next_record()? {
@@ -378,7 +378,7 @@ pub fn first_at_or_after(
 /// The first record that has the batch's largest timestamp. Returns `None` if the batch has no records.
 pub fn first_of_max_timestamp(
     bytes: &[u8],
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
 ) -> Result<Option<(Offset, TimestampMs)>, RecordsError> {
     let mut reader = RecordReader::new(bytes, bounds)?;
     let mut found: Option<(Offset, TimestampMs)> = None;
@@ -388,4 +388,12 @@ pub fn first_of_max_timestamp(
         }
     }
     Ok(found)
+}
+
+/// The names of 0.2.0.
+impl<'a> RecordReader<'a> {
+    #[doc(hidden)]
+    pub fn inflate_ahead(&mut self, work_bytes: usize) -> Result<bool, RecordsError> {
+        self.decompress_ahead(work_bytes)
+    }
 }

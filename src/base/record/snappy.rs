@@ -3,7 +3,7 @@
 
 use crate::record::members::EMPTY_PARTS_MAX;
 
-use super::inflate_bounds::InflateBounds;
+use super::decompression_limits::DecompressionLimits;
 
 /// A stream of xerial's snappy-java starts with this magic, a version and the lowest compatible version (4 bytes each). Blocks follow, each
 /// prefixed with its length (4 bytes, big-endian).
@@ -84,13 +84,13 @@ pub struct SnappyReader<'a> {
     is_framed: bool,
     block: Block<'a>,
     read_bytes: usize,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
     empty_count: usize,
 }
 
 impl<'a> SnappyReader<'a> {
     /// A block that declares a size beyond `bounds` is rejected before memory is allocated for it.
-    pub fn new(compressed: &'a [u8], bounds: InflateBounds) -> Self {
+    pub fn new(compressed: &'a [u8], bounds: DecompressionLimits) -> Self {
         let is_framed =
             compressed.len() >= XERIAL_HEADER_BYTES && compressed.starts_with(XERIAL_MAGIC);
         let rest = if is_framed {
@@ -169,7 +169,7 @@ struct Block<'a> {
 }
 
 impl<'a> Block<'a> {
-    fn begin(&mut self, compressed: &'a [u8], bounds: InflateBounds) -> Result<(), SnappyError> {
+    fn begin(&mut self, compressed: &'a [u8], bounds: DecompressionLimits) -> Result<(), SnappyError> {
         self.decompressed_bytes =
             snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
         if self.decompressed_bytes > compressed.len().saturating_mul(RATIO_MAX) {
@@ -329,16 +329,16 @@ mod tests {
             .flat_map(|n| (n / 700).to_le_bytes())
             .collect();
         let compressed = snap::raw::Encoder::new().compress_vec(&text).unwrap();
-        let mut reader = SnappyReader::new(&compressed, InflateBounds::up_to(text.len()));
+        let mut reader = SnappyReader::new(&compressed, DecompressionLimits::up_to(text.len()));
         let (mut read, mut piece) = (Vec::new(), vec![0; 10_000]);
         while let read_bytes @ 1.. = reader.read(&mut piece).unwrap() {
             read.extend_from_slice(&piece[..read_bytes]);
         }
         assert!(read == text, "other bytes");
         let mut read_within = |bounds| SnappyReader::new(&compressed, bounds).read(&mut piece);
-        let too_large = InflateBounds::up_to(text.len() - 1);
+        let too_large = DecompressionLimits::up_to(text.len() - 1);
         assert_eq!(read_within(too_large), Err(SnappyError::TooLarge));
-        let held = InflateBounds::holding(text.len() - 1);
+        let held = DecompressionLimits::holding(text.len() - 1);
         assert_eq!(read_within(held), Err(SnappyError::BlockTooLarge));
     }
 }

@@ -6,8 +6,8 @@ use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Tim
 use super::compression::Codec;
 use super::crc::crc32c_append;
 use super::header::{self, CRC_COVERS_FROM, HeaderError, RecordBatchHeader, TimestampType};
-use super::inflate_bounds::InflateBounds;
-use super::inflated_walk::{CompressedWalk, Walked};
+use super::decompression_limits::DecompressionLimits;
+use super::compressed_walk::{CompressedWalk, Walked};
 use super::invalid_batch::InvalidBatch;
 use super::record_checks::{RecordChecks, RecordFacts, check_timestamp};
 use super::records::{RecordBody, split_record};
@@ -118,7 +118,7 @@ pub fn validate(
     rules: &ValidationRules,
     now: TimestampMs,
 ) -> Result<ValidBatch, InvalidBatch> {
-    let mut validation = Validation::begin(field, *rules, InflateBounds::WIDEST, now)?;
+    let mut validation = Validation::begin(field, *rules, DecompressionLimits::WIDEST, now)?;
     loop {
         if let Some(valid) = validation.step(usize::MAX)? {
             return Ok(valid);
@@ -137,7 +137,7 @@ pub fn validate_within(
         return Ok(None);
     }
     // The batch is not compressed, so the decompression limits do not matter.
-    let mut validation = Validation::begin(field, rules, InflateBounds::WIDEST, now)?;
+    let mut validation = Validation::begin(field, rules, DecompressionLimits::WIDEST, now)?;
     let valid = validation.step(*work_bytes)?;
     *work_bytes = work_bytes.saturating_sub(validation.done_bytes);
     Ok(valid)
@@ -168,7 +168,7 @@ const RECORD_HEADER_WORK_BYTES: usize = 16;
 pub struct Validation<'a> {
     field: &'a [u8],
     rules: ValidationRules,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
     now: TimestampMs,
     header: RecordBatchHeader,
     stage: Stage<'a>,
@@ -200,7 +200,7 @@ impl<'a> Validation<'a> {
     pub fn begin(
         field: &'a [u8],
         rules: ValidationRules,
-        bounds: InflateBounds,
+        bounds: DecompressionLimits,
         now: TimestampMs,
     ) -> Result<Self, InvalidBatch> {
         let header = check_length(field, &rules)?;

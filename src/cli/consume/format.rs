@@ -119,7 +119,7 @@ impl RecordFormat {
 mod tests {
     use super::*;
     use corelog_base::model::TimestampMs;
-    use corelog_base::record::InflateBounds;
+    use corelog_base::record::DecompressionLimits;
     use corelog_base::record::encode::BatchBuilder;
     use corelog_base::record::records::RecordReader;
 
@@ -129,7 +129,7 @@ mod tests {
         let batch = BatchBuilder::new()
             .record_with_headers(TimestampMs(77), Some(b"key"), Some(b"value"), &headers)
             .build();
-        let mut reader = RecordReader::new(&batch, InflateBounds::up_to(1024)).unwrap();
+        let mut reader = RecordReader::new(&batch, DecompressionLimits::up_to(1024)).unwrap();
         let record = reader.next_record().unwrap().unwrap();
         let mut line = Vec::new();
         let format: RecordFormat = r"%t-%p@%o %T\t%k=%v [%h] 100%%".parse().unwrap();

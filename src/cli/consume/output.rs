@@ -198,7 +198,7 @@ fn text(bytes: Option<&[u8]>) -> Value {
 mod tests {
     use super::*;
     use corelog_base::model::TimestampMs;
-    use corelog_base::record::InflateBounds;
+    use corelog_base::record::DecompressionLimits;
     use corelog_base::record::encode::BatchBuilder;
     use corelog_base::record::records::RecordReader;
 
@@ -208,7 +208,7 @@ mod tests {
         let batch = BatchBuilder::new()
             .record_with_headers(TimestampMs(5), None, Some(&[0xff, 0]), &headers)
             .build();
-        let mut reader = RecordReader::new(&batch, InflateBounds::up_to(1024)).unwrap();
+        let mut reader = RecordReader::new(&batch, DecompressionLimits::up_to(1024)).unwrap();
         let record = reader.next_record().unwrap().unwrap();
         let at = TopicPartition::new("t", 1);
         let expected = json!({

@@ -30,7 +30,7 @@ pub(super) fn retry<T>(
                 Err(CliError::Client(error)) => error,
                 result => return result,
             };
-            outage.bear(cluster, error, |error| {
+            outage.prepare_retry(cluster, error, |error| {
                 let limit_s = outage_limit.as_secs_f64();
                 print_notice(&format!("{error}; retrying for up to {limit_s} s"));
             })?;

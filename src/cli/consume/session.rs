@@ -8,7 +8,7 @@ use corelog_base::model::Offset;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
 use corelog_client::fetch::{Fetched, is_out_of_range};
-use corelog_client::membership::{Membership, Standing};
+use corelog_client::membership::{Membership, AssignmentStatus};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 
@@ -202,7 +202,7 @@ impl Session {
             else {
                 return Ok(Flow::End);
             };
-            if standing == Standing::Holds && Instant::now() < commit_at {
+            if standing == AssignmentStatus::Holds && Instant::now() < commit_at {
                 continue;
             }
             let is_committed = self.commit(cluster, membership, Duration::ZERO)?;
@@ -213,7 +213,7 @@ impl Session {
                 print_notice(NOT_COMMITTED);
             }
             self.committed.clone_from(&self.positions);
-            if !is_committed || standing == Standing::MustRejoin {
+            if !is_committed || standing == AssignmentStatus::MustRejoin {
                 return Ok(Flow::Continue);
             }
             commit_at = Instant::now() + COMMIT_INTERVAL;
@@ -236,7 +236,7 @@ impl Session {
             cluster,
             |_, cluster| Ok(membership.commit(cluster, &moved)?),
         )?;
-        Ok(standing == Some(Standing::Holds))
+        Ok(standing == Some(AssignmentStatus::Holds))
     }
 
     /// Retries a step until the outage timeout expires. Returns `None` after a signal.

@@ -3,7 +3,7 @@
 use super::findings::{Area, Findings, Verdict};
 use corelog_base::config::{ConfigError, TOPIC_SETTINGS, check_topic_overrides};
 use corelog_base::model::TopicName;
-use corelog_base::model::limits::{INFLATED_BATCH_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX};
+use corelog_base::model::limits::{DECOMPRESSED_BATCH_BYTES_MAX, PARTITIONS_PER_CLUSTER_MAX};
 use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::metadata::TopicMetadata;
 
@@ -75,9 +75,9 @@ pub(super) fn check_configs(topic: &str, entries: &[ConfigEntry], findings: &mut
         };
         if name == "max.message.bytes" {
             let bytes: usize = value.parse().unwrap_or(0);
-            if bytes > INFLATED_BATCH_BYTES_MAX {
+            if bytes > DECOMPRESSED_BATCH_BYTES_MAX {
                 let problem = format!(
-                    "{name}={value}, but Corelog refuses a batch that decompresses to more than {INFLATED_BATCH_BYTES_MAX} bytes"
+                    "{name}={value}, but Corelog refuses a batch that decompresses to more than {DECOMPRESSED_BATCH_BYTES_MAX} bytes"
                 );
                 add(
                     Verdict::Differs,

@@ -69,9 +69,9 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
         Err(too_little) => return Finding::fail(CHECK, too_little.to_string(), RAISE),
     };
     match budget.is_plenty {
-        true => Finding::ok(CHECK, budget.told()),
+        true => Finding::ok(CHECK, budget.summary()),
         false => {
-            let found = format!("{}; more memory would allow larger caches", budget.told());
+            let found = format!("{}; more memory would allow larger caches", budget.summary());
             Finding::warn(CHECK, found, RAISE)
         }
     }

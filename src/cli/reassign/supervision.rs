@@ -50,7 +50,7 @@ pub(super) trait Moves {
                 }
                 Err(error) => {
                     let report = |error: &ClientError| print_notice(&format!("{error}; retrying"));
-                    outage.bear(cluster, error, report)?;
+                    outage.prepare_retry(cluster, error, report)?;
                 }
             }
         }

@@ -7,12 +7,12 @@ use super::change::{founded, snapshot_of};
 use super::data_directory::{self, DataDirectoryError};
 use super::frame::{FRAME_VERSION, SEVERAL_DIRECTORIES_VERSION};
 use super::frame_log::{FrameLog, MetadataLogError, Unusable};
-use super::save::{Life, NodeState, Save};
+use super::save::{LifecycleState, NodeState, Save};
 use corelog_base::config::BrokerConfig;
 use corelog_io::archive;
 use corelog_io::checksum_frame::NumberedFrame;
 use corelog_io::planted::Planted;
-use corelog_metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat, decode_records};
+use corelog_metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, QuorumRole, decode_records};
 
 pub struct MetadataLog {
     file: FrameLog,
@@ -183,12 +183,12 @@ fn as_only_voter(
         directory: state.directory,
         address,
         may_vote: true,
-        seat: Seat::Voter,
+        seat: QuorumRole::Voter,
     };
     let level = LevelSupport::of_this_release(config.cluster.level_pin).initial_level();
     // How the previous run ended is unknown. No real boot has this id, so the node assumes a power loss.
     let state = NodeState {
-        life: Life::Running { boot_id: u128::MAX },
+        life: LifecycleState::Running { boot_id: u128::MAX },
         ..state
     };
     Ok(Save::of_first_snapshot(

@@ -22,4 +22,4 @@ pub use data_directory::{
 };
 pub use frame_log::MetadataLogError;
 pub use metadata_log::{MetadataLog, SaveFailure};
-pub use save::{Life, NodeState, Save};
+pub use save::{LifecycleState, NodeState, Save};

@@ -22,7 +22,7 @@ pub struct NodeState {
     pub node: NodeId,
     pub directory: DirectoryId,
     /// The broker's lifecycle state.
-    pub life: Life,
+    pub life: LifecycleState,
     /// The broker epoch that `life` refers to. 0 before the first registration.
     pub epoch: BrokerEpoch,
     pub term: u64,
@@ -34,7 +34,7 @@ pub struct NodeState {
 /// The broker's lifecycle state, which records what it last did to its partitions. The state is overwritten only after the cluster has been
 /// told how the previous incarnation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub enum Life {
+pub enum LifecycleState {
     Unused,
     Running {
         boot_id: u128,
@@ -51,7 +51,7 @@ pub struct Gap {
     last_index: u64,
 }
 
-impl Life {
+impl LifecycleState {
     /// Returns how the previous incarnation ended, as seen by a process that starts in the machine boot `boot_id`.
     pub fn ending(self, boot_id: u128) -> Ending {
         match self {
@@ -68,7 +68,7 @@ impl Save {
         let state = NodeState {
             node,
             directory: DirectoryId::random(),
-            life: Life::Unused,
+            life: LifecycleState::Unused,
             epoch: BrokerEpoch(0),
             term: 0,
             vote: 0,

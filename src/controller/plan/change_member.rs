@@ -5,7 +5,7 @@ use crate::command::MemberChange;
 use crate::error::MemberError;
 use corelog_base::config::{CORDONED_LOG_DIRS, is_cordoned};
 use corelog_base::model::NodeId;
-use corelog_metadata::{Member, MetadataRecord, NodeRecord, Seat};
+use corelog_metadata::{Member, MetadataRecord, NodeRecord, QuorumRole};
 
 /// Returns the records for a membership change. Rejects a change that would leave the running voters without a majority, because that change
 /// could never be undone.
@@ -26,7 +26,7 @@ pub(super) fn plan(
         Ok(vec![NodeRecord::MemberSet(member).into()])
     };
     match change {
-        MemberChange::AddVoter(_) | MemberChange::Unregister if member.seat == Seat::Voter => {
+        MemberChange::AddVoter(_) | MemberChange::Unregister if member.seat == QuorumRole::Voter => {
             Err(MemberError::Voter(node))
         }
         MemberChange::AddVoter(directory) | MemberChange::RemoveVoter(directory)
@@ -36,8 +36,8 @@ pub(super) fn plan(
         }
         MemberChange::AddVoter(_) if !member.may_vote => Err(MemberError::NoController(node)),
         MemberChange::AddVoter(_) if !follows(member) => Err(MemberError::Behind(node)),
-        MemberChange::AddVoter(_) => with_role(Seat::Voter),
-        MemberChange::RemoveVoter(_) if member.seat == Seat::Observer => {
+        MemberChange::AddVoter(_) => with_role(QuorumRole::Voter),
+        MemberChange::RemoveVoter(_) if member.seat == QuorumRole::Observer => {
             Err(MemberError::NoVoter(node))
         }
         MemberChange::RemoveVoter(_)
@@ -45,7 +45,7 @@ pub(super) fn plan(
         {
             Err(MemberError::Needed(node))
         }
-        MemberChange::RemoveVoter(_) => with_role(Seat::Observer),
+        MemberChange::RemoveVoter(_) => with_role(QuorumRole::Observer),
         MemberChange::Unregister => {
             if follows(member) || nodes.serves(node) {
                 return Err(MemberError::InUse(node));

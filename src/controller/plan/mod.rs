@@ -16,7 +16,7 @@ mod elect_leaders;
 mod group_configs;
 #[cfg(any(test, feature = "testing"))]
 mod lone_planner;
-mod offsets_copies;
+mod internal_topic_replicas;
 mod placement;
 mod planner;
 mod reassign;
@@ -27,7 +27,7 @@ mod upgrade_gate;
 
 #[cfg(any(test, feature = "testing"))]
 pub use lone_planner::LonePlanner;
-pub use offsets_copies::add_internal_topic_replicas;
+pub use internal_topic_replicas::add_internal_topic_replicas;
 pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};
 pub(super) use reassign::plan_reassignments;

@@ -19,7 +19,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, RemoteRecord,
+    Ending, MetadataImage, MetadataRecord, NodeRecord, PartitionRequest, Registration, RemoteRecord,
     RemoteRequest, Topic,
 };
 
@@ -99,7 +99,7 @@ impl Planner {
             ControllerCommand::Petitions { petitions, .. } => {
                 // Grant at most one request per partition, because a second would be planned on the state before the first.
                 let mut granted = BTreeSet::new();
-                let grant = |it: &Petition| {
+                let grant = |it: &PartitionRequest| {
                     let after = it.grant(image.partition(it.partition)?, image.nodes())?;
                     granted
                         .insert(it.partition)

@@ -21,7 +21,7 @@ use crate::error::ControllerError;
 use crate::log::{BadChange, Change, NodeState, Save, image_of};
 use corelog_io::planted::Planted;
 use corelog_io::random;
-use corelog_metadata::{DirectoryId, ImageVersion, Member, MetadataImage, Seat};
+use corelog_metadata::{DirectoryId, ImageVersion, Member, MetadataImage, QuorumRole};
 use corelog_peer::{RaftMessage, Refusal, Snapshot};
 
 pub const TICK: Duration = Duration::from_millis(50);
@@ -353,7 +353,7 @@ impl Quorum {
         let (nodes, tracked) = (self.image().nodes(), raft.prs());
         let has_its_role = |member: &Member| {
             let id = member.directory.raft_id();
-            if member.seat == Seat::Voter {
+            if member.seat == QuorumRole::Voter {
                 tracked.conf().voters().contains(id)
             } else {
                 tracked.conf().learners().contains(&id)

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use raft::eraftpb::{self, ConfState, EntryType, Message, MessageType};
 
 use crate::log::{Change, image_of};
-use corelog_metadata::{Member, MetadataImage, Seat};
+use corelog_metadata::{Member, MetadataImage, QuorumRole};
 use corelog_peer::{Entry, RaftKind, RaftMessage, Refusal, Snapshot};
 
 /// An upper bound that no real term or index reaches. Arithmetic on smaller values does not overflow.
@@ -13,7 +13,7 @@ const NUMBER_MAX: u64 = 1 << 62;
 
 pub(super) fn members_of(image: &MetadataImage) -> ConfState {
     let id = |member: &Member| member.directory.raft_id();
-    let learners = image.nodes().members().filter(|it| it.seat != Seat::Voter);
+    let learners = image.nodes().members().filter(|it| it.seat != QuorumRole::Voter);
     ConfState::from((image.nodes().voters().map(id), learners.map(id)))
 }
 

@@ -27,7 +27,7 @@ use super::rules::GroupRules;
 use super::share_messages::ShareRequest;
 use super::sweep::Sweep;
 use super::timers::{TimerKey, Timers};
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
@@ -49,9 +49,9 @@ const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 /// exactly once, together with the response.
 ///
 /// The order of calls: `new`, `replay` of every record in log order, `loaded`, then `execute`, `tick` and the write outcomes in any order,
-/// and last `stop`. Every write in `Effects` ends exactly once: with `on_confirmed` when the high watermark has passed its records, or
+/// and last `stop`. Every write in `Effects` ends exactly once: with `on_committed` when the high watermark has passed its records, or
 /// with `on_refused` if they were never appended. Writes are committed in the order of their ids. `on_timed_out` may come before
-/// `on_confirmed`. It fails the waiting requests but does not end the write.
+/// `on_committed`. It fails the waiting requests but does not end the write.
 ///
 /// The invariants, besides those of each group:
 /// - The counts of bytes and members are those of the groups.
@@ -461,7 +461,7 @@ impl<T> Coordinator<T> {
     }
 
     /// Reports that the high watermark has passed the records of `write`.
-    pub fn on_confirmed(
+    pub fn on_committed(
         &mut self,
         write: GroupWriteId,
         now: Monotonic,
@@ -481,7 +481,7 @@ impl<T> Coordinator<T> {
                 }
             }
             self.on_group(&id, now, wall, &mut effects, |group, context| {
-                group.on_confirmed(context, awaited);
+                group.on_committed(context, awaited);
             });
         }
         effects
@@ -553,4 +553,17 @@ impl<T> Coordinator<T> {
 enum Admitted {
     ToGroup(GroupId),
     Answered(GroupAnswer),
+}
+
+/// The names of 0.2.0.
+impl<T> Coordinator<T> {
+    #[doc(hidden)]
+    pub fn on_confirmed(
+        &mut self,
+        write: GroupWriteId,
+        now: Monotonic,
+        wall: TimestampMs,
+    ) -> Effects<T> {
+        self.on_committed(write, now, wall)
+    }
 }

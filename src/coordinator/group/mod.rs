@@ -40,7 +40,7 @@ mod sweep;
 mod tests;
 mod timers;
 mod topic_regex;
-mod turn;
+mod call_context;
 mod write;
 
 pub use answer::{

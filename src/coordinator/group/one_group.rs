@@ -15,7 +15,7 @@ use super::protocol::Protocol;
 use super::request::GroupRequest;
 use super::share::{ShareEntry, ShareGroup};
 use super::timers::Alarm;
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use conversion::Conversion;
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::TopicPartition;

@@ -9,7 +9,7 @@ use super::embedded_protocol::CONSUMER;
 use super::request::{CommitRequest, FetchOffsetsRequest, GroupRequest};
 use super::share::{SHARE, ShareGroup};
 use super::state::GroupState;
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use corelog_base::model::{TimestampMs, TopicName};
 
 /// For each group, the metrics name at most this many members that block a rebalance.

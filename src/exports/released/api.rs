@@ -176,7 +176,7 @@ pub mod reply_budget {
 
 pub mod sasl_session {
     pub use corelog_api::sasl_session::{
-        ListenerLogin, LoginError, Session, Turn, refuse_authenticate, refuse_handshake,
+        ListenerLogin, LoginError, Session, LoginStep as Turn, refuse_authenticate, refuse_handshake,
     };
 }
 

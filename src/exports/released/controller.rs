@@ -6,7 +6,7 @@ pub use corelog_controller::{
     ControllerError, ControllerGone, CreatePartitionsError, CreateTopicError, DataDirectoryError,
     DeleteTopicError, Disconnects, DiskActivity, DiskHealth, ELECTION_EXPECTED_WITHIN,
     ENTRY_BYTES_MAX, Election, ElectionError, Execution, Followed, Grant, HealingState,
-    HealingWatch, LayoutError, LevelError, Life, METADATA_DIRECTORY, MemberChange, MemberError,
+    HealingWatch, LayoutError, LevelError, LifecycleState as Life, METADATA_DIRECTORY, MemberChange, MemberError,
     MetadataFeed, MetadataLog, MetadataLogError, NewPartitions, NewTopic, NewTopicLayout,
     NotFollowed, NotStored, ProducerIdError, QUOTA_ENTITIES_MAX, QuotaChange, Reassignment,
     ReassignmentError, Reply, RestoredTopic, SCRAM_USERS_MAX, Save, SaveFailure, ScramChange,

@@ -42,7 +42,7 @@ pub mod cpu_quota {
 
 pub mod descriptors {
     pub use corelog_io::descriptors::{
-        DescriptorPlace, DescriptorShare, OpenDescriptors, limit_in_force, raise_limit,
+        DescriptorPermit as DescriptorPlace, DescriptorShare, OpenDescriptors, limit_in_force, raise_limit,
     };
 }
 
@@ -112,8 +112,8 @@ pub mod memory_limit {
 
 pub mod mesh {
     pub use corelog_io::mesh::{
-        ForeignReceiver, ForeignSendError, ForeignSender, Inbox, MeshEnd, MeshSeat, Outbox,
-        foreign_lane, seats,
+        ForeignReceiver, ForeignSendError, ForeignSender, Inbox, MeshEnd, PendingMeshEnd as MeshSeat, Outbox,
+        foreign_queue as foreign_lane, pending_ends as seats,
     };
 }
 
@@ -172,7 +172,7 @@ pub mod recv {
 pub mod simulation {
     pub use corelog_io::simulation::{
         DiskCopy, DiskFaults, Files, NetworkFaults, NodeId, Outcome, PowerLoss, Running, TestDisk,
-        World, run_alone, tell,
+        World, run_alone, trace_line as tell,
     };
 }
 
@@ -192,7 +192,7 @@ pub mod tls {
 }
 
 pub mod turns {
-    pub use corelog_io::turns::{Turn, Turns};
+    pub use corelog_io::fifo_lock::{FifoLockGuard as Turn, FifoLock as Turns};
 }
 
 pub mod worker_pool {

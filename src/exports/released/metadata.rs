@@ -6,14 +6,14 @@ pub use crate::health;
 pub use crate::quota;
 pub use corelog_metadata::{
     Acl, AclFilter, Acls, ApplyError, AssignmentHistory, AssignmentRecord, BrokerFault, Candidate,
-    ClientQuotas, ClusterId, ClusterLevel, CopiesRecord, DirectoryId, Ending, GroupConfigs,
+    ClientQuotas, ClusterId, ClusterLevel, ReplicationRecord as CopiesRecord, DirectoryId, Ending, GroupConfigs,
     GroupSettingsRecord, ImageVersion, IsrChange, LevelSupport, LogBounds, LogEnd, Loss,
     ManifestId, Member, MetadataDelta, MetadataImage, MetadataRecord, MetadataUpdate,
     MetadataVersion, NodeRecord, Nodes, Operation, Partition, PartitionChange, PartitionRecord,
-    Partitions, PatternAcls, PatternFilter, PatternType, Permission, Petition, QuotaEntity,
+    Partitions, PatternAcls, PatternFilter, PatternType, Permission, PartitionRequest as Petition, QuotaEntity,
     QuotaName, QuotaValue, RECORD_LAYOUT_VERSION, RecordError, Registration, RemotePointer,
-    RemoteRecord, RemoteRequest, ReplicaCounts, ResourceType, ScramCredentials, Seat,
-    SecurityRecord, Topic, TopicChange, UnfittingNode, Verification, Wish, decode_records,
+    RemoteRecord, RemoteRequest, ReplicaCounts, ResourceType, ScramCredentials, QuorumRole as Seat,
+    SecurityRecord, Topic, TopicChange, UnfittingNode, Verification, RequestedChange as Wish, decode_records,
     encode_records, layout_version_of,
 };
 

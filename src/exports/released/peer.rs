@@ -1,7 +1,7 @@
 //! The released paths below `corelog::peer`.
 
 pub use corelog_peer::{
-    DiskReport, DiskTrouble, Entry, Flow, Heard, Heartbeat, HeartbeatAnswer, Hello, Identity,
+    DiskReport, DiskTrouble, Entry, Flow, HeartbeatAck as Heard, Heartbeat, HeartbeatAnswer, Hello, Identity,
     Inflow, LeaderReport, MemberProgress, Outflow, PeerEvent, PeerMessage, PeerNetwork,
     PeerTransport, Proposal, RaftKind, RaftMessage, Refusal, RefusalCounts, Sender, ShardStream,
     Snapshot, StreamEnd, Tag, TaggedFields, Target, UntilEnd, Verdict,

@@ -2,7 +2,7 @@
 
 pub use corelog_base::record::validate::validate;
 pub use corelog_base::record::{
-    Attributes, Codec, Compression, HeaderError, InflateBounds, InvalidBatch, RecordBatchHeader,
+    Attributes, Codec, Compression, HeaderError, DecompressionLimits as InflateBounds, InvalidBatch, RecordBatchHeader,
     RecordValidation, TimestampType, ValidBatch, Validation, ValidationRules,
 };
 
@@ -26,7 +26,7 @@ pub mod header {
 }
 
 pub mod inflater {
-    pub use corelog_base::record::inflater::{InflateError, Inflater};
+    pub use corelog_base::record::decompressor::{DecompressError as InflateError, Decompressor as Inflater};
 }
 
 pub mod kept_records {

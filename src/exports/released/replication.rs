@@ -1,7 +1,7 @@
 //! The released paths below `corelog::replication`.
 
 pub mod divergence {
-    pub use corelog_partition::replication::divergence::{Verdict, contains, cut_at, judge};
+    pub use corelog_partition::replication::divergence::{Verdict, contains, truncation_offset as cut_at, judge};
 }
 
 pub mod gapless {
@@ -40,6 +40,6 @@ pub mod send_state {
 
 pub mod window {
     pub use corelog_partition::replication::window::{
-        InFlight, Lane, WINDOW_BYTES_MAX, WINDOW_BYTES_MIN, Window,
+        InFlight, PriorityClass as Lane, WINDOW_BYTES_MAX, WINDOW_BYTES_MIN, Window,
     };
 }

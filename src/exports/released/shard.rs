@@ -33,7 +33,7 @@ pub mod lifecycle {
     pub mod opening {
         pub use corelog_shard::lifecycle::opening::{
             OpenError, PartitionToOpen, RecoveredPartition, replay_journal, sync_opened,
-            tell_of_losses,
+            log_lost_replicas as tell_of_losses,
         };
     }
 
@@ -84,7 +84,7 @@ pub mod shared_high_watermarks {
 
 pub mod upkeep {
     pub mod strays {
-        pub use corelog_shard::upkeep::strays::{Strays, tell_of_strays};
+        pub use corelog_shard::upkeep::strays::{Strays, log_stray_directories as tell_of_strays};
     }
 }
 

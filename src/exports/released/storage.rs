@@ -74,7 +74,7 @@ pub mod cleaner {
 }
 
 pub mod copied_run {
-    pub use corelog_storage::copied_run::CopiedRun;
+    pub use corelog_storage::replicated_run::ReplicatedRun as CopiedRun;
 }
 
 pub mod directory {
@@ -266,7 +266,7 @@ pub mod reading {
     }
 
     pub mod record_steps {
-        pub use corelog_storage::reading::record_steps::inflate_next;
+        pub use corelog_storage::reading::record_steps::decompress_next as inflate_next;
     }
 
     pub mod retired_files {
@@ -279,7 +279,7 @@ pub mod recovery {
 
     pub mod recover {
         pub use corelog_storage::recovery::recover::{
-            ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, RecoveryError,
+            ActiveSegmentInfo, LogTruncation as Cut, TruncationReason as CutReason, DamagedSegment, FoundLog, Recovered, RecoveryError,
             RecoveryRules, SealedSegmentInfo, recover, recover_only_replica,
             recover_only_tiered_replica,
         };
@@ -305,7 +305,7 @@ pub mod recovery {
 
 pub mod retention {
     pub use corelog_storage::retention::{
-        Due, DueSegments, RetentionRules, SegmentAge, oldest_newest,
+        Due, DueSegments, RetentionRules, SegmentAge, oldest_segment_timestamp as oldest_newest,
     };
 }
 

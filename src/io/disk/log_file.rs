@@ -14,7 +14,7 @@ use crate::memory::chunk::Chunk;
 use crate::ring::file as ring;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, DeviceFile, SimulatedOpen};
-use crate::sync::turns::Turns;
+use crate::sync::fifo_lock::FifoLock;
 use crate::threads::blocking;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
@@ -49,7 +49,7 @@ struct OpenFile {
     file: Handle,
     path: RefCell<PathBuf>,
     is_direct: bool,
-    syncs: Turns,
+    syncs: FifoLock,
     has_sync_failed: Cell<bool>,
 }
 
@@ -82,7 +82,7 @@ impl LogFile {
             file,
             path: RefCell::new(path.to_owned()),
             is_direct,
-            syncs: Turns::default(),
+            syncs: FifoLock::default(),
             has_sync_failed: Cell::new(false),
         }))
     }

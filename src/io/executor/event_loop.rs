@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use super::pulse::Progress;
+use super::watchdog::Progress;
 use super::scheduler::Scheduler;
 use crate::ring::{Ring, Wait};
 

@@ -7,7 +7,7 @@ mod abort;
 mod event_loop;
 mod mailbox;
 mod outside_work;
-mod pulse;
+mod watchdog;
 mod runtime;
 mod scheduler;
 #[cfg(test)]

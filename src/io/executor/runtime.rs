@@ -8,7 +8,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 
 use super::scheduler::{Priority, Scheduled, Scheduler};
 use super::thread::{Core, ExecutorError};
-use super::{event_loop, outside_work, pulse, time};
+use super::{event_loop, outside_work, watchdog, time};
 use crate::ring::{Features, Ring};
 use crate::threads::worker_pool::WorkerPool;
 use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
@@ -73,7 +73,7 @@ impl Runtime {
         scheduler.make_current();
         ring.make_current();
         outside_work::open(self.blocking_threads);
-        let progress = pulse::watch(&self.name);
+        let progress = watchdog::watch(&self.name);
         let main = Box::pin(main);
         let whole = async {
             let _event_loop = glommio::spawn_local(event_loop::run(progress));

@@ -20,7 +20,7 @@ use super::scheduler::Scheduler;
 use super::*;
 use crate::chunk::{Chunk, ChunkPool};
 use crate::disk::{LogFile, OpenMode, test_directory};
-use crate::mesh::foreign_lane;
+use crate::mesh::foreign_queue;
 use crate::net::{Connection, bind};
 use crate::oneshot::oneshot;
 use crate::random::test_seed;
@@ -88,7 +88,7 @@ fn descriptor_count(path: &Path) -> usize {
 #[test]
 fn no_wake_up_is_lost_while_an_executor_falls_asleep() {
     for_each_kernel(|runtime| {
-        let ((to_echo, mut requests), (to_main, mut echoes)) = (foreign_lane(1), foreign_lane(1));
+        let ((to_echo, mut requests), (to_main, mut echoes)) = (foreign_queue(1), foreign_queue(1));
         let echo = spawn("echo", Core::Unpinned, || {
             spawn_background(async move {
                 while let Some(number) = requests.recv().await {

@@ -40,12 +40,12 @@ impl FileError {
     }
 
     /// Whether the disk can no longer be trusted: a read or write failed, or a failed fsync left the data in an unknown state.
-    pub fn is_of_a_broken_disk(&self) -> bool {
-        self.shortage().is_none() && (self.is_of_the_device() || self.operation.starts_with("sync"))
+    pub fn is_disk_failure(&self) -> bool {
+        self.shortage().is_none() && (self.is_device_error() || self.operation.starts_with("sync"))
     }
 
     /// Whether the device failed (EIO), or the file system has become read-only (EROFS).
-    pub fn is_of_the_device(&self) -> bool {
+    pub fn is_device_error(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EIO | libc::EROFS))
     }
 
@@ -66,6 +66,19 @@ impl From<FileError> for io::Error {
     }
 }
 
+/// The names of 0.2.0.
+impl FileError {
+    #[doc(hidden)]
+    pub fn is_of_a_broken_disk(&self) -> bool {
+        self.is_disk_failure()
+    }
+
+    #[doc(hidden)]
+    pub fn is_of_the_device(&self) -> bool {
+        self.is_device_error()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -83,6 +96,6 @@ mod tests {
         let source = io::Error::from_raw_os_error(libc::ENOMEM);
         let unsynced = FileError::of(SYNC_DIRECTORY, Path::new("/x"))(source);
         assert_eq!(unsynced.shortage(), None);
-        assert!(unsynced.is_of_a_broken_disk());
+        assert!(unsynced.is_disk_failure());
     }
 }

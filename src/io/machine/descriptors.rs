@@ -63,7 +63,7 @@ pub struct DescriptorShare {
 
 /// A permit for one descriptor of a [`DescriptorShare`]. Dropping the permit returns it.
 #[derive(Debug)]
-pub struct DescriptorPlace {
+pub struct DescriptorPermit {
     taken: Arc<AtomicUsize>,
 }
 
@@ -80,19 +80,19 @@ impl DescriptorShare {
     }
 
     /// Takes a permit. Returns `None` if the share is used up, or if `narrower_max` permits are already in use.
-    pub fn take(&self, narrower_max: usize) -> Option<DescriptorPlace> {
+    pub fn take(&self, narrower_max: usize) -> Option<DescriptorPermit> {
         let count_max = self.count_max.min(narrower_max);
         let one_more = |taken| (taken < count_max).then_some(taken + 1);
         self.taken
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
             .ok()?;
-        Some(DescriptorPlace {
+        Some(DescriptorPermit {
             taken: self.taken.clone(),
         })
     }
 }
 
-impl Drop for DescriptorPlace {
+impl Drop for DescriptorPermit {
     fn drop(&mut self) {
         self.taken.fetch_sub(1, Ordering::Relaxed);
     }

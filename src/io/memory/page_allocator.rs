@@ -24,7 +24,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
 
-use corelog_base::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
+use corelog_base::model::limits::{PAGE_BYTES, PREFAULT_BYTES_MIN};
 use crossbeam::utils::CachePadded;
 
 use blocks::{Block, Blocks};
@@ -135,7 +135,7 @@ impl PageAllocator {
 
     /// The target for spare memory is the amount in use, so that an idle broker stays small.
     fn lacks_spare(&self) -> bool {
-        let wanted_bytes = self.used_bytes().max(TOUCHED_AHEAD_BYTES_MIN);
+        let wanted_bytes = self.used_bytes().max(PREFAULT_BYTES_MIN);
         self.spare.size_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Relaxed))
     }
 

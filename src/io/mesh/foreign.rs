@@ -31,7 +31,7 @@ impl<T> Shared<T> {
 }
 
 /// Creates a queue that holds up to `capacity` messages.
-pub fn foreign_lane<T: Send>(capacity: usize) -> (ForeignSender<T>, ForeignReceiver<T>) {
+pub fn foreign_queue<T: Send>(capacity: usize) -> (ForeignSender<T>, ForeignReceiver<T>) {
     let shared = Arc::new(Shared {
         queue: ArrayQueue::new(capacity),
         receiver: Mutex::new(None),

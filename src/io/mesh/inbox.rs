@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use super::foreign::ForeignReceiver;
 use super::outbox::Outbox;
-use super::seat::Waiting;
+use super::setup::Waiting;
 #[cfg(feature = "simulation")]
 use crate::simulation::SimulatedQueue;
 

@@ -5,16 +5,16 @@
 //! new request for that receiver then waits ([`Outbox::ready`]). Responses are pushed even into a full queue ([`Outbox::push_answer`]).
 //! Their number is bounded by the requests already admitted, and holding them back could deadlock both executors.
 //!
-//! [`foreign_lane`] creates a queue into an executor from threads that run no executor.
+//! [`foreign_queue`] creates a queue into an executor from threads that run no executor.
 
 mod foreign;
 mod inbox;
 mod outbox;
-mod seat;
+mod setup;
 #[cfg(test)]
 mod tests;
 
-pub use foreign::{ForeignReceiver, ForeignSendError, ForeignSender, foreign_lane};
+pub use foreign::{ForeignReceiver, ForeignSendError, ForeignSender, foreign_queue};
 pub use inbox::Inbox;
 pub use outbox::Outbox;
-pub use seat::{MeshEnd, MeshSeat, seats};
+pub use setup::{MeshEnd, PendingMeshEnd, pending_ends};

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use futures_lite::future;
 
 use super::foreign::{ForeignSendError, ForeignSender};
-use super::seat::Waiting;
+use super::setup::Waiting;
 use crate::executor::{Task, next_tick, spawn_local};
 #[cfg(feature = "simulation")]
 use crate::simulation::SimulatedQueue;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::executor::{Core, ExecutorThread, block_on, sleep, spawn, spawn_local, timeout};
-use crate::mesh::seat::MESH_QUEUE_BATCHES_MAX;
+use crate::mesh::setup::MESH_QUEUE_BATCHES_MAX;
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
 /// Starts one executor per member, and runs `main` there with that member's end of the mesh.
@@ -19,7 +19,7 @@ where
     R: Send + 'static,
     M: Future<Output = R> + 'static,
 {
-    let threads: Vec<ExecutorThread<R>> = seats(member_count)
+    let threads: Vec<ExecutorThread<R>> = pending_ends(member_count)
         .into_iter()
         .map(|pending| {
             let main = main.clone();
@@ -209,7 +209,7 @@ fn messages_to_a_member_that_has_ended_are_dropped() {
 #[should_panic(expected = "sends nothing to itself")]
 fn a_member_does_not_send_to_itself() {
     block_on(async {
-        let end = seats::<u8>(1).remove(0).join().await;
+        let end = pending_ends::<u8>(1).remove(0).join().await;
         end.outbox.push(0, 1);
     });
 }
@@ -217,7 +217,7 @@ fn a_member_does_not_send_to_itself() {
 #[test]
 fn a_foreign_thread_reaches_a_sleeping_executor_through_its_queue() {
     block_on(async {
-        let (sender, mut receiver) = foreign_lane(4);
+        let (sender, mut receiver) = foreign_queue(4);
         let thread = std::thread::spawn(move || {
             for number in 0..100 {
                 std::thread::sleep(Duration::from_micros(300));
@@ -238,7 +238,7 @@ fn a_foreign_thread_reaches_a_sleeping_executor_through_its_queue() {
 
 #[test]
 fn a_foreign_queue_is_bounded_and_detects_a_dropped_receiver() {
-    let (sender, receiver) = foreign_lane(2);
+    let (sender, receiver) = foreign_queue(2);
     assert_eq!(sender.try_send(1), Ok(()));
     assert_eq!(sender.try_send(2), Ok(()));
     assert_eq!(sender.try_send(3), Err(ForeignSendError::Full(3)));

@@ -36,7 +36,7 @@ pub fn run_alone(test: impl AsyncFnOnce(TestDisk) + Copy + 'static) {
     for seed in 0..4 {
         let world = Rc::new(World::new(seed, false));
         let node = world.add_node(DISK_BYTES);
-        world.begin_life(node);
+        world.start_process(node);
         let disk = TestDisk {
             world: world.clone(),
             node,

@@ -111,9 +111,9 @@ impl OneDisk<'_> {
         work(&mut state.node_mut(self.node).disks[self.id])
     }
 
-    fn tell(self, what: std::fmt::Arguments<'_>) {
+    fn trace_line(self, what: std::fmt::Arguments<'_>) {
         let (node, disk) = (self.node.0, self.id.0);
-        (self.world).tell(format_args!("node {node}, disk {disk}: {what}"));
+        (self.world).trace_line(format_args!("node {node}, disk {disk}: {what}"));
     }
 
     pub fn mount_point(self) -> Option<PathBuf> {
@@ -123,13 +123,13 @@ impl OneDisk<'_> {
     /// `None` unmounts the disk, and the path leads to the root disk again. Files that are open stay usable.
     pub fn mount(self, at: Option<&Path>) {
         assert!(self.id != DiskId::ROOT, "the root disk stays");
-        self.tell(format_args!("mounted at {at:?}"));
+        self.trace_line(format_args!("mounted at {at:?}"));
         self.with(|disk| disk.mount_point = at.map(Path::to_owned));
     }
 
     /// These faults replace the node's for this disk. With `hangs`, only the blocking calls that use this disk hang.
     pub fn set_faults(self, faults: Option<DiskFaults>) {
-        self.tell(format_args!("{faults:?}"));
+        self.trace_line(format_args!("{faults:?}"));
         let mut state = self.world.shared.state.borrow_mut();
         let all = &mut state.node_mut(self.node).faults_by_disk;
         match faults {
@@ -147,14 +147,14 @@ impl OneDisk<'_> {
     }
 
     pub fn set_capacity_bytes(self, bytes: u64) {
-        self.tell(format_args!("{bytes} bytes"));
+        self.trace_line(format_args!("{bytes} bytes"));
         self.with(|disk| disk.set_capacity_bytes(bytes));
     }
 
     /// The disk loses what was not synced, as when it is detached. The node has no process.
     pub fn lose_unsynced(self, loss: PowerLoss) {
         assert!(!self.world.is_alive(self.node), "the node is at rest");
-        self.tell(format_args!("{loss:?}"));
+        self.trace_line(format_args!("{loss:?}"));
         let state = &mut *self.world.shared.state.borrow_mut();
         state.nodes[self.node.index()].disks[self.id].lose_power(loss, &mut state.rng);
     }
@@ -171,13 +171,13 @@ impl OneDisk<'_> {
 
     /// The mount point stays. The node has no process.
     pub fn restore(self, snapshot: &DiskSnapshot) {
-        self.tell(format_args!("restored from a snapshot"));
+        self.trace_line(format_args!("restored from a snapshot"));
         self.replace_with(snapshot.0.clone());
     }
 
     /// Puts an empty disk of the same size in its place. The node has no process.
     pub fn erase(self) {
-        self.tell(format_args!("erased"));
+        self.trace_line(format_args!("erased"));
         self.replace_with(Disk::new(self.capacity_bytes()));
     }
 
@@ -211,7 +211,7 @@ mod tests {
             disk.mount(Some(Path::new(path)));
             disk
         });
-        world.begin_life(node);
+        world.start_process(node);
         (node, disks)
     }
 

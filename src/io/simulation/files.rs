@@ -157,17 +157,17 @@ impl State {
         }
         match &fate {
             Fate::Happens if operation.changes() => {
-                self.tell(format_args!("node {}: {operation:?} {what}", here.node.0));
+                self.trace_line(format_args!("node {}: {operation:?} {what}", here.node.0));
             }
             Fate::Happens => {}
             Fate::Fails(error) | Fate::FailsHalf(error) | Fate::FailsAfter(error) => {
                 let error = error.to_string();
-                self.tell(format_args!(
+                self.trace_line(format_args!(
                     "node {}: {operation:?} {what} FAILS: {error}",
                     here.node.0
                 ));
             }
-            Fate::Short => self.tell(format_args!(
+            Fate::Short => self.trace_line(format_args!(
                 "node {}: {operation:?} {what} is SHORT",
                 here.node.0
             )),

@@ -20,11 +20,11 @@ mod disk;
 mod disks;
 mod faults;
 mod files;
-mod lane;
+mod queue;
 mod mapping;
 mod network;
 mod node;
-mod onlooker;
+mod direct_files;
 mod schedule;
 mod socket;
 mod task;
@@ -42,7 +42,7 @@ pub(crate) use files::{
     SimulatedFile, SimulatedOpen, clock, create_dir, create_dir_all, hard_link, list, random_u64,
     read, remove_dir, remove_dir_all, remove_file, rename, space, stat,
 };
-pub(crate) use lane::SimulatedQueue;
+pub(crate) use queue::SimulatedQueue;
 pub(crate) use mapping::SimulatedMapping;
 pub(crate) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
 pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};
@@ -56,6 +56,6 @@ pub use disk::PowerLoss;
 pub use disks::{DiskId, DiskSnapshot, OneDisk};
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
-pub use onlooker::Files;
-pub use world::{DiskCopy, Outcome, Running, World, tell};
+pub use direct_files::Files;
+pub use world::{DiskCopy, Outcome, Running, World, trace_line};
 pub(crate) use world::{count_reached, truncation_interval};

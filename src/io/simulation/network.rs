@@ -128,7 +128,7 @@ impl State {
         }
         let packet = match packet {
             Packet::Bytes(_) if self.rng.random_bool(faults.reset) => {
-                self.trace.tell(
+                self.trace.trace_line(
                     self.now_ns,
                     format_args!("connection {connection} is reset"),
                 );
@@ -240,7 +240,7 @@ impl Shared {
                     }
                 }
             }
-            state.tell(format_args!("node {}: all connections are reset", node.0));
+            state.trace_line(format_args!("node {}: all connections are reset", node.0));
         }
         for waker in wakers {
             waker.wake();

@@ -299,7 +299,7 @@ where
         executor: Some(executor),
         ..at
     };
-    state.tell(format_args!(
+    state.trace_line(format_args!(
         "node {} starts the executor {name}",
         at.node.0
     ));

@@ -20,7 +20,7 @@ const DISK_BYTES: u64 = 64 << 20;
 fn world(seed: u64) -> (World, NodeId) {
     let world = World::new(seed, true);
     let node = world.add_node(DISK_BYTES);
-    world.begin_life(node);
+    world.start_process(node);
     (world, node)
 }
 
@@ -120,8 +120,8 @@ fn the_seed_determines_the_order_of_tasks() {
 fn bytes_arrive_in_order_and_the_end_after_them() {
     let world = World::new(4, true);
     let (server, client) = (world.add_node(DISK_BYTES), world.add_node(DISK_BYTES));
-    world.begin_life(server);
-    world.begin_life(client);
+    world.start_process(server);
+    world.start_process(client);
     let address = std::net::SocketAddr::new(server.address(), 9092);
     let sent: Vec<u8> = (0..1_000_000u32).map(|it| (it % 251) as u8).collect();
     let received = world.spawn_on(server, "server", move || async move {
@@ -157,8 +157,8 @@ fn bytes_arrive_in_order_and_the_end_after_them() {
 fn the_end_of_a_process_ends_its_connections() {
     let world = World::new(5, true);
     let (server, client) = (world.add_node(DISK_BYTES), world.add_node(DISK_BYTES));
-    world.begin_life(server);
-    world.begin_life(client);
+    world.start_process(server);
+    world.start_process(client);
     let address = std::net::SocketAddr::new(server.address(), 9092);
     let _server = world.spawn_on(server, "server", move || async move {
         let listener = net::bind(address, 1).expect("a listener").remove(0).open();
@@ -188,7 +188,7 @@ fn the_end_of_a_process_fails_a_write_that_waits_for_it_to_read() {
     for seed in 0..8 {
         let (world, server) = world(seed);
         let client = world.add_node(DISK_BYTES);
-        world.begin_life(client);
+        world.start_process(client);
         let address = std::net::SocketAddr::new(server.address(), 9092);
         let _server = world.spawn_on(server, "server", move || async move {
             let _listener = net::bind(address, 1).expect("a listener").remove(0).open();
@@ -237,7 +237,7 @@ fn restart(world: &World, node: NodeId) {
     if world.is_alive(node) {
         world.kill(node);
     }
-    world.begin_life(node);
+    world.start_process(node);
 }
 
 const NOTHING_KEPT: PowerLoss = PowerLoss {

@@ -33,7 +33,7 @@ impl Trace {
         what.hash(&mut self.digest);
     }
 
-    pub fn tell(&mut self, now_ns: u64, line: fmt::Arguments<'_>) {
+    pub fn trace_line(&mut self, now_ns: u64, line: fmt::Arguments<'_>) {
         self.event_count += 1;
         now_ns.hash(&mut self.digest);
         if !self.keeps_lines {

@@ -55,9 +55,9 @@ pub(super) struct State {
     pub is_in_call: bool,
     pub interrupted_count: usize,
     pub device_calls: BTreeMap<u64, DeviceCall>,
-    /// The `io` calls since the current poll began or last had a chance to yield. `turn_steps_max` is the highest count so far.
+    /// The `io` calls since the current poll began or last had a chance to yield. `io_calls_max` is the highest count so far.
     io_calls: u64,
-    turn_steps_max: u64,
+    io_calls_max: u64,
     /// The run fails if `io_calls` exceeds this limit.
     io_calls_limit: u64,
     truncation_interval: Option<Duration>,
@@ -75,8 +75,8 @@ impl State {
         &mut self.nodes[id.index()]
     }
 
-    pub fn tell(&mut self, line: fmt::Arguments<'_>) {
-        self.trace.tell(self.now_ns, line);
+    pub fn trace_line(&mut self, line: fmt::Arguments<'_>) {
+        self.trace.trace_line(self.now_ns, line);
     }
 
     pub fn advance_to(&mut self, ns: u64) {
@@ -96,7 +96,7 @@ impl State {
             return;
         }
         self.io_calls += 1;
-        self.turn_steps_max = self.turn_steps_max.max(self.io_calls);
+        self.io_calls_max = self.io_calls_max.max(self.io_calls);
         if self.io_calls > self.io_calls_limit && !self.has_failed() {
             let (steps, trace) = (self.io_calls, Backtrace::force_capture());
             self.fail(format!(
@@ -116,18 +116,18 @@ impl State {
     }
 
     pub fn fail(&mut self, why: String) {
-        self.tell(format_args!("FAILED: {why}"));
+        self.trace_line(format_args!("FAILED: {why}"));
         self.failure.get_or_insert(why);
     }
 }
 
 /// Adds a line to the trace. Does nothing outside a simulation.
-pub fn tell(line: fmt::Arguments<'_>) {
+pub fn trace_line(line: fmt::Arguments<'_>) {
     if context::here().is_some()
         && let Some(world) = context::world_if_any()
         && let Ok(mut state) = world.state.try_borrow_mut()
     {
-        state.tell(line);
+        state.trace_line(line);
     }
 }
 
@@ -177,7 +177,7 @@ impl World {
             interrupted_count: 0,
             device_calls: BTreeMap::new(),
             io_calls: 0,
-            turn_steps_max: 0,
+            io_calls_max: 0,
             io_calls_limit: u64::MAX,
             truncation_interval: None,
             reached_counts: Default::default(),
@@ -213,9 +213,9 @@ impl World {
     }
 
     /// Starts a new process on the node. Panics if the node already has one.
-    pub fn begin_life(&self, node: NodeId) {
+    pub fn start_process(&self, node: NodeId) {
         let mut state = self.shared.state.borrow_mut();
-        state.tell(format_args!("node {} begins", node.0));
+        state.trace_line(format_args!("node {} begins", node.0));
         let node = state.node_mut(node);
         assert!(node.process == ProcessState::Off, "a node has one process");
         node.process = ProcessState::Running;
@@ -323,7 +323,7 @@ impl World {
             self.kill(node);
         }
         let state = &mut *self.shared.state.borrow_mut();
-        state.tell(format_args!("node {} loses its power: {loss:?}", node.0));
+        state.trace_line(format_args!("node {} loses its power: {loss:?}", node.0));
         for disk in state.nodes[node.index()].disks.iter_mut() {
             disk.lose_power(loss, &mut state.rng);
         }
@@ -373,13 +373,13 @@ impl World {
 
     pub fn set_disk_faults(&self, node: NodeId, faults: DiskFaults) {
         let mut state = self.shared.state.borrow_mut();
-        state.tell(format_args!("node {}: {faults:?}", node.0));
+        state.trace_line(format_args!("node {}: {faults:?}", node.0));
         state.node_mut(node).faults = faults;
     }
 
     pub fn set_network_faults(&self, faults: NetworkFaults) {
         let mut state = self.shared.state.borrow_mut();
-        state.tell(format_args!("{faults:?}"));
+        state.trace_line(format_args!("{faults:?}"));
         state.network.set_faults(faults);
     }
 
@@ -387,7 +387,7 @@ impl World {
     pub fn set_link(&self, from: NodeId, to: NodeId, is_up: bool) {
         let mut state = self.shared.state.borrow_mut();
         let word = if is_up { "up" } else { "cut" };
-        state.tell(format_args!(
+        state.trace_line(format_args!(
             "the way from {} to {} is {word}",
             from.0, to.0
         ));
@@ -405,7 +405,7 @@ impl World {
 
     pub fn set_disk_capacity_bytes(&self, node: NodeId, bytes: u64) {
         let mut state = self.shared.state.borrow_mut();
-        state.tell(format_args!("node {}: a disk of {bytes} bytes", node.0));
+        state.trace_line(format_args!("node {}: a disk of {bytes} bytes", node.0));
         state.node_mut(node).disks[DiskId::ROOT].set_capacity_bytes(bytes);
     }
 
@@ -419,8 +419,8 @@ impl World {
         StdRng::seed_from_u64(self.shared.state.borrow_mut().rng.random())
     }
 
-    pub fn tell(&self, line: fmt::Arguments<'_>) {
-        self.shared.state.borrow_mut().tell(line);
+    pub fn trace_line(&self, line: fmt::Arguments<'_>) {
+        self.shared.state.borrow_mut().trace_line(line);
     }
 
     pub fn fail(&self, why: String) {
@@ -446,13 +446,13 @@ impl World {
     }
 
     /// Fails the run if a task makes more than `most` calls to `io` without a chance to yield.
-    pub fn limit_turn_steps(&self, most: u64) {
+    pub fn limit_io_calls(&self, most: u64) {
         self.shared.state.borrow_mut().io_calls_limit = most;
     }
 
     /// The most calls to `io` that any task has made without a chance to yield.
-    pub fn turn_steps_max(&self) -> u64 {
-        self.shared.state.borrow().turn_steps_max
+    pub fn io_calls_max(&self) -> u64 {
+        self.shared.state.borrow().io_calls_max
     }
 
     /// How often each rare code path was reached, in the order of [`Reached::ALL`].
@@ -555,7 +555,7 @@ impl Shared {
                 .collect();
             let dropped: Vec<_> = dropped.iter().map(|id| state.calls.remove(id)).collect();
             let killed_in = state.node(node).killed_in.clone();
-            state.tell(format_args!(
+            state.trace_line(format_args!(
                 "node {} is dead{}",
                 node.0,
                 killed_in.map_or_else(String::new, |it| format!(", struck in {it}"))
@@ -596,4 +596,27 @@ fn catch_panics_of_worlds() {
             }
         }));
     });
+}
+
+/// The names of 0.2.0.
+impl World {
+    #[doc(hidden)]
+    pub fn begin_life(&self, node: NodeId) {
+        self.start_process(node)
+    }
+
+    #[doc(hidden)]
+    pub fn limit_turn_steps(&self, most: u64) {
+        self.limit_io_calls(most)
+    }
+
+    #[doc(hidden)]
+    pub fn turn_steps_max(&self) -> u64 {
+        self.io_calls_max()
+    }
+
+    #[doc(hidden)]
+    pub fn tell(&self, line: fmt::Arguments<'_>) {
+        self.trace_line(line)
+    }
 }

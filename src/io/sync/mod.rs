@@ -4,4 +4,4 @@ pub mod answer;
 pub mod event;
 pub mod oneshot;
 pub mod slots;
-pub mod turns;
+pub mod fifo_lock;

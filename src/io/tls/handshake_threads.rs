@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
 use crate::executor::sleep;
-use crate::mesh::{ForeignSender, foreign_lane};
-use crate::sync::turns::Turns;
+use crate::mesh::{ForeignSender, foreign_queue};
+use crate::sync::fifo_lock::FifoLock;
 
 const CORES_PER_THREAD: usize = 4;
 
@@ -42,7 +42,7 @@ type Step = (Box<rustls::Connection>, ForeignSender<Processed>);
 static STEPS: OnceLock<Option<Sender<Step>>> = OnceLock::new();
 
 thread_local! {
-    static STEP_LOCK: Rc<Turns> = Rc::default();
+    static STEP_LOCK: Rc<FifoLock> = Rc::default();
     static WORK_SINCE_PAUSE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -93,7 +93,7 @@ pub(crate) async fn process(
         }
         return processed;
     };
-    let (reply, mut processed) = foreign_lane(1);
+    let (reply, mut processed) = foreign_queue(1);
     steps
         .send((tls, reply))
         .expect("the handshake threads never end");

@@ -93,7 +93,7 @@ fn a_delta_lists_the_changes_that_a_shard_must_apply() {
     let new: Vec<_> = delta
         .topics
         .iter()
-        .flat_map(|change| change.new_copies(NodeId(1)))
+        .flat_map(|change| change.new_replicas(NodeId(1)))
         .collect();
     let names: Vec<_> = new
         .iter()
@@ -120,14 +120,14 @@ fn a_delta_lists_the_changes_that_a_shard_must_apply() {
             .get("retention.ms"),
         Some("5")
     );
-    assert_eq!(delta.topics[0].new_copies(NodeId(1)).count(), 0);
+    assert_eq!(delta.topics[0].new_replicas(NodeId(1)).count(), 0);
 
     let start = after.delta_since(&with_topics(&[]));
     assert_eq!(
         start
             .topics
             .iter()
-            .flat_map(|change| change.new_copies(NodeId(1)))
+            .flat_map(|change| change.new_replicas(NodeId(1)))
             .count(),
         5
     );

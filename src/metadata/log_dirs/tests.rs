@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    ClusterId, IsrChange, LogEnd, Petition, Registration, Wish, decode_records, encode_records,
+    ClusterId, IsrChange, LogEnd, PartitionRequest, Registration, RequestedChange, decode_records, encode_records,
     layout_version_of,
 };
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -84,8 +84,8 @@ impl Cluster {
         self.apply([record.into()]);
     }
 
-    fn ask(&mut self, from: i32, wish: Wish) {
-        let partition_request = Petition {
+    fn ask(&mut self, from: i32, wish: RequestedChange) {
+        let partition_request = PartitionRequest {
             partition: FIRST,
             from: NodeId(from),
             broker_epoch: BrokerEpoch(1),
@@ -104,12 +104,12 @@ impl Cluster {
             leaving: ids(leaving),
             min_in_sync_count: 1,
         };
-        self.ask(self.leader().unwrap(), Wish::ChangeIsr(change));
+        self.ask(self.leader().unwrap(), RequestedChange::ChangeIsr(change));
     }
 
     fn stand(&mut self, from: i32, offset: i64) {
         let (epoch, offset) = (LeaderEpoch::FIRST, Offset(offset));
-        self.ask(from, Wish::Stand(LogEnd { epoch, offset }));
+        self.ask(from, RequestedChange::Stand(LogEnd { epoch, offset }));
     }
 
     fn cordon(&mut self, value: Option<&str>) {
@@ -203,7 +203,7 @@ fn an_unclean_election_passes_over_an_offline_replica_with_the_longest_log() {
     cluster.stand(2, 9);
     cluster.stand(3, 5);
     cluster.set_offline(2, &[FIRST]);
-    cluster.ask(3, Wish::ElectUnclean);
+    cluster.ask(3, RequestedChange::ElectUnclean);
     assert_eq!(cluster.leader(), Some(3));
 }
 

@@ -79,7 +79,7 @@ mod tests {
 
     use super::*;
     use crate::partition::Loss;
-    use crate::{ClusterLevel, IsrChange, LogEnd, NodeRecord, Petition, Wish};
+    use crate::{ClusterLevel, IsrChange, LogEnd, NodeRecord, PartitionRequest, RequestedChange};
     use corelog_base::model::{BrokerEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 
     fn assert_rejected(rule: &str, change: fn(&mut Partition)) {
@@ -149,27 +149,27 @@ mod tests {
                 let (leaving, joining): (Vec<_>, Vec<_>) =
                     others.iter().partition(|other| state.isr.contains(other));
                 let joining = joining.into_iter().map(|other| (other, epoch)).collect();
-                Wish::ChangeIsr(IsrChange {
+                RequestedChange::ChangeIsr(IsrChange {
                     partition_epoch,
                     joining,
                     leaving,
                     min_in_sync_count,
                 })
             }
-            4 => Wish::CompleteReassignment {
+            4 => RequestedChange::CompleteReassignment {
                 partition_epoch,
                 min_in_sync_count,
             },
-            5 => Wish::Stand(LogEnd {
+            5 => RequestedChange::Stand(LogEnd {
                 epoch: state.leader_epoch,
                 offset: Offset(random.random_range(0..2)),
             }),
-            6 => Wish::HandOver(others.pop()?),
-            7 => Wish::ElectUnclean,
-            8 => Wish::Withdraw(loss),
-            _ => Wish::Forfeit,
+            6 => RequestedChange::HandOver(others.pop()?),
+            7 => RequestedChange::ElectUnclean,
+            8 => RequestedChange::Withdraw(loss),
+            _ => RequestedChange::Forfeit,
         };
-        let partition_request = Petition {
+        let partition_request = PartitionRequest {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
                 partition: PartitionIndex(0),

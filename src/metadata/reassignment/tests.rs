@@ -1,5 +1,5 @@
 use super::*;
-use crate::{IsrChange, LogEnd, MetadataRecord, Petition, Wish, encode_records};
+use crate::{IsrChange, LogEnd, MetadataRecord, PartitionRequest, RequestedChange, encode_records};
 use corelog_base::model::{BrokerEpoch, PartitionIndex, TopicId, TopicPartition};
 
 const ID: TopicPartition = TopicPartition {
@@ -20,8 +20,8 @@ fn started(original: &[i32], target: &[i32]) -> Partition {
     moved(&Partition::new(ids(original)), target, 1)
 }
 
-fn granted(from: NodeId, state: &Partition, wish: Wish) -> Option<Partition> {
-    let partition_request = Petition {
+fn granted(from: NodeId, state: &Partition, wish: RequestedChange) -> Option<Partition> {
+    let partition_request = PartitionRequest {
         partition: ID,
         from,
         broker_epoch: BrokerEpoch(1),
@@ -31,9 +31,9 @@ fn granted(from: NodeId, state: &Partition, wish: Wish) -> Option<Partition> {
     partition_request.grant(state, &Nodes::example())
 }
 
-fn isr_change(state: &Partition, joining: &[i32], leaving: &[i32]) -> Wish {
+fn isr_change(state: &Partition, joining: &[i32], leaving: &[i32]) -> RequestedChange {
     let joining = joining.iter().map(|id| (NodeId(*id), BrokerEpoch(1)));
-    Wish::ChangeIsr(IsrChange {
+    RequestedChange::ChangeIsr(IsrChange {
         partition_epoch: state.partition_epoch,
         joining: joining.collect(),
         leaving: ids(leaving),
@@ -47,7 +47,7 @@ fn with_isr(state: &Partition, joining: &[i32], leaving: &[i32]) -> Partition {
 }
 
 fn completed(state: &Partition) -> Option<Partition> {
-    let wish = Wish::CompleteReassignment {
+    let wish = RequestedChange::CompleteReassignment {
         partition_epoch: state.partition_epoch,
         min_in_sync_count: 1,
     };
@@ -71,7 +71,7 @@ fn an_old_replica_is_removed_only_when_the_new_one_is_in_sync() {
 fn a_leader_is_removed_only_after_it_has_transferred_leadership() {
     let state = with_isr(&started(&[1], &[2]), &[2], &[]);
     assert!(state.is_target_in_sync(1) && completed(&state).is_none());
-    let state = granted(NodeId(1), &state, Wish::HandOver(NodeId(2))).unwrap();
+    let state = granted(NodeId(1), &state, RequestedChange::HandOver(NodeId(2))).unwrap();
     assert_eq!(completed(&state).unwrap().replicas, ids(&[2]));
 }
 
@@ -157,7 +157,7 @@ fn a_cancellation_keeps_an_added_replica_while_the_isr_needs_it() {
     );
     assert!(with_isr(&cancelled, &[2], &[]).can_complete_reassignment(2));
 
-    let state = granted(NodeId(1), &state, Wish::HandOver(NodeId(3))).unwrap();
+    let state = granted(NodeId(1), &state, RequestedChange::HandOver(NodeId(3))).unwrap();
     assert!(state.can_revert_cleanly() && !with_isr(&state, &[], &[1]).can_revert_cleanly());
 }
 
@@ -198,9 +198,9 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
         epoch: LeaderEpoch::UNKNOWN,
         offset: Offset::ZERO,
     };
-    let state = granted(NodeId(1), &state, Wish::Stand(empty)).unwrap();
+    let state = granted(NodeId(1), &state, RequestedChange::Stand(empty)).unwrap();
     assert_eq!(state.leader, None);
-    assert_eq!(granted(NodeId(1), &state, Wish::ElectUnclean), None);
+    assert_eq!(granted(NodeId(1), &state, RequestedChange::ElectUnclean), None);
 
     let cancelled = moved(&state, &[4], 1);
     assert!(

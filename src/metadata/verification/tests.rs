@@ -1,6 +1,6 @@
 use crate::{
     ClusterId, ClusterLevel, Ending, IsrChange, LogEnd, Loss, MetadataImage, MetadataRecord,
-    NodeRecord, Partition, Petition, Registration, Wish, decode_records, encode_records,
+    NodeRecord, Partition, PartitionRequest, Registration, RequestedChange, decode_records, encode_records,
     layout_version_of,
 };
 use corelog_base::model::{
@@ -88,8 +88,8 @@ impl Cluster {
     }
 
     /// Returns whether the request is granted.
-    fn ask(&mut self, node: i32, wish: Wish) -> bool {
-        let partition_request = Petition {
+    fn ask(&mut self, node: i32, wish: RequestedChange) -> bool {
+        let partition_request = PartitionRequest {
             partition: ID,
             from: NodeId(node),
             broker_epoch: self.broker(node).epoch,
@@ -102,7 +102,7 @@ impl Cluster {
 
     fn report(&mut self, node: i32, offset: i64) {
         let (epoch, offset) = (LeaderEpoch::FIRST, Offset(offset));
-        assert!(self.ask(node, Wish::Stand(LogEnd { epoch, offset })));
+        assert!(self.ask(node, RequestedChange::Stand(LogEnd { epoch, offset })));
     }
 
     fn change_isr(&mut self, joining: &[i32], min_in_sync_count: usize) -> bool {
@@ -113,7 +113,7 @@ impl Cluster {
             leaving: Vec::new(),
             min_in_sync_count,
         };
-        self.ask(self.state().leader.unwrap().0, Wish::ChangeIsr(change))
+        self.ask(self.state().leader.unwrap().0, RequestedChange::ChangeIsr(change))
     }
 
     #[track_caller]
@@ -204,17 +204,17 @@ fn no_election_waits_for_a_fenced_replica_that_has_lost_its_log() {
     let mut cluster = after_kill_of_all(&[1, 2]);
     cluster.expect(1, &[2]);
     let epoch = cluster.state().leader_epoch;
-    assert!(cluster.ask(2, Wish::Withdraw(Loss::Everything)));
+    assert!(cluster.ask(2, RequestedChange::Withdraw(Loss::Everything)));
     cluster.expect(1, &[]);
     assert!(cluster.state().leader_epoch > epoch);
 
     let mut cluster = Cluster::new(&[1, 2]);
     cluster.set_fenced(&[1, 2], true);
     cluster.restart(1, Ending::PowerLost);
-    assert!(cluster.ask(2, Wish::Withdraw(Loss::Something)));
+    assert!(cluster.ask(2, RequestedChange::Withdraw(Loss::Something)));
     cluster.report(1, 5);
     assert_eq!(cluster.state().leader, None);
-    assert!(cluster.ask(2, Wish::Withdraw(Loss::Everything)));
+    assert!(cluster.ask(2, RequestedChange::Withdraw(Loss::Everything)));
     cluster.expect(1, &[]);
 }
 
@@ -263,10 +263,10 @@ fn ending_the_wait_elects_the_longest_running_log_and_is_remembered_until_all_ar
     }
     cluster.expect(1, &[3]);
     assert!(
-        !cluster.ask(2, Wish::ElectUnclean),
+        !cluster.ask(2, RequestedChange::ElectUnclean),
         "only the leader times the wait"
     );
-    assert!(cluster.ask(1, Wish::ElectUnclean));
+    assert!(cluster.ask(1, RequestedChange::ElectUnclean));
     cluster.expect(2, &[]);
     let epoch = cluster.state().leader_epoch;
     assert!(cluster.change_isr(&[1], 2));

@@ -15,7 +15,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             return;
         }
         assert_eq!(
-            self.confirmed_end.appended_end(),
+            self.committed_mark.appended_end(),
             end,
             "the high watermark knows of every append"
         );
@@ -101,7 +101,7 @@ mod tests {
     fn the_high_watermark_does_not_pass_the_durable_end() {
         let mut replica = replica();
         replica.durable = DurableEnd::new(1, Offset(9));
-        replica.confirmed_end.advance(Offset(10));
+        replica.committed_mark.advance(Offset(10));
         replica.assert_invariants();
     }
 
@@ -117,7 +117,7 @@ mod tests {
     #[should_panic(expected = "every append")]
     fn no_append_bypasses_the_high_watermark() {
         let mut replica = replica();
-        replica.confirmed_end = HighWatermark::new(replica.confirmed_end());
+        replica.committed_mark = HighWatermark::new(replica.committed_mark());
         replica.assert_invariants();
     }
 
@@ -158,7 +158,7 @@ mod tests {
     fn a_committed_batch_is_acknowledged() {
         let mut replica = replica();
         replica.role = leader(0, Acks::All);
-        replica.confirmed_end.advance(Offset(10));
+        replica.committed_mark.advance(Offset(10));
         replica.assert_invariants();
     }
 }

@@ -25,7 +25,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             self.lacks_commit(mark.offset),
             "a leader learns only of commits that it has inherited"
         );
-        let grown_bytes = self.confirmed_end.advance_to(mark);
+        let grown_bytes = self.committed_mark.advance_to(mark);
         self.wake_fetches(grown_bytes)
     }
 }

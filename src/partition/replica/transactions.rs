@@ -23,7 +23,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     fn stable_end(&self) -> LogMark {
         let (unstable, end) = (
             self.producers.transactions().first_unstable(),
-            self.confirmed_end(),
+            self.committed_mark(),
         );
         unstable.map_or(end, |start| start.at_most(end))
     }
@@ -35,7 +35,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         {
             self.stable_end()
         } else {
-            self.confirmed_end()
+            self.committed_mark()
         }
     }
 

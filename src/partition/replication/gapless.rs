@@ -35,7 +35,7 @@ impl Gapless {
                 || header.base_offset < made.next && header.record_count > 0;
             if goes_back && at > last_at {
                 // The previous batch may be the corrupt one, with an offset that jumped ahead. Leave it out too.
-                return Self::of(&read.clone().cut(read.start(), last_at), from, end, epochs);
+                return Self::of(&read.clone().into_range(read.start(), last_at), from, end, epochs);
             }
             let is_of_its_epoch = epochs
                 .epoch_of(header.base_offset)
@@ -45,7 +45,7 @@ impl Gapless {
             }
             let batch_end = at.plus(header.size_bytes() as u64);
             if header.base_offset != made.next {
-                made.run.append(read.clone().cut(taken_to, at));
+                made.run.append(read.clone().into_range(taken_to, at));
             }
             if header.base_offset > made.next {
                 made.fill(header.base_offset, header.leader_epoch, epochs);
@@ -57,7 +57,7 @@ impl Gapless {
             }
             (last_at, at, made.next) = (at, batch_end, header.next_offset());
         }
-        made.run.append(read.clone().cut(taken_to, at));
+        made.run.append(read.clone().into_range(taken_to, at));
         (made.next > from).then_some(made)
     }
 

@@ -16,7 +16,7 @@
 use std::rc::Rc;
 
 use crate::followers::ProbeRound;
-use crate::replication::window::{InFlight, Lane, Window};
+use crate::replication::window::{InFlight, PriorityClass, Window};
 use corelog_base::model::Offset;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct SendState {
     in_flight: InFlight,
     sent_high_watermark: Offset,
     probed_round: ProbeRound,
-    lane: Lane,
+    priority: PriorityClass,
 }
 
 /// The follower has acknowledged an offset that it cannot have.
@@ -44,7 +44,7 @@ impl SendState {
             in_flight: InFlight::new(window),
             sent_high_watermark: Offset::UNKNOWN,
             probed_round: ProbeRound::default(),
-            lane: Lane::Live,
+            priority: PriorityClass::Live,
         }
     }
 
@@ -53,27 +53,27 @@ impl SendState {
         self.next
     }
 
-    pub fn lane(&self) -> Lane {
-        self.lane
+    pub fn priority(&self) -> PriorityClass {
+        self.priority
     }
 
     /// Whether the next batches may go out as live batches, given that the log is written up to `written`. A lagging follower gets that
     /// priority only if the high watermark waits for it.
     pub fn may_send_live(&self, written: Offset, is_awaited: bool) -> bool {
-        self.lane == Lane::Live && (is_awaited || self.next >= written)
+        self.priority == PriorityClass::Live && (is_awaited || self.next >= written)
     }
 
-    /// Passes the subscription to the catch-up task of `lane`.
-    pub fn begin_catch_up(&mut self, lane: Lane) {
+    /// Passes the subscription to the catch-up task of `priority`.
+    pub fn begin_catch_up(&mut self, priority: PriorityClass) {
         assert!(
-            self.lane == Lane::Live && lane != Lane::Live,
+            self.priority == PriorityClass::Live && priority != PriorityClass::Live,
             "one task at a time sends for a subscription"
         );
-        self.lane = lane;
+        self.priority = priority;
     }
 
     pub fn end_catch_up(&mut self) {
-        self.lane = Lane::Live;
+        self.priority = PriorityClass::Live;
     }
 
     /// Records that a run of `size_bytes` was sent in the current priority class, and that the run ends at `end`.
@@ -82,8 +82,8 @@ impl SendState {
             self.next < end && end <= log_end,
             "a run continues the previous run and lies in the log"
         );
-        self.in_flight.on_sent(end, self.lane, size_bytes);
-        if self.lane != Lane::Live {
+        self.in_flight.on_sent(end, self.priority, size_bytes);
+        if self.priority != PriorityClass::Live {
             self.in_flight
                 .window()
                 .on_backlog_sent(end.since(self.next), log_end.since(self.log_end));
@@ -120,6 +120,14 @@ impl SendState {
     }
 }
 
+/// The names of 0.2.0.
+impl SendState {
+    #[doc(hidden)]
+    pub fn lane(&self) -> PriorityClass {
+        self.priority()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,17 +156,17 @@ mod tests {
         assert!(state.may_send_live(Offset(5), false));
         assert!(!state.may_send_live(Offset(6), false));
         assert!(state.may_send_live(Offset(6), true));
-        state.begin_catch_up(Lane::Backlog);
+        state.begin_catch_up(PriorityClass::Backlog);
         assert!(!state.may_send_live(Offset(5), true));
     }
 
     #[test]
     fn a_run_is_charged_to_the_priority_class_in_which_it_was_sent() {
         let (mut state, window) = subscribed_at(5);
-        state.begin_catch_up(Lane::Throttled);
+        state.begin_catch_up(PriorityClass::Throttled);
         state.on_run_sent(Offset(9), WINDOW_BYTES_MAX, Offset(20));
         state.end_catch_up();
-        let open = || [Lane::Live, Lane::Backlog, Lane::Throttled].map(|lane| window.is_open(lane));
+        let open = || [PriorityClass::Live, PriorityClass::Backlog, PriorityClass::Throttled].map(|priority| window.is_open(priority));
         assert_eq!(open(), [true, true, false]);
         state.on_acknowledged(Offset(9)).unwrap();
         assert_eq!(open(), [true; 3]);

@@ -33,7 +33,7 @@ const THROTTLED_BYTES_MIN: usize = 64 * 1024;
 
 /// The priority class of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
+pub enum PriorityClass {
     /// Batches that producers may be waiting for.
     Live,
     /// Catch-up.
@@ -59,7 +59,7 @@ pub struct Window {
 #[derive(Debug)]
 pub struct InFlight {
     window: Rc<Window>,
-    runs: VecDeque<(Offset, Lane, usize)>,
+    runs: VecDeque<(Offset, PriorityClass, usize)>,
 }
 
 impl Window {
@@ -74,25 +74,25 @@ impl Window {
             .set((bytes_per_second * THROTTLED_SECONDS) as usize);
     }
 
-    pub fn is_open(&self, lane: Lane) -> bool {
-        self.used_bytes[lane as usize].get() < self.share_bytes(lane)
+    pub fn is_open(&self, priority: PriorityClass) -> bool {
+        self.used_bytes[priority as usize].get() < self.share_bytes(priority)
     }
 
-    pub fn share_bytes(&self, lane: Lane) -> usize {
+    pub fn share_bytes(&self, priority: PriorityClass) -> usize {
         let backlog_bytes = self.granted_bytes.get() / BACKLOG_PART;
-        match lane {
-            Lane::Live => self.granted_bytes.get() - backlog_bytes,
-            Lane::Backlog => backlog_bytes,
-            Lane::Throttled => {
+        match priority {
+            PriorityClass::Live => self.granted_bytes.get() - backlog_bytes,
+            PriorityClass::Backlog => backlog_bytes,
+            PriorityClass::Throttled => {
                 backlog_bytes.min(self.throttled_bytes.get().max(THROTTLED_BYTES_MIN))
             }
         }
     }
 
     /// Whether catch-up data is in flight and must yield to clients, by keeping the queues of the network and the follower's disk short.
-    pub fn backlog_makes_way(&self) -> bool {
-        let is_in_flight = |lane: Lane| self.used_bytes[lane as usize].get() > 0;
-        (is_in_flight(Lane::Backlog) || is_in_flight(Lane::Throttled))
+    pub fn should_catch_up_yield(&self) -> bool {
+        let is_in_flight = |priority: PriorityClass| self.used_bytes[priority as usize].get() > 0;
+        (is_in_flight(PriorityClass::Backlog) || is_in_flight(PriorityClass::Throttled))
             && !self.is_alone.get()
             && self.hurried_period_count.get() == 0
     }
@@ -127,16 +127,16 @@ impl InFlight {
     }
 
     /// Charges the window for a run of batches that ends at `end`.
-    pub fn on_sent(&mut self, end: Offset, lane: Lane, size_bytes: usize) {
+    pub fn on_sent(&mut self, end: Offset, priority: PriorityClass, size_bytes: usize) {
         let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
-        self.window.used_bytes[lane as usize].update(|it| it + cost_bytes);
-        self.runs.push_back((end, lane, cost_bytes));
+        self.window.used_bytes[priority as usize].update(|it| it + cost_bytes);
+        self.runs.push_back((end, priority, cost_bytes));
     }
 
     pub fn on_acknowledged(&mut self, durable: Offset) {
         let count = self.runs.partition_point(|(end, ..)| *end <= durable);
-        for (_, lane, cost_bytes) in self.runs.drain(..count) {
-            self.window.used_bytes[lane as usize].update(|it| it - cost_bytes);
+        for (_, priority, cost_bytes) in self.runs.drain(..count) {
+            self.window.used_bytes[priority as usize].update(|it| it - cost_bytes);
         }
     }
 }
@@ -144,6 +144,14 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         self.on_acknowledged(Offset(i64::MAX));
+    }
+}
+
+/// The names of 0.2.0.
+impl Window {
+    #[doc(hidden)]
+    pub fn backlog_makes_way(&self) -> bool {
+        self.should_catch_up_yield()
     }
 }
 
@@ -157,14 +165,14 @@ mod tests {
         let window = Rc::new(Window::default());
         window.grant(usize::MAX);
         let mut sent = InFlight::new(&window);
-        sent.on_sent(Offset(5), Lane::Backlog, WINDOW_BYTES_MAX);
+        sent.on_sent(Offset(5), PriorityClass::Backlog, WINDOW_BYTES_MAX);
         sent.on_acknowledged(Offset(4));
-        assert!(window.is_open(Lane::Live) && !window.is_open(Lane::Backlog));
-        sent.on_sent(Offset(9), Lane::Live, WINDOW_BYTES_MAX);
+        assert!(window.is_open(PriorityClass::Live) && !window.is_open(PriorityClass::Backlog));
+        sent.on_sent(Offset(9), PriorityClass::Live, WINDOW_BYTES_MAX);
         sent.on_acknowledged(Offset(5));
-        assert!(!window.is_open(Lane::Live) && window.is_open(Lane::Backlog));
+        assert!(!window.is_open(PriorityClass::Live) && window.is_open(PriorityClass::Backlog));
         drop(sent);
-        assert!(window.is_open(Lane::Live));
+        assert!(window.is_open(PriorityClass::Live));
     }
 
     #[test]
@@ -173,7 +181,7 @@ mod tests {
         window.grant(WINDOW_BYTES_MAX);
         let share_bytes = |rate| {
             window.set_throttle(rate);
-            window.share_bytes(Lane::Throttled)
+            window.share_bytes(PriorityClass::Throttled)
         };
         assert_eq!(share_bytes(0.0), THROTTLED_BYTES_MIN);
         assert_eq!(share_bytes(8e6), 1_000_000);
@@ -186,11 +194,11 @@ mod tests {
         let after_period = |grown_count, had_clients| {
             window.on_backlog_sent(100, grown_count);
             window.end_period(had_clients);
-            window.backlog_makes_way()
+            window.should_catch_up_yield()
         };
         assert!(!after_period(0, true), "there is none");
         let mut sent = InFlight::new(&window);
-        sent.on_sent(Offset(1), Lane::Backlog, 1);
+        sent.on_sent(Offset(1), PriorityClass::Backlog, 1);
         assert!(after_period(50, true));
         assert!(!after_period(0, false));
         assert!(!after_period(51, true));

@@ -9,13 +9,13 @@ use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, Offset};
-use corelog_base::record::InflateBounds;
+use corelog_base::record::DecompressionLimits;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::{Record, RecordReader};
 use corelog_coordinator::bad_record::BadRecord;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_io::turns::{Turn, Turns};
+use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
 use corelog_storage::log::ReadPlan;
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::byte_run::ByteRun;
@@ -37,14 +37,14 @@ pub enum Unreadable {
 /// A load that has replayed the log. It holds the load lock, so the next partition loads only after this is dropped.
 pub struct Load {
     pub started: Monotonic,
-    _lock: Option<Turn>,
+    _lock: Option<FifoLockGuard>,
 }
 
 /// Passes every record of the log to `replay`, including control records, and counts unreadable ones in `skipped`. Returns `None` if the
 /// coordinator will never serve.
 pub async fn load(
     hosted: &impl HostedCoordinator,
-    loads: &Turns,
+    loads: &FifoLock,
     skipped: Counter,
     replay: impl Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>,
 ) -> Option<Load> {
@@ -91,10 +91,10 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
     /// Damaged data that no other replica has is skipped, counted and logged. While the load pauses, other partitions may load.
     async fn replay_log(
         &self,
-        loads: &Turns,
-        mut lock: Option<Turn>,
+        loads: &FifoLock,
+        mut lock: Option<FifoLockGuard>,
         is_wanted: impl Fn() -> bool,
-    ) -> Option<Turn> {
+    ) -> Option<FifoLockGuard> {
         let pause = async |lock| {
             drop(lock);
             executor::sleep(Duration::from_millis(LOAD_RETRY_MS)).await;
@@ -152,7 +152,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
     }
 
     async fn replay_batch(&self, batch: &[u8]) {
-        let mut reader = match RecordReader::new(batch, InflateBounds::WIDEST) {
+        let mut reader = match RecordReader::new(batch, DecompressionLimits::WIDEST) {
             Ok(reader) => reader,
             Err(error) => {
                 let base_offset =

@@ -17,7 +17,7 @@ use crate::hosted::table::PartitionTable;
 use crate::reply_group::{Complete, ReplyGroup};
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
 const STOP_WRITES_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ pub struct CoordinatorTable<H> {
     context: Rc<ShardContext>,
     partitions: Rc<PartitionTable>,
     hosted: RefCell<FxHashMap<TopicPartition, Rc<H>>>,
-    loads: Turns,
+    loads: FifoLock,
 }
 
 impl<H: HostedCoordinator> CoordinatorTable<H> {
@@ -35,12 +35,12 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
             context: context.clone(),
             partitions: partitions.clone(),
             hosted: RefCell::default(),
-            loads: Turns::default(),
+            loads: FifoLock::default(),
         }
     }
 
     /// The lock that lets one partition load at a time.
-    pub fn loads(&self) -> &Turns {
+    pub fn loads(&self) -> &FifoLock {
         &self.loads
     }
 

@@ -19,7 +19,7 @@ use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_coordinator::group::GroupRules;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_metadata::MetadataDelta;
 
 pub struct GroupHost {
@@ -27,7 +27,7 @@ pub struct GroupHost {
     intake: Rc<Intake>,
     hosted: CoordinatorTable<HostedGroups>,
     cluster: Rc<ShardCluster>,
-    computations: Rc<Turns>,
+    computations: Rc<FifoLock>,
 }
 
 impl GroupHost {

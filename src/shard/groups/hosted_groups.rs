@@ -31,7 +31,7 @@ use corelog_coordinator::group::{
 };
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_metadata::MetadataImage;
 
 /// An operation on all groups yields to other tasks after this many groups.
@@ -45,7 +45,7 @@ pub struct HostedGroups {
     /// For the tasks that run jobs.
     this: Weak<Self>,
     /// Lets the shard's groups use one blocking thread at a time.
-    computations: Rc<Turns>,
+    computations: Rc<FifoLock>,
     context: Rc<ShardContext>,
     tenure: Tenure,
     writer: StateWriter<LogWrite>,
@@ -67,7 +67,7 @@ impl HostedGroups {
         partition: &Rc<HostedPartition>,
         rules: GroupRules,
         cluster: &Rc<ShardCluster>,
-        computations: &Rc<Turns>,
+        computations: &Rc<FifoLock>,
     ) -> Rc<Self> {
         let groups = Rc::new_cyclic(|this| Self {
             this: this.clone(),
@@ -102,7 +102,7 @@ impl HostedGroups {
     }
 
     /// Completes when the coordinator is serving or the load is abandoned. `image` is the metadata at the time of the election.
-    pub async fn load(&self, loads: &Turns, image: &MetadataImage) {
+    pub async fn load(&self, loads: &FifoLock, image: &MetadataImage) {
         let replay =
             |header: &RecordBatchHeader, record: &Record<'_>| self.replay(header, record, image);
         let Some(load) = loader::load(self, loads, Counter::GroupRecordsSkipped, replay).await
@@ -334,7 +334,7 @@ impl HostedCoordinator for HostedGroups {
             (LogWrite::Marker(..), WriteOutcome::TimedOut(_) | WriteOutcome::Refused(_)) => return,
         };
         self.run(|coordinator, now, wall| match outcome {
-            WriteOutcome::Committed => coordinator.on_confirmed(write, now, wall),
+            WriteOutcome::Committed => coordinator.on_committed(write, now, wall),
             WriteOutcome::TimedOut(why) => coordinator.on_timed_out(write, why, now, wall),
             WriteOutcome::Refused(why) => coordinator.on_refused(write, why, now, wall),
         });

@@ -120,7 +120,7 @@ impl HostedPartition {
             && self
                 .replica()
                 .leader()
-                .is_ok_and(|leader| leader.hand_over().is_some())
+                .is_ok_and(|leader| leader.leadership_transfer().is_some())
     }
 
     /// Evaluates `holds` on the leader's followers. Returns false if this replica is not the leader.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::hosted::token::AppendToken;
 use corelog_partition::checked_batch::CheckedBatch;
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::Extent;
 
 /// The origin of a batch.
@@ -59,7 +59,7 @@ pub struct ParkedBatches {
     queue: RefCell<VecDeque<Parked>>,
     is_checking: Cell<bool>,
     /// On a follower: replicated batches that wait for room in the log. The replication connection's window bounds them.
-    replicated: RefCell<VecDeque<CopiedRun>>,
+    replicated: RefCell<VecDeque<ReplicatedRun>>,
 }
 
 impl ParkedBatches {
@@ -110,7 +110,7 @@ impl ParkedBatches {
     pub fn first_extent(&self) -> Option<Extent> {
         match self.queue.borrow().front() {
             Some(Parked::Checked { batch, .. }) => Some(Extent::of(batch.header())),
-            _ => self.replicated.borrow().front().map(CopiedRun::extent),
+            _ => self.replicated.borrow().front().map(ReplicatedRun::extent),
         }
     }
 
@@ -122,12 +122,12 @@ impl ParkedBatches {
         }
     }
 
-    pub fn push_replicated(&self, run: CopiedRun) {
+    pub fn push_replicated(&self, run: ReplicatedRun) {
         self.replicated.borrow_mut().push_back(run);
     }
 
     /// Passes the replicated runs to `append` in order. A run that `append` returns as `Err` stays queued, with all later runs.
-    pub fn append_copied(&self, append: impl Fn(CopiedRun) -> Result<(), CopiedRun>) {
+    pub fn append_replicated(&self, append: impl Fn(ReplicatedRun) -> Result<(), ReplicatedRun>) {
         let mut replicated = self.replicated.borrow_mut();
         while let Some(run) = replicated.pop_front() {
             if let Err(run) = append(run) {

@@ -267,7 +267,7 @@ impl HostedPartition {
         state
             .replicas
             .iter()
-            .any(|it| *it != context.me() && state.is_electable(*it))
+            .any(|it| *it != context.me() && state.is_eligible(*it))
     }
 
     /// Completes when `is_so` returns true. It is evaluated each time `changes` fires. Fails if the partition becomes unusable.

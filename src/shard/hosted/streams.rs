@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use corelog_base::model::TopicPartition;
 
 pub struct Streams {

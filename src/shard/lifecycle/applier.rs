@@ -219,7 +219,7 @@ impl MetadataApplier {
         let created = delta
             .topics
             .iter()
-            .flat_map(|it| it.new_copies(self.context.me()))
+            .flat_map(|it| it.new_replicas(self.context.me()))
             .filter(|(_, id)| self.context.router().owner_of(*id) == self.context.router().me());
         created
             .map(|(topic, partition)| PartitionToOpen {

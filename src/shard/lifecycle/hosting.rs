@@ -11,11 +11,11 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
 use crate::lifecycle::open_batch::{Opened, open_all};
-use crate::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition, tell_of_losses};
+use crate::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas};
 use crate::lifecycle::roles::Roles;
-use crate::upkeep::strays::{Strays, tell_of_strays};
+use crate::upkeep::strays::{Strays, log_stray_directories};
 use corelog_base::model::TopicPartition;
-use corelog_io::turns::{Turn, Turns};
+use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
 use corelog_storage::log::LogId;
@@ -29,7 +29,7 @@ pub struct Hosting {
     roles: Rc<Roles>,
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
-    lock: Turns,
+    lock: FifoLock,
 }
 
 impl Hosting {
@@ -49,7 +49,7 @@ impl Hosting {
             roles: roles.clone(),
             strays: strays.clone(),
             next_log_id: Cell::new(0),
-            lock: Turns::default(),
+            lock: FifoLock::default(),
         })
     }
 
@@ -59,7 +59,7 @@ impl Hosting {
 
     /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
     /// holders must not wait for the disk: a failover may need the next truncation.
-    pub async fn lock(&self) -> Turn {
+    pub async fn lock(&self) -> FifoLockGuard {
         self.lock.take().await.expect("this lock is never closed")
     }
 
@@ -146,7 +146,7 @@ impl Hosting {
             self.host(found, it.open_reason);
             executor::yield_if_needed().await;
         }
-        tell_of_losses(lost.iter().map(|(_, why)| why));
+        log_lost_replicas(lost.iter().map(|(_, why)| why));
         for (it, _) in lost {
             self.table.set_lost(it.partition, it.open_reason);
             self.context.reviews().enqueue(it.partition);
@@ -167,7 +167,7 @@ impl Hosting {
     }
 
     /// Opens a partition again that was closed under `_lock`, the lock of [`Self::lock`].
-    pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &Turn) {
+    pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &FifoLockGuard) {
         // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
         let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
         let images = [self.context.newest_image(), self.context.image()];
@@ -188,7 +188,7 @@ impl Hosting {
 
     /// Has directories removed that an opening or a move has renamed.
     pub fn remove_displaced(&self, displaced: Vec<PathBuf>) {
-        tell_of_strays(&displaced);
+        log_stray_directories(&displaced);
         self.strays.remove_later(displaced);
     }
 

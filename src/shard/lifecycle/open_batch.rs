@@ -89,7 +89,7 @@ impl Opened {
                 Err(error) => {
                     let why: Arc<str> = error.to_string().into();
                     let is_salvage = (error.file_error()).is_some_and(|at| at.operation == SALVAGE);
-                    if error.is_of_a_broken_disk() {
+                    if error.is_disk_failure() {
                         log_dir.fail(&error);
                     } else if error.is_shortage() && !is_salvage {
                         shortage = Some(why.clone());

@@ -119,7 +119,7 @@ impl OpenError {
     }
 
     /// Whether startup may continue without this partition: the cause is a resource shortage or a foreign directory, not damaged files.
-    pub fn leaves_the_rest_sound(&self) -> bool {
+    pub fn allows_startup(&self) -> bool {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
@@ -136,9 +136,9 @@ impl OpenError {
     }
 
     /// Whether the disk can no longer be trusted.
-    pub fn is_of_a_broken_disk(&self) -> bool {
+    pub fn is_disk_failure(&self) -> bool {
         self.file_error()
-            .is_some_and(FileError::is_of_a_broken_disk)
+            .is_some_and(FileError::is_disk_failure)
     }
 }
 
@@ -386,7 +386,7 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
 }
 
 /// Logs one warning for all replicas that have lost their logs.
-pub fn tell_of_losses<'a>(errors: impl Iterator<Item = &'a OpenError>) {
+pub fn log_lost_replicas<'a>(errors: impl Iterator<Item = &'a OpenError>) {
     let mut losses = errors.filter(|error| !matches!(error, OpenError::StaleJournal));
     if let Some(first) = losses.next() {
         let copies = 1 + losses.count();
@@ -517,4 +517,17 @@ fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, 
             .map_err(FileError::of("read", &path))?;
     }
     Ok(page)
+}
+
+/// The names of 0.2.0.
+impl OpenError {
+    #[doc(hidden)]
+    pub fn is_of_a_broken_disk(&self) -> bool {
+        self.is_disk_failure()
+    }
+
+    #[doc(hidden)]
+    pub fn leaves_the_rest_sound(&self) -> bool {
+        self.allows_startup()
+    }
 }

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
@@ -227,7 +227,7 @@ mod tests {
     use super::*;
     use crate::test_shard::{TestShard, batch, granted, sequenced};
     use corelog_base::model::{NodeId, Offset};
-    use corelog_metadata::{Nodes, Wish};
+    use corelog_metadata::{Nodes, RequestedChange};
     use corelog_partition::leader::Acks;
 
     fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
@@ -319,10 +319,10 @@ mod tests {
         }
         add_silent_replica(&shard, &partition, &[1, 2]).await;
         let state = state_of(&shard, &partition);
-        let state = granted(partition.id(), state, Wish::RaiseStart(Offset(2)));
+        let state = granted(partition.id(), state, RequestedChange::RaiseStart(Offset(2)));
         let state = state.reassigned(&[TestShard::NODE], 1, &Nodes::example());
         let state = state.unwrap();
-        let completion = Wish::CompleteReassignment {
+        let completion = RequestedChange::CompleteReassignment {
             partition_epoch: state.partition_epoch,
             min_in_sync_count: 1,
         };

@@ -21,7 +21,7 @@ use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
-use corelog_io::turns::Turn;
+use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_metadata::LogEnd;
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
@@ -63,7 +63,7 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         to: Offset,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         self.truncate_within(partition, to, None, lock).await
     }
@@ -74,7 +74,7 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         to: Offset,
         verified_from: Option<Offset>,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         self.truncate(partition, to, verified_from, Removed::Discard, lock)
             .await
@@ -85,7 +85,7 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         to: Option<Offset>,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         if let Some(to) = to {
             return self
@@ -106,7 +106,7 @@ impl Truncator {
         to: Offset,
         verified_from: Option<Offset>,
         removed: Removed,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         assert!(
             partition.leader_epoch().is_err(),
@@ -133,7 +133,7 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         at: Offset,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let id = partition.id();
         self.close_and_truncate(partition, at, lock, move |dir| {
@@ -146,7 +146,7 @@ impl Truncator {
     pub async fn remove_local_records(
         &self,
         partition: &Rc<HostedPartition>,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let (id, start) = (partition.id(), partition.replica().log().start());
         self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
@@ -162,7 +162,7 @@ impl Truncator {
         partition: &Rc<HostedPartition>,
         start: LocalStart,
         evicted: Removed,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         // In a repair, the leader has read the records that follow.
         let is_repair = partition.follower().is_some()
@@ -223,7 +223,7 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         start: Offset,
-        lock: &Turn,
+        lock: &FifoLockGuard,
         truncate_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
     ) -> Result<Offset, NotTruncated> {
         let epoch_now = || {

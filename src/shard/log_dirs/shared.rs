@@ -456,7 +456,7 @@ impl LogDirs {
                 state.saved_version = version;
                 state.unsaved.retain(|_, changed_in| *changed_in > version);
             }
-            Err(error) if error.is_of_a_broken_disk() => {
+            Err(error) if error.is_disk_failure() => {
                 tracing::error!(%error, "cannot store the replicas' locations; no replica is created or moved until the broker restarts");
                 state.failure = Some(error.to_string());
             }

@@ -31,10 +31,10 @@ pub fn hide(run: ByteRun) -> ByteRun {
     }
     match &shown[..] {
         [] => match batches(&run).last() {
-            Some((_, last)) => run.cut(last.start, last.end),
+            Some((_, last)) => run.into_range(last.start, last.end),
             None => run,
         },
-        [only] => run.cut(only.start, only.end),
+        [only] => run.into_range(only.start, only.end),
         several => {
             let (mut cursor, mut bytes) = (run.cursor(), Vec::with_capacity(run.len()));
             for range in several {

@@ -164,7 +164,7 @@ impl Reader {
                 }
             }
             executor::yield_if_needed().await;
-            reading.progress.steps.refill();
+            reading.progress.steps.next_slice();
             step = self.read_step(reading);
         }
     }
@@ -377,7 +377,7 @@ impl Reader {
                 {
                     wanted.offset = skip_to(&run, wanted.below).unwrap_or(wanted.offset);
                     executor::yield_if_needed().await;
-                    progress.steps.refill();
+                    progress.steps.next_slice();
                     None
                 }
                 ReadPlan::Memory { run, rest } => {
@@ -391,7 +391,7 @@ impl Reader {
                         Some(place) if got.is_empty() || !is_enough => {
                             wanted.offset = place.offset;
                             executor::yield_if_needed().await;
-                            progress.steps.refill();
+                            progress.steps.next_slice();
                             Some(place)
                         }
                         _ => break Ok(()),

@@ -10,11 +10,11 @@ use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Scan, Window};
 use corelog_base::model::{IsolationLevel, Offset, TimestampMs, TopicPartition};
 use corelog_base::record::records::{RecordReader, RecordsError};
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::executor;
 use corelog_io::slots::Slots;
 use corelog_storage::reading::reader::TimestampedOffset;
-use corelog_storage::reading::record_steps::inflate_next;
+use corelog_storage::reading::record_steps::decompress_next;
 use corelog_tiering::{Manifest, SegmentEntry};
 
 /// Lookups have a budget of their own, which is this part of the consumers'. So they never wait for a consumer.
@@ -247,11 +247,11 @@ async fn search_records(
     batch: &[u8],
     (goal, mut least): (Goal, TimestampMs),
     start: Offset,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
 ) -> Result<Option<TimestampedOffset>, RecordsError> {
     let (mut records, mut found) = (RecordReader::new(batch, bounds)?, None);
     while goal == Goal::Newest || found.is_none() {
-        inflate_next(&mut records).await?;
+        decompress_next(&mut records).await?;
         let Some(record) = records.next_record()? else {
             break;
         };

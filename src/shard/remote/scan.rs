@@ -222,7 +222,7 @@ impl Scan {
                     start, end, next, ..
                 } => {
                     return self
-                        .check(run.cut(start, end), next, extents)
+                        .check(run.into_range(start, end), next, extents)
                         .await
                         .map(Some);
                 }
@@ -251,7 +251,7 @@ impl Scan {
         let start = run.start();
         let end = intact_end(&run, &blocks, start, run.end()).await;
         if end < run.end() {
-            run = run.cut(start, end);
+            run = run.into_range(start, end);
             match select(
                 &run,
                 wanted(self.offset, usize::MAX),

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::{WantedReset, remote_log};

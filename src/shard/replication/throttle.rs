@@ -73,7 +73,7 @@ impl Throttles {
             self.partition.partition,
         );
         let state = topic.partition(index)?;
-        if state.is_electable(self.follower) || state.last_known.contains(&self.follower) {
+        if state.is_eligible(self.follower) || state.last_known.contains(&self.follower) {
             return None;
         }
         let overrides = &topic.overrides;

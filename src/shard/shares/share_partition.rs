@@ -23,7 +23,7 @@ use corelog_coordinator::group::GroupId;
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 use corelog_partition::share_window::{Lock, ShareWindow};
 
@@ -81,7 +81,7 @@ pub struct SharePartition {
     /// Wakes the persister.
     due: Signal,
     /// One fetch at a time reads and acquires.
-    fetches: Turns,
+    fetches: FifoLock,
     buffer: RefCell<ReadBuffer>,
 }
 
@@ -110,7 +110,7 @@ impl SharePartition {
             polls: RefCell::default(),
             end: RefCell::default(),
             due: Signal::new(),
-            fetches: Turns::default(),
+            fetches: FifoLock::default(),
             buffer: RefCell::default(),
         }
     }
@@ -127,7 +127,7 @@ impl SharePartition {
         self.leader_epoch
     }
 
-    pub fn fetches(&self) -> &Turns {
+    pub fn fetches(&self) -> &FifoLock {
         &self.fetches
     }
 

@@ -5,7 +5,7 @@ use crate::long_poll::LongPoll;
 use crate::test_shard::file_count;
 use corelog_base::model::{NodeId, TimestampMs};
 use corelog_io::atomic_file;
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::verify::verify_partition;
 
 use super::*;
@@ -102,19 +102,19 @@ fn a_follower_derives_the_transactions_from_the_batches_that_it_receives() {
             .change_partition(&log.partition, with_leader)
             .await;
         log.shard.elect(&log.partition, Some(NodeId(2))).await;
-        let run = CopiedRun {
+        let run = ReplicatedRun {
             headers: batches(&records).map(|(header, _)| header).collect(),
             head: records.into(),
             chunks: Vec::new(),
             makes_way: false,
         };
-        log.shard.parts.intake.append_copied(&log.partition, run);
+        log.shard.parts.intake.append_replicated(&log.partition, run);
         log.shard.pass(1).await;
         for (high_watermark, stable, committed) in [(3, 1, &[][..]), (4, 2, &[]), (6, 5, &[2])] {
             let _none = log
                 .partition
                 .replica_mut()
-                .hear_leader(1, Offset(high_watermark));
+                .on_leader_high_watermark(1, Offset(high_watermark));
             assert_eq!(log.last_stable_offset(), stable);
             assert_eq!(log.committed(0, ALL).await, committed);
         }

@@ -47,14 +47,14 @@ fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
         let views = {
             // The whole pages complete, and the journal entry of the last page does not.
             let mut replica = partition.replica_mut();
-            let (end, log) = (replica.confirmed_end(), replica.log_mut());
+            let (end, log) = (replica.committed_mark(), replica.log_mut());
             log.take_for_journal(8192).unwrap();
             let write = log.next_write().unwrap();
             log.on_written(write.id);
             assert!(log.durable().position > end.position);
             log.plan_time_lookup(TimestampMs(0), end)
         };
-        let end = partition.replica().confirmed_end().position;
+        let end = partition.replica().committed_mark().position;
         assert_eq!(views.last().unwrap().readable.end(), end);
     });
 }

@@ -30,7 +30,7 @@ use corelog_coordinator::transaction::{
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Event;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 /// How long a coordinator waits after a partition has refused its epoch. Normally it resigns before it tries again.
 const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);
@@ -81,7 +81,7 @@ impl HostedTransactions {
     }
 
     /// Completes when the coordinator is serving or the load is abandoned.
-    pub async fn load(&self, loads: &Turns) {
+    pub async fn load(&self, loads: &FifoLock) {
         let context = self.context();
         let image = context.committed_image();
         let (now, judging) = (context.clock().monotonic(), context.judging_time());

@@ -29,7 +29,7 @@ use corelog_metadata::{LogEnd, Partition};
 use corelog_storage::directory::partition_files;
 use corelog_storage::log::LogId;
 use corelog_storage::reading::retired_files::Retired;
-use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
+use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_segment_timestamp};
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
@@ -463,7 +463,7 @@ impl Retention {
     /// Warns once if a timestamp in the future blocks time-based retention of the log.
     fn warn_of_future_timestamp(&self, partition: &HostedPartition, warned: &FxHashSet<LogId>) {
         let has_limit = topic_rules(partition).ms.is_some();
-        let newest = oldest_newest(partition.replica().log());
+        let newest = oldest_segment_timestamp(partition.replica().log());
         let is_future = has_limit && newest > self.context.clock().now();
         if is_future && !warned.contains(&partition.log_id()) {
             let (topic, index) = (partition.topic(), partition.id().partition);

@@ -9,14 +9,14 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_controller::ControllerCommand;
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, Petition, Wish};
+use corelog_metadata::{ClusterLevel, PartitionRequest, RequestedChange};
 use corelog_writer::disk_guard::Room;
 
 /// After this time the caller continues without the controller, and the next retention check repeats the request.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The request for the controller, if the metadata lacks the offset. On a full disk, the request waits until there is room.
-pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Petition> {
+pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<PartitionRequest> {
     let replica = partition.replica();
     let start = replica.log().start();
     if partition.replication().is_replicated()
@@ -31,17 +31,17 @@ pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Pe
     let broker_epoch = image.nodes().serving_epoch(from)?;
     let is_due =
         image.level() >= ClusterLevel::DiskFaults && bounds.lacks_start(start, leader_epoch);
-    is_due.then_some(Petition {
+    is_due.then_some(PartitionRequest {
         partition: partition.id(),
         from,
         broker_epoch,
         leader_epoch,
-        wish: Wish::RaiseStart(start),
+        wish: RequestedChange::RaiseStart(start),
     })
 }
 
 /// Completes when the controller has answered, or after `CONTROLLER_WAIT_MAX`.
-pub async fn send(petitions: Vec<Petition>, context: &ShardContext) {
+pub async fn send(petitions: Vec<PartitionRequest>, context: &ShardContext) {
     if !petitions.is_empty() {
         let answered = context
             .controller()

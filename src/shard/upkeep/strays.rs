@@ -118,7 +118,7 @@ fn belongs_to_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, File
 }
 
 /// Logs one message that tells the operator which stray directories will be removed, and when.
-pub fn tell_of_strays(strays: &[PathBuf]) {
+pub fn log_stray_directories(strays: &[PathBuf]) {
     let name = |path: &Path| {
         path.file_name()
             .map(|name| name.to_string_lossy().into_owned())

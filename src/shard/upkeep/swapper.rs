@@ -85,7 +85,7 @@ impl Swapper {
         });
         if let Err(error) = stored.await {
             // Take the log directory offline before the clean-up, during which another sync of the directory could wrongly report success.
-            if error.is_of_a_broken_disk() && !partition.is_gone() {
+            if error.is_disk_failure() && !partition.is_gone() {
                 partition.writer().log_dir().fail(&error);
             }
             self.give_up_swap(partition, group, lock).await;

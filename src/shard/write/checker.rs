@@ -17,7 +17,7 @@ use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::record::recompress::{Recompression, RecompressionPlan};
 use corelog_base::record::validate::{Validation, validate_within};
 use corelog_base::record::{
-    Compression, InflateBounds, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
+    Compression, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
     ValidBatch, ValidationRules,
 };
 use corelog_io::executor;
@@ -218,7 +218,7 @@ impl Checker {
         records: &[u8],
         source: BatchSource,
         rules: ValidationRules,
-        bounds: InflateBounds,
+        bounds: DecompressionLimits,
         mut slot: Option<Slot>,
     ) -> Result<(ValidBatch, Option<usize>), PartitionError> {
         let epoch = partition.leader_epoch()?;

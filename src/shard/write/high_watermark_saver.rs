@@ -58,7 +58,7 @@ impl HighWatermarkSaver {
             if partition.replication().is_replicated() && !partition.is_gone() {
                 let replica = partition.replica();
                 let entry =
-                    StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
+                    StoredHighWatermark::new(replica.committed_mark(), replica.log().epochs());
                 let of_directory = entries.entry(partition.log_dir_index()).or_default();
                 of_directory.push((partition.id(), entry));
             }
@@ -81,7 +81,7 @@ impl HighWatermarkSaver {
         let path = log_dir.path().to_owned();
         if let Err(error) = blocking::run(move || high_watermarks::write(&path, &all)).await {
             shared.on_save_failed();
-            if error.is_of_a_broken_disk() {
+            if error.is_disk_failure() {
                 log_dir.fail(&error);
             } else {
                 tracing::warn!(%error, "cannot store the high watermarks; retrying");

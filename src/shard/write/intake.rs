@@ -30,7 +30,7 @@ use corelog_io::planted::Planted;
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::Admission;
 use corelog_storage::producers::producer_state::ProducerBatch;
 use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, WriteError};
@@ -194,7 +194,7 @@ impl Intake {
     }
 
     /// Appends replicated batches to a follower's log, now or once it has room. If that fails, the follower drops them and backs off.
-    pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
+    pub fn append_replicated(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: ReplicatedRun) {
         self.producer_memory.enforce();
         partition.writer().set_paced(run.makes_way);
         partition.parked().push_replicated(run);
@@ -207,7 +207,7 @@ impl Intake {
     }
 
     fn append_parked_runs(&self, partition: &Rc<HostedPartition>) {
-        partition.parked().append_copied(|run| {
+        partition.parked().append_replicated(|run| {
             if partition.writer().status().is_rolling
                 || !partition.writer().has_memory(AppendPriority::Normal)
             {
@@ -217,7 +217,7 @@ impl Intake {
             let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
             let held_bytes = partition.replica().log().held_bytes();
             self.counting_memory(&mut partition.replica_mut(), |replica| {
-                replica.append_copied(run, wall, now.as_ns())
+                replica.append_replicated(run, wall, now.as_ns())
             })?;
             self.on_appended(partition, size_bytes, held_bytes, now);
             Ok(())

@@ -6,12 +6,12 @@ use rustc_hash::FxHashMap;
 
 use crate::cleaner::offset_map::OffsetMap;
 use crate::cleaner::transaction_filter::{MarkerUse, TransactionFilter};
-use crate::reading::record_steps::inflate_next;
+use crate::reading::record_steps::decompress_next;
 use corelog_base::model::{Offset, ProducerId, TimestampMs};
 use corelog_base::record::kept_records::KeptRecords;
 use corelog_base::record::marker;
 use corelog_base::record::records::{RecordBody, RecordReader, RecordsError};
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 
@@ -30,7 +30,7 @@ pub struct BatchFilter<'a> {
     pub stamping: TimestampMs,
     /// `delete.retention.ms`
     pub delete_retention_ms: u64,
-    pub bounds: InflateBounds,
+    pub bounds: DecompressionLimits,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -173,7 +173,7 @@ impl BatchFilter<'_> {
         let mut survey = Survey::default();
         let mut records = RecordReader::new(batch, self.bounds)?;
         loop {
-            inflate_next(&mut records).await?;
+            decompress_next(&mut records).await?;
             let Some(record) = records.next_body()? else {
                 break;
             };
@@ -197,7 +197,7 @@ impl BatchFilter<'_> {
         }
         let mut records = RecordReader::new(batch, self.bounds).map_err(io::Error::other)?;
         loop {
-            inflate_next(&mut records).await.map_err(io::Error::other)?;
+            decompress_next(&mut records).await.map_err(io::Error::other)?;
             let next = records.next_encoded().map_err(io::Error::other)?;
             let Some((record, encoded)) = next else {
                 break;
@@ -268,7 +268,7 @@ mod tests {
         last_of_producers: FxHashMap<ProducerId, Offset>,
         judging: TimestampMs,
         stamping: TimestampMs,
-        bounds: InflateBounds,
+        bounds: DecompressionLimits,
     }
 
     impl Case {
@@ -284,7 +284,7 @@ mod tests {
                 last_of_producers: FxHashMap::default(),
                 judging: NOW,
                 stamping: NOW,
-                bounds: InflateBounds::WIDEST,
+                bounds: DecompressionLimits::WIDEST,
             }
         }
 
@@ -304,7 +304,7 @@ mod tests {
     }
 
     fn offsets(batch: &[u8]) -> Vec<i64> {
-        let mut reader = RecordReader::new(batch, InflateBounds::WIDEST).unwrap();
+        let mut reader = RecordReader::new(batch, DecompressionLimits::WIDEST).unwrap();
         let mut offsets = Vec::new();
         while let Some(record) = reader.next_record().unwrap() {
             offsets.push(record.offset.0);
@@ -358,11 +358,11 @@ mod tests {
         let value = "v".repeat(5_000);
         let records = [("a", Some(&value[..])), ("a", Some("2"))];
         let batch = batch(0, Codec::Lz4, &records);
-        case.bounds = InflateBounds::up_to(5_000);
+        case.bounds = DecompressionLimits::up_to(5_000);
         let kept = case.apply(&batch, false);
         assert_eq!(kept.kept, Kept::AsItIs);
         assert!(kept.unreadable.is_some());
-        case.bounds = InflateBounds::up_to(10_000);
+        case.bounds = DecompressionLimits::up_to(10_000);
         assert_eq!(offsets(&rewritten(case.apply(&batch, false))), [1]);
     }
 

@@ -16,11 +16,11 @@ use crate::cleaner::transaction_filter::TransactionFilter;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log::LogId;
 use crate::reading::open_files::OpenFiles;
-use crate::reading::record_steps::inflate_next;
+use crate::reading::record_steps::decompress_next;
 use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, ProducerId, TimestampMs};
 use corelog_base::record::records::{RecordReader, RecordsError};
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::disk::{DiskError, DiskOperation};
 use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
@@ -83,7 +83,7 @@ pub struct Cleaning<'a> {
     pub stamping: TimestampMs,
     pub delete_retention_ms: u64,
     /// A batch that exceeds these limits when decompressed is kept unchanged.
-    pub bounds: InflateBounds,
+    pub bounds: DecompressionLimits,
     pub transactions: TransactionFilter,
 }
 
@@ -265,13 +265,13 @@ impl Cleaning<'_> {
 
 async fn read_keys(
     batch: &[u8],
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
     mut on_key: impl FnMut(Offset, &[u8]) -> bool,
 ) -> Result<bool, RecordsError> {
     let mut records = RecordReader::new(batch, bounds)?;
     let base_offset = records.header().base_offset;
     loop {
-        inflate_next(&mut records).await?;
+        decompress_next(&mut records).await?;
         let Some(record) = records.next_body()? else {
             break;
         };

@@ -180,7 +180,7 @@ impl Log {
                 let is_sealed = key.segment < self.active.base_offset();
                 let goes_on = goes_on || is_sealed && end == readable_end;
                 ReadPlan::Memory {
-                    run: run.cut(start, end),
+                    run: run.into_range(start, end),
                     rest: goes_on.then(|| place(end, next)),
                 }
             }
@@ -247,7 +247,7 @@ impl Log {
             && i64::from_be_bytes(base_offset) == offset.0;
         begins_there.then(|| {
             (
-                run.cut(start, end),
+                run.into_range(start, end),
                 ReadPlace {
                     segment,
                     position: end,
@@ -306,7 +306,7 @@ impl Log {
         let Some(run) = run.filter(|run| run.end() >= end) else {
             return false;
         };
-        let bytes = run.cut(start, end).to_contiguous();
+        let bytes = run.into_range(start, end).to_contiguous();
         let (mut rest, mut next) = (&bytes[..], None);
         while let Ok(header) = RecordBatchHeader::parse(rest) {
             let batch = rest.split_off(..header.size_bytes());

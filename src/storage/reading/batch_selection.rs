@@ -233,7 +233,7 @@ mod tests {
                 &mut ReadSteps::unbounded(),
                 Some(&mut order),
             ) {
-                Selection::Needs { start, end } => run = segment.clone().cut(start, end),
+                Selection::Needs { start, end } => run = segment.clone().into_range(start, end),
                 Selection::Batches {
                     start, end, next, ..
                 } => return batches(start.0, end.0, next.0),
@@ -331,7 +331,7 @@ mod tests {
     fn a_partial_batch_at_the_end_of_the_run_asks_for_more_bytes() {
         let run = run_of(&[(0, 5), (5, 5)]);
         let ends = sizes(&run);
-        let short = run.clone().cut(FilePosition(0), FilePosition(ends[1] + 70));
+        let short = run.clone().into_range(FilePosition(0), FilePosition(ends[1] + 70));
         let selection = select_all(&short, wanted(5, 1 << 20, 100), run.end());
         assert_eq!(
             selection,
@@ -364,7 +364,7 @@ mod tests {
             let (mut from, mut slices, mut selected_bytes) = (run.start(), 0, 0);
             loop {
                 let before = steps.taken();
-                let rest = run.clone().cut(from, segment_end);
+                let rest = run.clone().into_range(from, segment_end);
                 let selection = select(&rest, wanted, segment_end, &mut steps);
                 assert!(steps.taken() - before <= READ_STEPS_PER_SLICE as u64);
                 slices += 1;
@@ -388,7 +388,7 @@ mod tests {
                 if is_over {
                     break;
                 }
-                steps.refill();
+                steps.next_slice();
             }
             assert_eq!(wanted.offset, Offset(count));
             let batch_bytes = segment_end.0 / count as u64;

@@ -94,7 +94,7 @@ impl ByteRun {
     }
 
     /// The part from `start` to `end`; both must lie in the run.
-    pub fn cut(mut self, start: FilePosition, end: FilePosition) -> Self {
+    pub fn into_range(mut self, start: FilePosition, end: FilePosition) -> Self {
         assert!(
             self.start <= start && start <= end && end <= self.end,
             "{start}..{end} is not in the run"
@@ -130,8 +130,8 @@ impl ByteRun {
         if at == end {
             return std::mem::replace(self, Self::starting_at(end));
         }
-        let rest = self.clone().cut(at, end);
-        std::mem::replace(self, rest).cut(start, at)
+        let rest = self.clone().into_range(at, end);
+        std::mem::replace(self, rest).into_range(start, at)
     }
 
     pub fn into_pieces(self) -> SmallVec<[Bytes; 4]> {
@@ -214,6 +214,14 @@ impl<'a> RunCursor<'a> {
     }
 }
 
+/// The names of 0.2.0.
+impl ByteRun {
+    #[doc(hidden)]
+    pub fn cut(self, start: FilePosition, end: FilePosition) -> Self {
+        self.into_range(start, end)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -240,7 +248,7 @@ mod tests {
             cursor.pieces(FilePosition(108), FilePosition(108)).count(),
             0
         );
-        let narrowed = run.cut(FilePosition(101), FilePosition(107));
+        let narrowed = run.into_range(FilePosition(101), FilePosition(107));
         assert_eq!(
             (narrowed.start(), narrowed.end()),
             (FilePosition(101), FilePosition(107))

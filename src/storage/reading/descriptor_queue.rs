@@ -50,7 +50,7 @@ impl DescriptorQueue {
     }
 
     /// The number of tasks that have timed out since the last call.
-    pub fn take_given_up(&self) -> u64 {
+    pub fn take_timeout_count(&self) -> u64 {
         self.timeout_count.take()
     }
 }

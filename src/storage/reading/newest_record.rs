@@ -4,10 +4,10 @@ use crate::log::{Floor, SegmentKey, SegmentRead, SegmentView};
 use crate::reading::batch_selection::Wanted;
 use crate::reading::read_ahead::ReadAhead;
 use crate::reading::reader::{ReadError, read_batches};
-use crate::reading::record_steps::inflate_next;
+use crate::reading::record_steps::decompress_next;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TimestampMs};
-use corelog_base::record::InflateBounds;
+use corelog_base::record::DecompressionLimits;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::RecordReader;
 use corelog_io::executor;
@@ -42,7 +42,7 @@ pub async fn newest_timestamp(
     start: Offset,
     below: Offset,
     misleading: &[Offset],
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
     ahead: &ReadAhead,
 ) -> Result<TimestampMs, ReadError> {
     let mut newest = TimestampMs::NONE;
@@ -74,7 +74,7 @@ struct VisibleRange<'a> {
     start: Offset,
     below: Offset,
     misleading: &'a [Offset],
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
 }
 
 impl VisibleRange<'_> {
@@ -134,7 +134,7 @@ impl VisibleRange<'_> {
         let Ok(mut records) = RecordReader::new(batch, self.bounds) else {
             return newest;
         };
-        while inflate_next(&mut records).await.is_ok()
+        while decompress_next(&mut records).await.is_ok()
             && let Ok(Some(record)) = records.next_record()
         {
             if record.offset >= self.start {

@@ -144,7 +144,7 @@ impl OpenFiles {
     }
 
     /// Opens a file without caching it. The file counts against the limit while it is open.
-    pub async fn open_apart(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
+    pub async fn open_uncached(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
         let deadline = self.clock.monotonic() + Duration::from_millis(OPEN_FILE_WAIT_MS);
         let mut reservation = self.reserve(path, deadline).await?;
         loop {
@@ -225,8 +225,8 @@ impl OpenFiles {
     }
 
     /// The number of tasks that have timed out waiting for a descriptor since the last call.
-    pub fn take_given_up(&self) -> u64 {
-        self.waiting.take_given_up()
+    pub fn take_timeout_count(&self) -> u64 {
+        self.waiting.take_timeout_count()
     }
 
     fn in_use(&self, file: LogFile) -> SegmentFile {
@@ -415,6 +415,19 @@ impl Inner {
     }
 }
 
+/// The names of 0.2.0.
+impl OpenFiles {
+    #[doc(hidden)]
+    pub async fn open_apart(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
+        self.open_uncached(path, mode).await
+    }
+
+    #[doc(hidden)]
+    pub fn take_given_up(&self) -> u64 {
+        self.take_timeout_count()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -542,7 +555,7 @@ mod tests {
             for task in tasks {
                 task.await;
             }
-            assert_eq!(shard.files.take_given_up(), 0);
+            assert_eq!(shard.files.take_timeout_count(), 0);
         });
     }
 
@@ -574,8 +587,8 @@ mod tests {
             }
             let error = shard.get(LIMIT).await.map(drop).unwrap_err();
             assert_eq!(error.shortage(), Some(Shortage::Descriptors));
-            assert_eq!(shard.files.take_given_up(), 1);
-            assert_eq!(shard.files.take_given_up(), 0);
+            assert_eq!(shard.files.take_timeout_count(), 1);
+            assert_eq!(shard.files.take_timeout_count(), 0);
             drop(used.pop());
             shard.get(LIMIT).await.unwrap();
         });

@@ -29,7 +29,7 @@ impl ReadSteps {
     }
 
     /// Resets the budget for the next slice of the same read.
-    pub fn refill(&mut self) {
+    pub fn next_slice(&mut self) {
         self.left = READ_STEPS_PER_SLICE;
     }
 
@@ -51,5 +51,13 @@ impl ReadSteps {
     #[cfg(test)]
     pub(crate) fn taken(&self) -> u64 {
         self.taken
+    }
+}
+
+/// The names of 0.2.0.
+impl ReadSteps {
+    #[doc(hidden)]
+    pub fn refill(&mut self) {
+        self.next_slice()
     }
 }

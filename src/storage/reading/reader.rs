@@ -6,10 +6,10 @@ use crate::reading::byte_run::ByteRun;
 use crate::reading::offset_order::OffsetOrder;
 use crate::reading::read_ahead::{ReadAhead, SourceBlocks};
 use crate::reading::read_steps::ReadSteps;
-use crate::reading::record_steps::inflate_next;
+use crate::reading::record_steps::decompress_next;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
-use corelog_base::record::InflateBounds;
+use corelog_base::record::DecompressionLimits;
 use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
 use corelog_base::record::records::{RecordReader, RecordsError};
 use corelog_io::disk::DiskError;
@@ -85,7 +85,7 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
             (ByteRun::starting_at(start), SourceBlocks::default())
         };
         if end > file_end {
-            run.append(readable.unwritten.clone().cut(run.end(), end));
+            run.append(readable.unwritten.clone().into_range(run.end(), end));
         }
         let steps = &mut ReadSteps::unbounded();
         match select_in_order(&run, wanted, readable_end, steps, Some(&mut order)) {
@@ -99,7 +99,7 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
                     });
                 }
                 ahead.on_intact(&blocks, &(start..end), file_end);
-                return Ok(run.cut(start, end));
+                return Ok(run.into_range(start, end));
             }
             Selection::Nothing => break,
             Selection::Corrupt { position } => {
@@ -171,7 +171,7 @@ pub async fn find_by_time(
     timestamp: TimestampMs,
     from: Offset,
     below: Offset,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
     ahead: &ReadAhead,
 ) -> Result<FoundByTime, ReadError> {
     let mut found = FoundByTime::default();
@@ -245,11 +245,11 @@ async fn first_record_at(
     batch: &[u8],
     timestamp: TimestampMs,
     from: Offset,
-    bounds: InflateBounds,
+    bounds: DecompressionLimits,
 ) -> Result<Option<TimestampedOffset>, RecordsError> {
     let mut records = RecordReader::new(batch, bounds)?;
     loop {
-        inflate_next(&mut records).await?;
+        decompress_next(&mut records).await?;
         let Some(record) = records.next_record()? else {
             break;
         };

@@ -5,10 +5,10 @@ use corelog_io::executor;
 const DECOMPRESS_STEP_BYTES: usize = 256 * 1024;
 
 /// Decompresses the next record of a batch in steps, and yields between them. Reading the record then needs no more decompression.
-pub async fn inflate_next(records: &mut RecordReader<'_>) -> Result<(), RecordsError> {
+pub async fn decompress_next(records: &mut RecordReader<'_>) -> Result<(), RecordsError> {
     loop {
         executor::yield_if_needed().await;
-        if records.inflate_ahead(DECOMPRESS_STEP_BYTES)? {
+        if records.decompress_ahead(DECOMPRESS_STEP_BYTES)? {
             return Ok(());
         }
     }
@@ -19,7 +19,7 @@ mod tests {
     use super::*;
     use corelog_base::model::TimestampMs;
     use corelog_base::record::encode::BatchBuilder;
-    use corelog_base::record::{Codec, InflateBounds};
+    use corelog_base::record::{Codec, DecompressionLimits};
 
     #[test]
     fn a_large_record_decompressed_in_steps_is_unchanged() {
@@ -32,9 +32,9 @@ mod tests {
                 builder.push(TimestampMs(1), Some(b"key"), Some(value), &[]);
             }
             let batch = builder.build();
-            let mut records = RecordReader::new(&batch, InflateBounds::WIDEST).unwrap();
+            let mut records = RecordReader::new(&batch, DecompressionLimits::WIDEST).unwrap();
             let mut step_count = 1;
-            while !records.inflate_ahead(DECOMPRESS_STEP_BYTES).unwrap() {
+            while !records.decompress_ahead(DECOMPRESS_STEP_BYTES).unwrap() {
                 step_count += 1;
             }
             assert!(
@@ -42,11 +42,11 @@ mod tests {
                 "{codec:?}: {step_count}"
             );
             for expected in [&value[..], b"small", &value[..20_000]] {
-                executor::block_on(inflate_next(&mut records)).unwrap();
+                executor::block_on(decompress_next(&mut records)).unwrap();
                 let record = records.next_record().unwrap().unwrap();
                 assert!(record.value == Some(expected), "{codec:?}");
             }
-            executor::block_on(inflate_next(&mut records)).unwrap();
+            executor::block_on(decompress_next(&mut records)).unwrap();
             assert_eq!(records.next_record(), Ok(None));
         }
     }

@@ -9,7 +9,7 @@ use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
 pub use super::recovered::{
-    ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
+    ActiveSegmentInfo, LogTruncation, TruncationReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
 };
 use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
@@ -148,7 +148,7 @@ struct Recovery<'a> {
     repair: Repair,
     files: PartitionFiles,
     evicted: Option<LocalStart>,
-    cuts: Vec<Cut>,
+    cuts: Vec<LogTruncation>,
     indexes_rebuilt: Cell<usize>,
 }
 
@@ -214,7 +214,7 @@ impl Recovery<'_> {
             checkpoint == Err(CheckpointDamage::Missing) && epochs_before.is_none();
         if !self.cuts.is_empty() {
             let looks_torn = !has_data_after || ends_inside_batch(replay.end.stop);
-            Cut::report_all(
+            LogTruncation::report_all(
                 &self.cuts,
                 point.is_some() || was_never_checkpointed && looks_torn,
             );
@@ -423,7 +423,7 @@ impl Recovery<'_> {
             ScanStop::BadBatch(bad_batch) => Some(bad_batch),
             ScanStop::EndOfFile | ScanStop::SegmentEnd | ScanStop::ZeroTail => None,
         };
-        self.cuts.extend(bad_batch.map(|bad_batch| Cut {
+        self.cuts.extend(bad_batch.map(|bad_batch| LogTruncation {
             path: self.path_of(replay.last_segment),
             position,
             offset: log_end_offset,
@@ -435,12 +435,12 @@ impl Recovery<'_> {
             let size_bytes = self.files.segments[&base_offset];
             // An empty segment loses no records: the roll to it completed, but the batches before it never reached the disk.
             if !holds_nothing(self.dir, base_offset, size_bytes)? {
-                self.cuts.push(Cut {
+                self.cuts.push(LogTruncation {
                     path: self.path_of(base_offset),
                     position: FilePosition::ZERO,
                     offset: log_end_offset,
                     dropped_bytes: size_bytes,
-                    reason: CutReason::NotContinuous { log_end_offset },
+                    reason: TruncationReason::NotContinuous { log_end_offset },
                 });
             }
             self.remove_segment(base_offset)?;
@@ -473,22 +473,22 @@ impl Recovery<'_> {
         };
         let expected = log_start_offset.max(self.evicted_end());
         if first_segment > expected {
-            self.cuts.push(Cut {
+            self.cuts.push(LogTruncation {
                 path: self.dir.to_owned(),
                 position: FilePosition::ZERO,
                 offset: first_segment,
                 dropped_bytes: 0,
-                reason: CutReason::Missing { expected },
+                reason: TruncationReason::Missing { expected },
             });
             return Ok(first_segment);
         }
         if replay.end.next_offset < log_start_offset {
-            self.cuts.push(Cut {
+            self.cuts.push(LogTruncation {
                 path: self.path_of(replay.last_segment),
                 position: replay.end.position,
                 offset: replay.end.next_offset,
                 dropped_bytes: 0,
-                reason: CutReason::BelowLogStart { log_start_offset },
+                reason: TruncationReason::BelowLogStart { log_start_offset },
             });
             self.remove_segment(replay.last_segment)?;
             for sealed in sealed.drain(..).rev() {

@@ -30,7 +30,7 @@ pub struct Recovered {
     pub recovery_point: RecoveryPoint,
     pub bytes_scanned: u64,
     /// The truncations that recovery made.
-    pub cuts: Vec<Cut>,
+    pub cuts: Vec<LogTruncation>,
     /// The number of segments whose indexes were rebuilt because they were damaged or missing.
     pub indexes_rebuilt: usize,
     pub damaged: Vec<DamagedSegment>,
@@ -50,13 +50,13 @@ impl Recovered {
             || self
                 .cuts
                 .iter()
-                .any(|it| !matches!(it.reason, CutReason::BadBatch(_)))
+                .any(|it| !matches!(it.reason, TruncationReason::BadBatch(_)))
     }
 
     /// The first offset below the log end that is missing or damaged.
     pub fn damaged_from(&self) -> Option<Offset> {
         let missing = self.cuts.iter().filter_map(|it| match it.reason {
-            CutReason::Missing { expected } => Some(expected),
+            TruncationReason::Missing { expected } => Some(expected),
             _ => None,
         });
         missing.chain(self.damaged.iter().map(|it| it.offset)).min()
@@ -116,20 +116,20 @@ pub struct FoundLog {
 
 /// A place at which recovery truncated the log or found records missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cut {
+pub struct LogTruncation {
     pub path: PathBuf,
     pub position: FilePosition,
     /// The first lost offset. If the records are missing at the start of the log, the first remaining offset.
     pub offset: Offset,
     /// The number of bytes removed from this file, including preallocated space that was never written.
     pub dropped_bytes: u64,
-    pub reason: CutReason,
+    pub reason: TruncationReason,
 }
 
-impl Cut {
+impl LogTruncation {
     /// Logs each truncation of one recovery. `may_be_torn` says that a crash can explain a bad batch at the end of the log.
     pub(super) fn report_all(cuts: &[Self], may_be_torn: bool) {
-        let is_bad_batch = |truncation: &Self| matches!(truncation.reason, CutReason::BadBatch(_));
+        let is_bad_batch = |truncation: &Self| matches!(truncation.reason, TruncationReason::BadBatch(_));
         let is_unfinished = may_be_torn && cuts.iter().all(is_bad_batch);
         for Self {
             path,
@@ -150,7 +150,7 @@ impl Cut {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CutReason {
+pub enum TruncationReason {
     #[error(transparent)]
     BadBatch(#[from] BadBatch),
     #[error("the segment does not start at the log end offset {log_end_offset}")]

@@ -64,7 +64,7 @@ fn may_be_gap(stop: ScanStop) -> bool {
 mod tests {
     use super::*;
     use corelog_base::model::TimestampMs;
-    use corelog_base::record::InflateBounds;
+    use corelog_base::record::DecompressionLimits;
     use corelog_base::record::encode::BatchBuilder;
     use corelog_base::record::kept_records::KeptRecords;
     use corelog_base::record::records::RecordReader;
@@ -78,7 +78,7 @@ mod tests {
     }
 
     fn thinned(batch: &[u8]) -> Vec<u8> {
-        let mut reader = RecordReader::new(batch, InflateBounds::up_to(1 << 20)).unwrap();
+        let mut reader = RecordReader::new(batch, DecompressionLimits::up_to(1 << 20)).unwrap();
         let mut kept = KeptRecords::of(*reader.header());
         let (body, encoded) = reader.next_encoded().unwrap().unwrap();
         kept.push(&body, encoded);

@@ -27,7 +27,7 @@ use corelog_base::model::{Offset, TopicName, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::DiskError;
 use corelog_io::event::Event;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::log::LogId;
 use places::Places;
@@ -71,7 +71,7 @@ pub struct OpenPartition {
     held_bytes: Cell<usize>,
     cached_backlog_bytes: Cell<usize>,
     caching_mark: Cell<CachingMark>,
-    syncs: Turns,
+    syncs: FifoLock,
     preparation: Preparation,
     places: Places,
     new_names: UnsyncedNames,
@@ -125,7 +125,7 @@ impl OpenPartition {
             held_bytes: Cell::new(0),
             cached_backlog_bytes: Cell::new(0),
             caching_mark: Cell::default(),
-            syncs: Turns::default(),
+            syncs: FifoLock::default(),
             preparation: Preparation::default(),
             places: Places::default(),
             new_names: UnsyncedNames::default(),
@@ -390,7 +390,7 @@ impl OpenPartition {
     }
 
     /// Segment syncs run one at a time, because the kernel reports a failure to only one of two concurrent calls.
-    pub fn syncs(&self) -> &Turns {
+    pub fn syncs(&self) -> &FifoLock {
         &self.syncs
     }
 }

@@ -107,7 +107,7 @@ fn play(seed: u64, planted: Option<Planted>) -> Result<usize, String> {
     let (node, mut rng) = (world.add_node(1 << 30), world.fork_rng());
     let models = TOPICS.map(|_| Rc::<RefCell<Model>>::default());
     for _ in 0..6 {
-        world.begin_life(node);
+        world.start_process(node);
         let writers = models.clone().map(|model| (model, world.fork_rng()));
         world.spawn_on(node, "writer", async move || {
             let test =

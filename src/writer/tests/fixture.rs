@@ -12,7 +12,7 @@ use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
 use crate::{Buffers, PartitionSetup, WriteError, Writer, WriterSetup};
 use corelog_base::config::{BrokerConfig, TopicConfig};
-use corelog_base::metrics::{MetricsRegistry, ShardFigures};
+use corelog_base::metrics::{MetricsRegistry, ShardMetricValues};
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{Offset, PartitionIndex, ShardId, TopicId, TopicName, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
@@ -44,7 +44,7 @@ type Configs<'a> = &'a [(&'a str, &'a str)];
 pub struct TestWriter<D = TestDisk> {
     pub writer: Rc<Writer>,
     pub disk: D,
-    pub metrics: Arc<ShardFigures>,
+    pub metrics: Arc<ShardMetricValues>,
     next_log_id: Cell<u64>,
     tasks: [executor::Task<()>; 2],
 }

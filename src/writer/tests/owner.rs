@@ -17,7 +17,7 @@ use corelog_io::oneshot::{OneshotSender, oneshot};
 use corelog_partition::fetch_waiters::WaitsForBytes;
 use corelog_partition::follower::Follower;
 use corelog_partition::replica::Replica;
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 type Ack = OneshotSender<Result<Offset, WriteError>>;
 
@@ -55,7 +55,7 @@ impl TestPartition {
         mut replica: Replica<(), NoFetch>,
     ) -> Rc<Self> {
         replica.follow(Follower::new(NodeId(2), LeaderEpoch(0)));
-        drop(replica.hear_leader(0, Offset(i64::MAX)));
+        drop(replica.on_leader_high_watermark(0, Offset(i64::MAX)));
         let replica = Rc::new(RefCell::new(replica));
         Rc::new_cyclic(|events| Self {
             writer: writer.open(setup, replica.clone(), events.clone()),
@@ -84,12 +84,12 @@ impl TestPartition {
         async { acknowledged.await.unwrap() }
     }
 
-    fn next_run(&self) -> Option<CopiedRun> {
+    fn next_run(&self) -> Option<ReplicatedRun> {
         let mut batch = self.waiting.borrow().front()?.0.clone();
         // The base offset and the leader epoch, which the checksum does not cover.
         batch[..8].copy_from_slice(&self.replica().log().end().offset.0.to_be_bytes());
         batch[12..16].fill(0);
-        Some(CopiedRun {
+        Some(ReplicatedRun {
             headers: vec![RecordBatchHeader::parse(&batch).unwrap()],
             head: batch.into(),
             chunks: Vec::new(),
@@ -117,7 +117,7 @@ impl WaitingAppends for Rc<TestPartition> {
             if self
                 .replica
                 .borrow_mut()
-                .append_copied(run, clock.now(), 0)
+                .append_replicated(run, clock.now(), 0)
                 .is_err()
             {
                 return;

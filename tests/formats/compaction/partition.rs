@@ -8,7 +8,7 @@ use corelog_base::model::{
     TopicPartition,
 };
 use corelog_base::record::records::RecordReader;
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::clock::Clock;
 use corelog_storage::cache::{Cache, CacheBudget};
@@ -248,7 +248,7 @@ pub async fn clean(
             judging: TimestampMs(rules.now),
             stamping: TimestampMs(rules.now),
             delete_retention_ms: rules.delete_retention_ms,
-            bounds: InflateBounds::WIDEST,
+            bounds: DecompressionLimits::WIDEST,
         };
         let segments = sealed(dir);
         let mut supervisor = async |_: Work| Ok(());
@@ -386,7 +386,7 @@ impl OpenLog {
             timestamp,
             start,
             end,
-            InflateBounds::WIDEST,
+            DecompressionLimits::WIDEST,
             &self.ahead,
         )
         .await
@@ -396,7 +396,7 @@ impl OpenLog {
 }
 
 pub fn rows_of(batch: &[u8]) -> Vec<Row> {
-    let mut reader = RecordReader::new(batch, InflateBounds::up_to(1 << 24)).unwrap();
+    let mut reader = RecordReader::new(batch, DecompressionLimits::up_to(1 << 24)).unwrap();
     let mut rows = Vec::new();
     while let Some(record) = reader.next_record().unwrap() {
         rows.push(Row {

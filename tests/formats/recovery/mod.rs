@@ -19,7 +19,7 @@ use corelog_storage::index::offset_index::{IndexDamage, SegmentEnd};
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
 use corelog_storage::producers::producer_snapshot;
 use corelog_storage::recovery::Distrust;
-use corelog_storage::recovery::recover::{CutReason, Recovered, RecoveryError, recover};
+use corelog_storage::recovery::recover::{TruncationReason, Recovered, RecoveryError, recover};
 use corelog_storage::recovery::scan::BadBatch;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crash::Crash;
@@ -267,12 +267,12 @@ fn damage_below_the_recovery_point_truncates_the_log_there() {
         (&path, 0, second)
     );
     assert!(
-        matches!(first.reason, CutReason::BadBatch(BadBatch::Crc { .. })),
+        matches!(first.reason, TruncationReason::BadBatch(BadBatch::Crc { .. })),
         "{first:?}"
     );
     assert!(matches!(
         recovered.cuts[1].reason,
-        CutReason::NotContinuous { .. }
+        TruncationReason::NotContinuous { .. }
     ));
     assert_eq!(recovered.log_end_offset, second);
     let kept = writer
@@ -306,7 +306,7 @@ fn a_log_that_lost_its_files_continues_after_its_old_end_offset() {
     );
     assert_eq!(
         recovered.cuts[0].reason,
-        CutReason::Missing {
+        TruncationReason::Missing {
             expected: Offset(0)
         }
     );
@@ -400,7 +400,7 @@ fn a_log_that_ends_below_its_start_continues_empty_at_its_start() {
     );
     assert!(matches!(
         recovered.cuts.last().unwrap().reason,
-        CutReason::BelowLogStart { .. }
+        TruncationReason::BelowLogStart { .. }
     ));
     assert_eq!(recovered.active.base_offset, writer.log_start_offset);
     let again = recover(writer.dir(), partition(), &RULES).unwrap();

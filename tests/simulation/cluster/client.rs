@@ -13,7 +13,7 @@ use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_io::executor::sleep;
 use corelog_io::random::up_to;
-use corelog_metadata::{Member, MetadataImage, Seat};
+use corelog_metadata::{Member, MetadataImage, QuorumRole};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -139,7 +139,7 @@ impl ClusterClients {
             member.node.0,
             Uuid::from_u128(member.directory.0),
         );
-        let code = if member.seat == Seat::Voter {
+        let code = if member.seat == QuorumRole::Voter {
             let request = RemoveRaftVoterRequest::default()
                 .with_cluster_id(None)
                 .with_voter_id(id)

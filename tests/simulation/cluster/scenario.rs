@@ -214,7 +214,7 @@ impl Scenario {
             let (at, disk) = old
                 .as_ref()
                 .map_or((at, &self.stage.empty_disk), |(at, disk)| (*at, disk));
-            self.stage.world.tell(format_args!(
+            self.stage.world.trace_line(format_args!(
                 "node {at} gets another disk; an old one: {}",
                 old.is_some()
             ));
@@ -242,7 +242,7 @@ impl Scenario {
             self.stage.counts.swapped_disks += 1;
             self.stage
                 .world
-                .tell(format_args!("node {at} gets an older copy of its disk"));
+                .trace_line(format_args!("node {at} gets an older copy of its disk"));
             self.clients
                 .note_lost_disk(self.stage.machines[at].broker.address());
             self.stage.machines[at].swap_disk(&self.stage.world, &copy);

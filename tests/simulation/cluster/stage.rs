@@ -6,7 +6,7 @@ use std::time::Duration;
 use corelog_controller::ClusterView;
 use corelog_io::planted::Planted;
 use corelog_io::simulation::{DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, World};
-use corelog_metadata::Seat;
+use corelog_metadata::QuorumRole;
 use corelog_tiering::{SimulatedStore, StoreFaults};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -17,7 +17,7 @@ use crate::broker::{self, PEER_PORT};
 use crate::counts::Counts;
 use crate::disk_set::DiskSet;
 use crate::scenario::Report;
-use crate::struck::KilledSteps;
+use crate::killed_steps::KilledSteps;
 
 const DISK_BYTES: u64 = 1 << 30;
 const STORE_DELAY_MAX: Duration = Duration::from_millis(10);
@@ -42,7 +42,7 @@ pub struct Stage {
     pub watcher: Watcher,
     pub on_step: Option<Box<StepCheck>>,
     pub counts: Counts,
-    struck: KilledSteps,
+    killed_steps: KilledSteps,
 }
 
 /// A step returns `None` if the simulation has failed.
@@ -91,7 +91,7 @@ impl Stage {
 
     fn of(seed: u64, world: World, rng: StdRng, machines: Vec<Machine>) -> Self {
         let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(machines[0].host));
-        world.begin_life(client_host);
+        world.start_process(client_host);
         Self {
             seed,
             world,
@@ -104,7 +104,7 @@ impl Stage {
             watcher: Watcher::default(),
             on_step: None,
             counts: Counts::default(),
-            struck: KilledSteps::default(),
+            killed_steps: KilledSteps::default(),
         }
     }
 
@@ -126,7 +126,7 @@ impl Stage {
         let Self {
             world,
             mut counts,
-            struck,
+            killed_steps,
             watcher,
             machines,
             ..
@@ -140,17 +140,17 @@ impl Stage {
         for machine in &machines {
             machine.broker.add_counts(&mut counts);
         }
-        (counts.virtual_seconds, counts.events, counts.turn_steps_max) = (
+        (counts.virtual_seconds, counts.events, counts.io_calls_max) = (
             world.now().as_secs(),
             world.event_count(),
-            world.turn_steps_max(),
+            world.io_calls_max(),
         );
         Report {
             failure: world.failure(),
             digest: world.digest(),
             trace: world.trace(),
             counts,
-            struck,
+            killed_steps,
         }
     }
 
@@ -191,7 +191,7 @@ impl Stage {
         self.counts.kills += 1;
         self.machines[at].kill(&self.world);
         if let Some(step) = self.world.take_killed_in(self.machines[at].host) {
-            self.struck.note(self.seed, &step);
+            self.killed_steps.note(self.seed, &step);
         }
     }
 
@@ -235,7 +235,7 @@ impl Stage {
         let is_member = |view: &ClusterView| {
             nodes
                 .member(view.node)
-                .is_some_and(|it| it.directory == view.directory && it.seat != Seat::Learner)
+                .is_some_and(|it| it.directory == view.directory && it.seat != QuorumRole::Learner)
         };
         let agrees = |view: &ClusterView| {
             view.leader.is_some()

@@ -111,7 +111,7 @@ impl Upgrade {
 }
 
 fn change_release(stage: &mut Stage, at: usize, is_old: bool) {
-    stage.world.tell(format_args!(
+    stage.world.trace_line(format_args!(
         "node {at} changes its release; to the old one: {is_old}"
     ));
     stage.kill(at);

@@ -181,7 +181,7 @@ fn check_copies(
         (
             !is_next_image
                 || is.leader.is_none_or(|it| {
-                    was.is_electable(it)
+                    was.is_eligible(it)
                         || was_never_written
                         || has_won_comparison(it)
                         || is_allowed_unclean_election

@@ -75,14 +75,14 @@ impl Disks {
             self.checked
                 .retain(|(of, node), _| *of != topic as usize || state.replicas.contains(node));
             self.eligible_since
-                .retain(|(of, node), _| *of != topic as usize || state.is_electable(*node));
+                .retain(|(of, node), _| *of != topic as usize || state.is_eligible(*node));
             for &node in &state.replicas {
                 let key = (topic as usize, node);
                 let from = self.checked.remove(&key).filter(|it| {
                     it.header.base_offset >= state.log_start && it.header.base_offset.0 < now.0
                 });
                 let place = self.places.remove(&key);
-                if !state.is_electable(node) {
+                if !state.is_eligible(node) {
                     continue;
                 }
                 let since = *self.eligible_since.entry(key).or_insert(load.now());

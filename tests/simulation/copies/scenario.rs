@@ -27,7 +27,7 @@ use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::counts::Counts;
 use crate::ledger::Place;
 use crate::scenario::Report;
-use crate::struck;
+use crate::killed_steps;
 
 mod backup_drill;
 mod caching;
@@ -307,7 +307,7 @@ impl Scenario {
                 .topics()
                 .filter(|it| before.topic_by_id(it.id) != Some(it))
             {
-                world.tell(format_args!("{} is {:?}", topic.name, topic.partitions));
+                world.trace_line(format_args!("{} is {:?}", topic.name, topic.partitions));
             }
             let may_lack = |node: NodeId| harmed.borrow().contains(&(node.0 as usize));
             if before.version() != load.image().version() {
@@ -365,13 +365,13 @@ impl Scenario {
             stage.machines[at].host,
             stage.rng.random_range(0..kind_count),
         );
-        stage.world.tell(format_args!("strike {kind} at node {at}"));
+        stage.world.trace_line(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
             4..6 => {
                 stage.world.kill_in(
                     host,
-                    struck::some_word(&mut stage.rng),
+                    killed_steps::some_word(&mut stage.rng),
                     stage.rng.random_range(0..60),
                 );
                 stage.pause(1_000)?;

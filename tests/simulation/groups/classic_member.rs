@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use super::life::{ConsumerApp, REBALANCE_TIMEOUT_MS};
+use super::app::{ConsumerApp, REBALANCE_TIMEOUT_MS};
 use super::owners::{Partitions, SESSION_TIMEOUT};
 use crate::admin::{text, topic_name};
 
@@ -25,7 +25,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
 const TOPICS: [&str; 2] = ["a", "b"];
 
 struct Member {
-    life: ConsumerApp,
+    app: ConsumerApp,
     is_eager: bool,
     id: StrBytes,
     /// `None`: the member must join.
@@ -34,28 +34,28 @@ struct Member {
     assigned_among: Option<Partitions>,
 }
 
-pub async fn run(life: ConsumerApp) {
+pub async fn run(app: ConsumerApp) {
     let mut member = Member {
-        life,
+        app,
         is_eager: up_to(2) == 0,
         id: StrBytes::default(),
         generation: None,
         assigned_among: None,
     };
-    while !member.life.is_over() {
+    while !member.app.is_over() {
         match member.generation {
             None => member.join().await,
             Some(generation) => member.heartbeat(generation).await,
         };
     }
-    member.life.abandon();
+    member.app.abandon();
     // Otherwise it crashes.
     if up_to(3) > 0 {
         let request = LeaveGroupRequest::default()
-            .with_group_id(member.life.group_id())
+            .with_group_id(member.app.group_id())
             .with_member_id(member.id);
         member
-            .life
+            .app
             .ask(2, &request, |response| response.error_code)
             .await;
     }
@@ -63,22 +63,22 @@ pub async fn run(life: ConsumerApp) {
 
 impl Member {
     async fn join(&mut self) -> Option<()> {
-        if self.is_eager || !self.life.has_lease() {
-            self.life.abandon();
+        if self.is_eager || !self.app.has_lease() {
+            self.app.abandon();
         }
-        let reported = self.life.owned().clone();
+        let reported = self.app.owned().clone();
         let protocol = JoinGroupRequestProtocol::default()
             .with_name(text("test"))
-            .with_metadata(subscription(&self.life.topics, &reported));
+            .with_metadata(subscription(&self.app.topics, &reported));
         let request = JoinGroupRequest::default()
-            .with_group_id(self.life.group_id())
+            .with_group_id(self.app.group_id())
             .with_member_id(self.id.clone())
             .with_session_timeout_ms(SESSION_TIMEOUT.as_millis() as i32)
             .with_rebalance_timeout_ms(REBALANCE_TIMEOUT_MS)
             .with_protocol_type(text("consumer"))
             .with_protocols(vec![protocol]);
         let (joined, error, _) = self
-            .life
+            .app
             .ask(5, &request, |response| response.error_code)
             .await?;
         if error == Some(ResponseError::MemberIdRequired) {
@@ -86,43 +86,43 @@ impl Member {
             return None;
         }
         self.check(error)?;
-        let all = self.life.owners.partitions_of(&TOPICS);
+        let all = self.app.owners.partitions_of(&TOPICS);
         let request = SyncGroupRequest::default()
-            .with_group_id(self.life.group_id())
+            .with_group_id(self.app.group_id())
             .with_member_id(self.id.clone())
             .with_generation_id(joined.generation_id)
             .with_assignments(assign(&joined.members, &all));
         self.assigned_among = (joined.leader == self.id).then_some(all);
         let (synced, error, sent) = self
-            .life
+            .app
             .ask(3, &request, |response| response.error_code)
             .await?;
         self.check(error)?;
-        if !self.life.has_lease() {
-            self.life.abandon();
+        if !self.app.has_lease() {
+            self.app.abandon();
         }
-        self.life.renew(sent);
+        self.app.renew(sent);
         let assigned = assigned_in(synced.assignment);
         self.generation = reported
             .is_subset(&assigned)
             .then_some(joined.generation_id);
-        self.life.adopt(assigned).await;
+        self.app.adopt(assigned).await;
         Some(())
     }
 
     async fn heartbeat(&mut self, generation: i32) -> Option<()> {
         sleep(HEARTBEAT_INTERVAL).await;
         let request = HeartbeatRequest::default()
-            .with_group_id(self.life.group_id())
+            .with_group_id(self.app.group_id())
             .with_member_id(self.id.clone())
             .with_generation_id(generation);
         let (_, error, sent) = self
-            .life
+            .app
             .ask(3, &request, |response| response.error_code)
             .await?;
         self.check(error)?;
-        self.life.renew(sent);
-        let all = self.life.owners.partitions_of(&TOPICS);
+        self.app.renew(sent);
+        let all = self.app.owners.partitions_of(&TOPICS);
         if self
             .assigned_among
             .as_ref()
@@ -137,9 +137,9 @@ impl Member {
         match error {
             None => return Some(()),
             Some(ResponseError::RebalanceInProgress) => {}
-            Some(ResponseError::IllegalGeneration) => self.life.abandon(),
+            Some(ResponseError::IllegalGeneration) => self.app.abandon(),
             Some(ResponseError::UnknownMemberId) => {
-                self.life.abandon();
+                self.app.abandon();
                 self.id = StrBytes::default();
             }
             Some(error) => panic!("a classic member is refused: {error:?}"),

@@ -13,7 +13,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, OffsetCommitRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use super::life::{ConsumerApp, REBALANCE_TIMEOUT_MS, some_topics};
+use super::app::{ConsumerApp, REBALANCE_TIMEOUT_MS, some_topics};
 use super::owners::Partitions;
 use crate::admin::{text, topic_name};
 
@@ -21,7 +21,7 @@ use crate::admin::{text, topic_name};
 const PADDING_NAME_COUNT: usize = 2_000;
 
 struct Member {
-    life: ConsumerApp,
+    app: ConsumerApp,
     id: StrBytes,
     instance: Option<StrBytes>,
     rack: Option<StrBytes>,
@@ -33,39 +33,39 @@ struct Member {
     reported: Option<Partitions>,
 }
 
-pub async fn run(mut life: ConsumerApp) {
+pub async fn run(mut app: ConsumerApp) {
     let uses_regex = up_to(3) == 0;
     if uses_regex {
-        life.topics = vec!["a", "b", "late"];
+        app.topics = vec!["a", "b", "late"];
     }
     let mut member = Member {
-        id: text(&format!("m{}-{}", life.client, up_to(1 << 40))),
-        instance: (up_to(2) == 0).then(|| text(&format!("i{}", life.client))),
+        id: text(&format!("m{}-{}", app.client, up_to(1 << 40))),
+        instance: (up_to(2) == 0).then(|| text(&format!("i{}", app.client))),
         rack: (up_to(1) == 0).then(|| text(&format!("rack-{}", up_to(3)))),
         assignor: (up_to(3) == 0).then(|| text("range")),
         uses_regex,
         is_padded: up_to(11) == 0,
         epoch: 0,
         reported: None,
-        life,
+        app,
     };
-    while !member.life.is_over() {
-        if !member.uses_regex && member.life.happens(30) {
-            member.life.topics = some_topics();
+    while !member.app.is_over() {
+        if !member.uses_regex && member.app.happens(30) {
+            member.app.topics = some_topics();
             member.reported = None;
         }
         member.heartbeat().await;
-        if member.life.happens(4) {
+        if member.app.happens(4) {
             member.commit().await;
         }
     }
-    member.life.abandon();
+    member.app.abandon();
     // Otherwise it crashes.
     if up_to(3) > 0 {
         member.epoch = if member.instance.is_some() { -2 } else { -1 };
         let request = member.bare_request();
         member
-            .life
+            .app
             .ask(1, &request, |response| response.error_code)
             .await;
     }
@@ -73,10 +73,10 @@ pub async fn run(mut life: ConsumerApp) {
 
 impl Member {
     async fn heartbeat(&mut self) {
-        let (request, owned) = (self.request(), self.life.owned().clone());
+        let (request, owned) = (self.request(), self.app.owned().clone());
         self.reported = None;
         let Some((response, error, sent)) = self
-            .life
+            .app
             .ask(1, &request, |response| response.error_code)
             .await
         else {
@@ -90,7 +90,7 @@ impl Member {
                 | ResponseError::FencedInstanceId,
             ) if self.epoch > 0 => {
                 assert!(
-                    !self.life.has_lease(),
+                    !self.app.has_lease(),
                     "a member has lost its place: {response:?}"
                 );
                 return self.rejoin();
@@ -107,18 +107,18 @@ impl Member {
             "a member epoch falls: {response:?}"
         );
         (self.epoch, self.reported) = (response.member_epoch, Some(owned.clone()));
-        self.life.renew(sent);
+        self.app.renew(sent);
         if let Some(assignment) = &response.assignment {
             let assigned = self.named(assignment).await;
-            self.life.adopt(assigned).await;
+            self.app.adopt(assigned).await;
         }
-        if *self.life.owned() == owned {
+        if *self.app.owned() == owned {
             sleep(Duration::from_millis(response.heartbeat_interval_ms as u64)).await;
         }
     }
 
     fn rejoin(&mut self) {
-        self.life.abandon();
+        self.app.abandon();
         self.epoch = 0;
     }
 
@@ -127,7 +127,7 @@ impl Member {
         let mut assigned = Partitions::new();
         for topic in &assignment.topic_partitions {
             let name = loop {
-                let known = self.life.owners.topics.borrow().clone();
+                let known = self.app.owners.topics.borrow().clone();
                 match known.into_iter().find(|(_, (id, _))| *id == topic.topic_id) {
                     Some((name, _)) => break name,
                     None => sleep(Duration::from_millis(50)).await,
@@ -140,7 +140,7 @@ impl Member {
 
     fn bare_request(&self) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest::default()
-            .with_group_id(self.life.group_id())
+            .with_group_id(self.app.group_id())
             .with_member_id(self.id.clone())
             .with_member_epoch(self.epoch)
             .with_instance_id(self.instance.clone())
@@ -148,9 +148,9 @@ impl Member {
 
     fn request(&self) -> ConsumerGroupHeartbeatRequest {
         let mut request = self.bare_request();
-        if self.reported.as_ref() != Some(self.life.owned()) {
-            let topics = self.life.owners.topics.borrow();
-            let owned = self.life.owned().iter().map(|(name, index)| {
+        if self.reported.as_ref() != Some(self.app.owned()) {
+            let topics = self.app.owners.topics.borrow();
+            let owned = self.app.owned().iter().map(|(name, index)| {
                 TopicPartitions::default()
                     .with_topic_id(topics[name].0)
                     .with_partitions(vec![*index])
@@ -161,7 +161,7 @@ impl Member {
             return request;
         }
         let names = self
-            .life
+            .app
             .topics
             .iter()
             .filter(|_| !self.uses_regex)
@@ -178,7 +178,7 @@ impl Member {
 
     /// The owner of a partition may always commit for it, even if it has missed newer epochs.
     async fn commit(&mut self) {
-        let Some(&(name, index)) = self.life.owned().first() else {
+        let Some(&(name, index)) = self.app.owned().first() else {
             return;
         };
         let partition = OffsetCommitRequestPartition::default().with_partition_index(index);
@@ -186,22 +186,22 @@ impl Member {
             .with_name(topic_name(name))
             .with_partitions(vec![partition]);
         let request = OffsetCommitRequest::default()
-            .with_group_id(self.life.group_id())
+            .with_group_id(self.app.group_id())
             .with_member_id(self.id.clone())
             .with_generation_id_or_member_epoch(self.epoch)
             .with_topics(vec![topic]);
         match self
-            .life
+            .app
             .ask(9, &request, |response| {
                 response.topics[0].partitions[0].error_code
             })
             .await
         {
-            Some((_, None, _)) => self.life.owners.counts.borrow_mut().commits += 1,
+            Some((_, None, _)) => self.app.owners.counts.borrow_mut().commits += 1,
             // A broker that is not the coordinator may not know a new partition yet.
             None | Some((_, Some(ResponseError::UnknownTopicOrPartition), _)) => {}
             Some((_, Some(error), _)) => assert!(
-                !self.life.has_lease(),
+                !self.app.has_lease(),
                 "an owner's commit is refused: {error:?}"
             ),
         }

@@ -5,7 +5,7 @@
 
 mod classic_member;
 mod consumer_member;
-mod life;
+mod app;
 mod owners;
 mod scenario;
 

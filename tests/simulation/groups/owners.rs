@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use corelog_io::clock::{Clock, Monotonic};
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use uuid::Uuid;
 
 use crate::counts::Counts;
@@ -60,7 +60,7 @@ impl Owners {
         let (now, mut claims) = (self.clock.monotonic(), self.claims.borrow_mut());
         let old = claims.remove(&(group, client));
         if old.is_none_or(|old| old.partitions != *partitions) {
-            tell(format_args!(
+            trace_line(format_args!(
                 "client {client} of {group} owns {partitions:?}"
             ));
         }

@@ -15,7 +15,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, MetadataRequest};
 use rand::RngExt;
 
-use super::life::{ConsumerApp, any_broker};
+use super::app::{ConsumerApp, any_broker};
 use super::owners::{Owners, SESSION_TIMEOUT};
 use super::{classic_member, consumer_member};
 use crate::admin::topic_name;
@@ -178,11 +178,11 @@ fn inject_fault(stage: &mut Stage) -> Option<()> {
 
 async fn run_client(owners: Rc<Owners>, group: &'static str, client: usize) {
     loop {
-        let life = ConsumerApp::new(&owners, group, client);
+        let app = ConsumerApp::new(&owners, group, client);
         if up_to(1) == 0 {
-            classic_member::run(life).await;
+            classic_member::run(app).await;
         } else {
-            consumer_member::run(life).await;
+            consumer_member::run(app).await;
         }
         sleep(Duration::from_millis(up_to(1_000))).await;
     }

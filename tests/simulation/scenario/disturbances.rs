@@ -122,7 +122,7 @@ impl Scenario {
             clients.set_wall(clock.now());
         }
         let is_for = if is_for_all { "all" } else { "the broker" };
-        self.world.tell(format_args!(
+        self.world.trace_line(format_args!(
             "the wall clock jumps by {by_ms} ms, for {is_for}"
         ));
         let until = match is_for_all {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::load::crew::TopicLedger;
+use crate::load::thread_group::TopicLedger;
 use crate::load::producer::ledger::{Acked, InDoubt, Ledger, StreamLedger};
 use crate::load::producer::offset_sums::OffsetSums;
 use crate::load::record::ProducerNumber;

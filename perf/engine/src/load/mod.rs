@@ -3,7 +3,7 @@
 pub mod audit;
 pub mod committer;
 pub mod consumer;
-pub mod crew;
+pub mod thread_group;
 pub mod keys;
 pub mod ledger_part;
 pub mod live;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::load::crew::Sample;
+use crate::load::thread_group::Sample;
 use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Run;
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::load::consumer::group::{Consumption, GroupSettings, MemberPlan};
-use crate::load::crew::GroupResult;
+use crate::load::thread_group::GroupResult;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::GroupsReport;
 

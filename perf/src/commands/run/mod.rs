@@ -5,9 +5,9 @@
 
 mod backlog;
 mod brokers;
-mod conduct;
-mod course;
-mod crews;
+mod supervise;
+mod step_history;
+mod remote_workers;
 mod device_writes;
 mod disks;
 mod error;
@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::brokers::Brokers;
-use self::crews::Workers;
+use self::remote_workers::Workers;
 use self::disks::Disks;
 use self::proof::Loss;
 use self::scanning::Scanning;

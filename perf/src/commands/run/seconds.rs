@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::load::crew::Sample;
+use crate::load::thread_group::Sample;
 
 /// The samples that one thread group has reported.
 #[derive(Default)]

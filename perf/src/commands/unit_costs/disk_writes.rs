@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
-use super::stretch::{self, Measures, Shape, Measurement, run_arguments};
+use super::measurement::{self, Measures, Shape, Measurement, run_arguments};
 use super::write_factor::WriteFactor;
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
@@ -93,7 +93,7 @@ impl DiskWrites<'_> {
             };
             let arguments = run_arguments(self.flags, &shape)?;
             let (ran, used) = run::metered(&arguments, &self.flags.bootstrap, || {
-                let (measurement, report) = stretch::run(self.flags, &shape, self.interrupt)?;
+                let (measurement, report) = measurement::run(self.flags, &shape, self.interrupt)?;
                 Ok::<_, UnitCostsError>((measurement, acked_bytes(&report), write_all()?))
             })?;
             let (measurement, payload_bytes, flush_bytes) = ran?;
@@ -138,7 +138,7 @@ impl DiskWrites<'_> {
         let before = cluster.end_offsets(topic)?;
         let mut payload_bytes = 0;
         for _ in 0..FLUSH_ATTEMPTS_MAX {
-            let (_, report) = stretch::run(self.flags, shape, self.interrupt)?;
+            let (_, report) = measurement::run(self.flags, shape, self.interrupt)?;
             payload_bytes += acked_bytes(&report);
             let records_min = shape.batch_bytes / 2 / report.workload.message_size as u64;
             let after = cluster.end_offsets(topic)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::copies::ReplicationRuns;
+use super::replication_runs::ReplicationRuns;
 use super::cost::{Check, Costs, Load, Segment};
 use super::disk_writes::{DiskWrites, WriteFactors};
 use super::error::UnitCostsError;
@@ -15,7 +15,7 @@ use super::report::{
     Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
     SCHEMA_VERSION, UnitCostsReport,
 };
-use super::stretch::{self, Measures, Shape, Measurement};
+use super::measurement::{self, Measures, Shape, Measurement};
 use super::tls::{self, TlsCost};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
@@ -90,7 +90,7 @@ pub fn measure(
     };
     let run = |shape: &Shape| {
         quiet.wait()?;
-        stretch::run(flags, shape, interrupt)
+        measurement::run(flags, shape, interrupt)
     };
     quiet.wait()?;
     let (partitions, written) = Partitions { flags, interrupt }.measure()?;
@@ -221,7 +221,7 @@ fn paced_rate(
     shape: &Shape,
     interrupt: &Interrupt,
 ) -> Result<(u64, f64), UnitCostsError> {
-    let (probe, _) = stretch::run(flags, shape, interrupt)?;
+    let (probe, _) = measurement::run(flags, shape, interrupt)?;
     let preferred = flags.preferred_bytes_per_s.unwrap_or(RATE_DEFAULT);
     let rate = rate_of(flags.rate, preferred, probe.produced_mb_per_s)?;
     eprintln!(

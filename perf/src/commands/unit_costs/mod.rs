@@ -3,8 +3,8 @@
 //!
 //! This module chooses the loads, fits the model and validates it, but does not know how a run measures. It runs on the main thread.
 
-mod copies;
-mod copy_cost;
+mod replication_runs;
+mod replica_cost;
 mod cost;
 mod disk_writes;
 mod error;
@@ -16,14 +16,14 @@ mod partitions;
 mod print;
 mod quiet;
 mod report;
-mod stretch;
+mod measurement;
 mod tls;
 mod write_factor;
 
-pub use self::copy_cost::ReplicaCost;
+pub use self::replica_cost::ReplicaCost;
 pub use self::flags::UnitCostsArgs;
 pub use self::measure::measure;
 pub use self::page::page;
 pub use self::print::text;
-pub use self::stretch::DISK_WRITES_MESSAGE_BYTES;
+pub use self::measurement::DISK_WRITES_MESSAGE_BYTES;
 pub use self::write_factor::WriteFactor;

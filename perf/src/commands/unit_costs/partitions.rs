@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::report::{IdleWindow, PartitionCosts};
-use super::stretch::{self, Measures, Shape, Measurement, run_arguments};
+use super::measurement::{self, Measures, Shape, Measurement, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
@@ -80,7 +80,7 @@ impl Partitions<'_> {
         )?;
         let name = counted(written.partitions, "idle partition");
         let idle = self.window(&name, arguments, self.flags.duration)?;
-        let (measurement, _) = stretch::run(self.flags, written, self.interrupt)?;
+        let (measurement, _) = measurement::run(self.flags, written, self.interrupt)?;
         Ok((idle, measurement))
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::copy_cost::ReplicaCost;
+use super::replica_cost::ReplicaCost;
 use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
 use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::input::quantity::Bytes;

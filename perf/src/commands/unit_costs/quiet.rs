@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
-use super::stretch::{Shape, run_arguments};
+use super::measurement::{Shape, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::setup::run_flags::RunArgs;

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
-use super::stretch::{self, Shape, Measurement};
+use super::measurement::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
@@ -56,7 +56,7 @@ pub fn measure(
                 ..shape.clone()
             };
             quiet.wait()?;
-            runs.push(stretch::run(flags, &shape, interrupt)?.0);
+            runs.push(measurement::run(flags, &shape, interrupt)?.0);
         }
     }
     Ok((TlsCost::of(&runs[0], &runs[1]), runs.concat()))

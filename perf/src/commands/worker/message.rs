@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
-use crate::load::crew::{LoadEvent, LoadOrder, LoadResult};
+use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult};
 use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};

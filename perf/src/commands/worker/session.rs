@@ -15,7 +15,7 @@ use super::wire::{
     FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, Heartbeat, WireError, split,
 };
 use crate::kafka::client::connection::security;
-use crate::load::crew::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder};
+use crate::load::thread_group::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder};
 use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
 use crate::output::plural::counted;

@@ -17,7 +17,7 @@ use crate::kafka::client::fake_broker::{Appended, FakeBroker, Reaction};
 use crate::kafka::compression::Compression;
 use crate::kafka::null_broker::NullBroker;
 use crate::load::audit::{Anomaly, AuditFindings, PartitionAudit};
-use crate::load::crew::{LoadEvent, LoadOrder, LoadResult, ProducerOrder};
+use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult, ProducerOrder};
 use crate::load::keys::KeyDistributor;
 use crate::load::keys::KeyPlan;
 use crate::load::payload::PayloadPool;

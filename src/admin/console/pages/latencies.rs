@@ -11,7 +11,7 @@ use crate::console::html::table::Column::{Number, Text};
 use crate::console::html::table::table;
 use crate::console::html::units::{count, known, latency, size};
 use crate::metrics_page::api_name;
-use corelog_base::metrics::{ApiFigures, Latency, LatencyHistogram, ShardFigures, Stage};
+use corelog_base::metrics::{ApiMetrics, Latency, LatencyHistogram, ShardMetricValues, Stage};
 
 #[derive(Serialize)]
 pub(super) struct Latencies {
@@ -85,19 +85,19 @@ impl Percentiles {
 }
 
 impl Latencies {
-    pub(super) fn of(shards: &[Arc<ShardFigures>]) -> Self {
-        let mut apis: BTreeMap<i16, Vec<&ApiFigures>> = BTreeMap::new();
+    pub(super) fn of(shards: &[Arc<ShardMetricValues>]) -> Self {
+        let mut apis: BTreeMap<i16, Vec<&ApiMetrics>> = BTreeMap::new();
         for (key, api) in shards.iter().flat_map(|shard| shard.apis()) {
             apis.entry(key).or_default().push(api);
         }
         let (mut requests, mut stages) = (Vec::new(), Vec::new());
         for (key, shards) in apis {
-            let sum = |read: fn(&ApiFigures) -> u64| shards.iter().map(|api| read(api)).sum();
+            let sum = |read: fn(&ApiMetrics) -> u64| shards.iter().map(|api| read(api)).sum();
             let of_stage = |stage| Percentiles::of(shards.iter().map(|api| api.stage(stage)));
             requests.push(RequestRow {
                 api: api_name(key),
-                bytes_in: sum(ApiFigures::bytes_in),
-                bytes_out: sum(ApiFigures::bytes_out),
+                bytes_in: sum(ApiMetrics::bytes_in),
+                bytes_out: sum(ApiMetrics::bytes_out),
                 errors: sum(|api| api.errors().map(|(_, count)| count).sum()),
                 latency: of_stage(Stage::Total),
             });

@@ -12,7 +12,7 @@ use crate::console::html::parts::{Tone, fact, toned_fact};
 use crate::console::html::units::{self, byte_rate, count, known, percent, size};
 use crate::console::lock;
 use crate::process::ProcessMetrics;
-use corelog_base::metrics::{Counter, Gauge, ShardFigures};
+use corelog_base::metrics::{Counter, Gauge, ShardMetricValues};
 use corelog_base::model::counted;
 
 /// A disk that fills up within this time is highlighted.
@@ -75,7 +75,7 @@ pub(super) struct Activity {
 }
 
 /// One shard, or all shards for `None`.
-pub(super) fn shards(context: &Context, shard: Option<usize>) -> &[Arc<ShardFigures>] {
+pub(super) fn shards(context: &Context, shard: Option<usize>) -> &[Arc<ShardMetricValues>] {
     let all = context.console.node.metrics.shards();
     shard.map_or(all, |shard| {
         all.get(shard).map_or(&[], std::slice::from_ref)

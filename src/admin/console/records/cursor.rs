@@ -13,7 +13,7 @@ use super::leaders::{FETCH_BYTES, Fetched, Source};
 use super::selection::{Direction, Selection};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::records::{Record, RecordReader};
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 
 /// For the codec's window, and again for one decompressed record. A batch that needs more is skipped and reported.
 const DECOMPRESSION_MEMORY_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -233,7 +233,7 @@ impl Batch<'_> {
         if !self.header.crc_fits(self.bytes) {
             return Err("the batch fails its checksum".to_owned());
         }
-        let bounds = InflateBounds::holding(DECOMPRESSION_MEMORY_BYTES_MAX);
+        let bounds = DecompressionLimits::holding(DECOMPRESSION_MEMORY_BYTES_MAX);
         let mut reader =
             RecordReader::new(self.bytes, bounds).map_err(|error| error.to_string())?;
         while let Some(record) = reader.next_record().map_err(|error| error.to_string())? {

@@ -6,7 +6,7 @@ use super::*;
 use crate::log::founded;
 use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
-use corelog_metadata::{ClusterId, Member, NodeRecord, Seat};
+use corelog_metadata::{ClusterId, Member, NodeRecord, QuorumRole};
 use corelog_peer::RaftKind;
 
 const LEADER: DirectoryId = DirectoryId(1);
@@ -31,7 +31,7 @@ fn start(directory: DirectoryId) -> Quorum {
         seat,
         may_vote: true,
     };
-    let members = [member(LEADER, Seat::Voter), member(LEARNER, Seat::Observer)];
+    let members = [member(LEADER, QuorumRole::Voter), member(LEARNER, QuorumRole::Observer)];
     let snapshot = founded(
         &MetadataImage::new(ClusterId::from_bits(1)),
         corelog_metadata::ClusterLevel::NEWEST,

@@ -9,9 +9,9 @@ use crate::group::pending_writes::{Awaited, Takeover};
 use crate::group::request::JoinRequest;
 use crate::group::state::GroupState;
 use crate::group::timers::{Alarm, TimerKey};
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
-use corelog_base::model::limits::GIVEN_MEMBER_IDS_PER_GROUP_MAX;
+use corelog_base::model::limits::PENDING_MEMBER_IDS_PER_GROUP_MAX;
 
 /// How long a new member may wait for its first rebalance, as in Kafka. The coordinator cannot tell whether such a client is still alive.
 /// After this time the join fails with UNKNOWN_MEMBER_ID, and the client may join again.
@@ -91,7 +91,7 @@ impl<T> Membership<T> {
 
     /// Assigns a member id with which the client must join again. A client that times out and retries is then not added twice (KIP-394).
     fn require_member_id(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
-        if self.pending_member_ids.len() >= GIVEN_MEMBER_IDS_PER_GROUP_MAX {
+        if self.pending_member_ids.len() >= PENDING_MEMBER_IDS_PER_GROUP_MAX {
             return context.refuse_join(token, GroupError::GroupFull, MemberId::new(""));
         }
         let mut session = Alarm::default();

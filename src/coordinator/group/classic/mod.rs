@@ -25,7 +25,7 @@ use super::record::{GroupValue, MemberValue, encode_group_key};
 use super::request::GroupRequest;
 use super::state::GroupState;
 use super::timers::{Alarm, TimerKey};
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use super::write::GroupRecord;
 use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;

@@ -6,7 +6,7 @@ use crate::group::id::MemberId;
 use crate::group::request::{HeartbeatRequest, LeavingMember};
 use crate::group::state::GroupState;
 use crate::group::timers::TimerKey;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 
 impl<T> Membership<T> {
     pub fn heartbeat(

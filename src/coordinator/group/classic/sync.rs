@@ -10,7 +10,7 @@ use crate::group::id::{Generation, MemberId};
 use crate::group::pending_writes::Awaited;
 use crate::group::request::SyncRequest;
 use crate::group::state::GroupState;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
 
 impl<T> Membership<T> {

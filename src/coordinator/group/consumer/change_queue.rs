@@ -11,7 +11,7 @@ use super::entry::Entry;
 use crate::group::answer::{GroupAnswer, GroupError};
 use crate::group::id::GroupId;
 use crate::group::pending_writes::Awaited;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 /// Changes share a write up to this size, far below the log's limit for a batch.
@@ -151,7 +151,7 @@ impl<T> ChangeQueue<T> {
         context.write(group, records, Awaited::ConsumerChanges);
     }
 
-    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>) {
+    pub fn on_committed(&mut self, context: &mut CallContext<'_, T>) {
         self.has_timed_out = false;
         for change in self.changes.drain(..mem::take(&mut self.in_flight_count)) {
             self.bytes -= change.bytes;

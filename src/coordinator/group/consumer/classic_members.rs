@@ -14,7 +14,7 @@ use crate::group::id::{Generation, InstanceId, MemberId};
 use crate::group::member::Protocols;
 use crate::group::request::{HeartbeatRequest, JoinRequest, SyncRequest};
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_base::config::MigrationPolicy;
 
 /// A member id that the coordinator made is a client id or an instance id, with a suffix.

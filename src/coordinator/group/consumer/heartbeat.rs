@@ -11,7 +11,7 @@ use crate::group::answer::GroupError;
 use crate::group::consumer_messages::{ConsumerHeartbeat, ConsumerHeartbeatRequest};
 use crate::group::id::MemberEpoch;
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 
 impl<T> ConsumerGroup<T> {
     pub(super) fn heartbeat(

@@ -8,7 +8,7 @@ use crate::group::id::{InstanceId, MemberEpoch, MemberId};
 use crate::group::member::millis;
 use crate::group::request::LeavingMember;
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 
 /// Members of one consumer group, whatever `group.consumer.max.size` says. One more: GROUP_MAX_SIZE_REACHED.
 const CONSUMER_GROUP_MEMBERS_MAX: usize = 10_000;

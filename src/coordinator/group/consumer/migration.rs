@@ -14,7 +14,7 @@ use crate::group::consumer_messages::ConsumerHeartbeatRequest;
 use crate::group::embedded_protocol::{Assignment, CONSUMER, Subscription, encode_assignment};
 use crate::group::id::{Generation, InstanceId, MemberEpoch};
 use crate::group::record::{GroupValue, MemberValue, encode_entry, encode_group_key};
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 
 const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);

@@ -37,7 +37,7 @@ use super::member::Protocols;
 use super::record::encode_entry;
 use super::request::GroupRequest;
 use super::state::GroupState;
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use super::write::WriteRefused;
 use change_queue::ChangeQueue;
 use corelog_base::model::{TimestampMs, TopicName};
@@ -204,8 +204,8 @@ impl<T> ConsumerGroup<T> {
         );
     }
 
-    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>) {
-        self.changes.on_confirmed(context);
+    pub fn on_committed(&mut self, context: &mut CallContext<'_, T>) {
+        self.changes.on_committed(context);
     }
 
     pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {

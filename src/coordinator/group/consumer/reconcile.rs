@@ -7,7 +7,7 @@ use super::entry::{Current, Entry, Holding, Progress};
 use super::roster::Roster;
 use crate::group::consumer_messages::Partitions;
 use crate::group::id::{MemberEpoch, MemberId};
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 

@@ -10,7 +10,7 @@ use crate::group::answer::GroupError;
 use crate::group::consumer_messages::{Caller, TopicNames};
 use crate::group::id::GroupId;
 use crate::group::job::Job;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_base::model::TopicName;
 use corelog_io::clock::Monotonic;
 

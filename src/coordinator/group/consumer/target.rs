@@ -7,7 +7,7 @@ use super::assign_job::{AssignJob, Assigned};
 use super::entry::{Entry, GroupEpoch, TargetEpoch};
 use crate::group::job::{Job, JobId};
 use crate::group::rules::ConsumerRules;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_io::clock::Monotonic;
 
 /// Any change to the metadata makes a group compare its topics. A large group does so at most this often.

@@ -11,7 +11,7 @@ use crate::group::id::MemberEpoch;
 use crate::group::pending_writes::Awaited;
 use crate::group::protocol::Protocol;
 use crate::group::request::GroupRequest;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 #[derive(Debug)]

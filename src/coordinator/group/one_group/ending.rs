@@ -10,7 +10,7 @@ use crate::group::protocol::Protocol;
 use crate::group::record::encode_group_key;
 use crate::group::rules::GroupRules;
 use crate::group::state::GroupState;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::TimestampMs;
 

@@ -11,7 +11,7 @@ use crate::group::request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
 };
 use crate::group::share::ShareGroup;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::{
     PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TransactionOutcome,

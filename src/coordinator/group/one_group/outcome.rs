@@ -10,14 +10,14 @@ use crate::group::answer::GroupAnswer;
 use crate::group::consumer::ConsumerGroup;
 use crate::group::pending_writes::Awaited;
 use crate::group::timers::TimerKey;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
 
 /// The delay before retrying a group metadata write that the log refused.
 const REWRITE_BACKOFF: Duration = Duration::from_secs(1);
 
 impl<T> Group<T> {
-    pub fn on_confirmed(&mut self, context: &mut CallContext<'_, T>, awaited: Awaited<T>) {
+    pub fn on_committed(&mut self, context: &mut CallContext<'_, T>, awaited: Awaited<T>) {
         self.writing -= 1;
         match awaited {
             Awaited::Commit {
@@ -48,9 +48,9 @@ impl<T> Group<T> {
             }
             Awaited::Metadata => {}
             Awaited::Share { change, token } => {
-                self.on_share(context, |share, context| share.on_confirmed(context, *change, token))
+                self.on_share(context, |share, context| share.on_committed(context, *change, token))
             }
-            Awaited::ConsumerChanges => self.on_consumer(context, ConsumerGroup::on_confirmed),
+            Awaited::ConsumerChanges => self.on_consumer(context, ConsumerGroup::on_committed),
             Awaited::Conversion => {
                 self.on_conversion_committed(context);
                 self.settle(context);

@@ -11,7 +11,7 @@ use crate::group::consumer_messages::{
 use crate::group::id::{MemberEpoch, MemberId};
 use crate::group::share_messages::{ShareAnswer, ShareHeartbeatRequest};
 use crate::group::timers::TimerKey;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_base::config::Assignor;
 
 /// After the log has refused the removal of a member.

@@ -24,7 +24,7 @@ use super::request::GroupRequest;
 use super::share_messages::{ShareAnswer, ShareRequest};
 use super::state::GroupState;
 use super::timers::Alarm;
-use super::turn::CallContext;
+use super::call_context::CallContext;
 use super::write::GroupRecord;
 use assignment::Assignment;
 use corelog_base::model::TopicName;
@@ -215,7 +215,7 @@ impl ShareGroup {
         }
     }
 
-    pub fn on_confirmed<T>(
+    pub fn on_committed<T>(
         &mut self,
         context: &mut CallContext<'_, T>,
         change: ShareChange,

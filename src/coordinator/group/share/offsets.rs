@@ -8,7 +8,7 @@ use super::{PartitionState, Plan, ShareEntry, ShareGroup, Then};
 use crate::group::answer::GroupError;
 use crate::group::share_messages::{ShareAnswer, ShareOffset};
 use crate::group::state::GroupState;
-use crate::group::turn::CallContext;
+use crate::group::call_context::CallContext;
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };

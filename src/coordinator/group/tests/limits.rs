@@ -10,7 +10,7 @@ use crate::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, JoinRequest, MemberId,
 };
 use corelog_base::model::PartitionIndex;
-use corelog_base::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
+use corelog_base::model::limits::{PENDING_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
 
 #[test]
 fn a_group_accepts_at_most_group_max_size_members() {
@@ -229,7 +229,7 @@ fn the_number_of_pending_member_ids_is_limited() {
         member_id_required: true,
         ..join_request(&[])
     };
-    for _ in 0..GIVEN_MEMBER_IDS_PER_GROUP_MAX {
+    for _ in 0..PENDING_MEMBER_IDS_PER_GROUP_MAX {
         let token = stage.ask(GroupRequest::Join(JoinRequest {
             fresh: uuid::Uuid::new_v4(),
             ..request.clone()

@@ -152,7 +152,7 @@ impl Stage {
                 .into_iter()
                 .map(|record| Logged::Record(producer, record)),
         );
-        let effects = self.coordinator.on_confirmed(write.id, self.now, self.wall);
+        let effects = self.coordinator.on_committed(write.id, self.now, self.wall);
         self.absorb(effects);
         true
     }

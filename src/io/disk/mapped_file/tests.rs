@@ -51,7 +51,7 @@ fn a_bus_error_fails_the_store_and_all_later_ones() {
         let prepared = MappedFile::create(&path, SIZE_BYTES).unwrap();
         store(&stored).unwrap();
         let truncated = std::fs::File::create(&path).unwrap();
-        assert!(store(&stored).unwrap_err().is_of_the_device());
+        assert!(store(&stored).unwrap_err().is_device_error());
         assert!(prepared.prepare(8192..9000).await.is_err());
         truncated.set_len(SIZE_BYTES).unwrap();
         assert!(store(&stored).is_err() && store(&prepared).is_err());

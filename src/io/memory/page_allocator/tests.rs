@@ -138,8 +138,8 @@ fn prefaulted_memory_matches_the_memory_in_use_within_its_limits() {
         allocator.spare.size_bytes()
     };
     assert_eq!(spare_with(4 * HUGE_PAGE_BYTES), 4 * HUGE_PAGE_BYTES);
-    assert_eq!(spare_with(usize::MAX), TOUCHED_AHEAD_BYTES_MIN);
-    let used_bytes = TOUCHED_AHEAD_BYTES_MIN + HUGE_PAGE_BYTES;
+    assert_eq!(spare_with(usize::MAX), PREFAULT_BYTES_MIN);
+    let used_bytes = PREFAULT_BYTES_MIN + HUGE_PAGE_BYTES;
     for _ in 0..used_bytes / HUGE_PAGE_BYTES {
         take(&allocator, ORDER_MAX);
     }

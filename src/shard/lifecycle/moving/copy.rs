@@ -162,7 +162,7 @@ impl ReplicaCopy {
         let result;
         (result, self.future) = blocking::run(move || (work(&mut future, &source), future)).await;
         result.map_err(|error| {
-            if error.is_of_a_broken_disk() {
+            if error.is_disk_failure() {
                 self.context.log_dirs().containing(&error.path).fail(&error);
             }
             MoveError::of_file(&error)

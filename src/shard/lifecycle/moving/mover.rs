@@ -18,7 +18,7 @@ use crate::upkeep::remover::Remover;
 use crate::upkeep::slow_removal;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::reached::Reached;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::future_directory::FutureDirectory;
 
@@ -40,7 +40,7 @@ pub struct Mover {
     table: Rc<PartitionTable>,
     switcher: Switcher,
     running: RefCell<BTreeSet<TopicPartition>>,
-    switches: Turns,
+    switches: FifoLock,
 }
 
 impl Mover {
@@ -62,7 +62,7 @@ impl Mover {
                 remover: remover.clone(),
             },
             running: RefCell::default(),
-            switches: Turns::default(),
+            switches: FifoLock::default(),
         })
     }
 

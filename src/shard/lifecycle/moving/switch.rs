@@ -19,9 +19,9 @@ use crate::upkeep::remover::Remover;
 use crate::upkeep::{single_start, slow_removal};
 use corelog_base::metrics::Deletion;
 use corelog_io::planted::Planted;
-use corelog_io::turns::Turn;
+use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::{blocking, executor};
-use corelog_metadata::{Petition, Wish};
+use corelog_metadata::{PartitionRequest, RequestedChange};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
 use corelog_writer::log_dir::LogDir;
@@ -74,7 +74,7 @@ impl Switcher {
             return true;
         }
         let is_steady = (partition.replica().leader())
-            .is_ok_and(|leader| leader.hand_over().is_none())
+            .is_ok_and(|leader| leader.leadership_transfer().is_none())
             && state.successor.is_none()
             && !state.has_unverified_leader()
             && self.context.holds_lease();
@@ -84,12 +84,12 @@ impl Switcher {
         partition.switch().drain(state.leader_epoch);
         let _late =
             executor::timeout(DRAIN_MAX, partition.until(HostedPartition::is_drained)).await;
-        let petition = Petition {
+        let petition = PartitionRequest {
             partition: id,
             from: me,
             broker_epoch,
             leader_epoch: state.leader_epoch,
-            wish: Wish::HandOver(me),
+            wish: RequestedChange::HandOver(me),
         };
         let new_epoch = async {
             single_start::send(vec![petition], &self.context).await;
@@ -101,7 +101,7 @@ impl Switcher {
         partition.switch().is_suspended()
     }
 
-    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, lock: &Turn) -> Result<(), MoveError> {
+    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, lock: &FifoLockGuard) -> Result<(), MoveError> {
         let partition = copy.partition.clone();
         let id = partition.id();
         let open_reason = OpenReason::Truncation {
@@ -193,7 +193,7 @@ impl Switcher {
 /// The replica is reopened with this high watermark, which consumers have seen.
 fn store_high_watermark(partition: &HostedPartition, log_dir: &LogDir) {
     let replica = partition.replica();
-    let stored = StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
+    let stored = StoredHighWatermark::new(replica.committed_mark(), replica.log().epochs());
     log_dir
         .high_watermarks()
         .update(&[(partition.id(), stored)]);

@@ -30,7 +30,7 @@ async fn follower(shard: &TestShard) -> Rc<HostedPartition> {
 
 fn hear(shard: &TestShard, partition: &HostedPartition, high_watermark: i64) {
     let mut replica = partition.replica_mut();
-    for waiter in replica.hear_leader(SUBSCRIPTION, Offset(high_watermark)) {
+    for waiter in replica.on_leader_high_watermark(SUBSCRIPTION, Offset(high_watermark)) {
         shard.parts.replies.wake(&waiter);
     }
 }

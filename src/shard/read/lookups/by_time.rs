@@ -8,7 +8,7 @@ use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log_with;
 use corelog_base::model::{Offset, TimestampMs};
-use corelog_base::record::InflateBounds;
+use corelog_base::record::DecompressionLimits;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_storage::log::{Log, ReadPlan, SegmentKey};
@@ -147,7 +147,7 @@ impl Lookups {
 
     async fn first_within(
         &self,
-        bounds: InflateBounds,
+        bounds: DecompressionLimits,
         partition: &HostedPartition,
         timestamp: TimestampMs,
         from: Offset,
@@ -155,7 +155,7 @@ impl Lookups {
         let (views, from, below) = {
             let replica = partition.replica();
             let log = replica.log();
-            let mut views = log.plan_time_lookup(timestamp, replica.confirmed_end());
+            let mut views = log.plan_time_lookup(timestamp, replica.committed_mark());
             views.retain(|view| reaches_past(log, view.key, from));
             (views, from.max(log.start()), replica.high_watermark())
         };
@@ -197,7 +197,7 @@ impl Lookups {
                 .map_or(self.context.decompression_limits(), |(bounds, _)| *bounds);
             let (segments, start, below) = {
                 let replica = partition.replica();
-                let (log, end) = (replica.log(), replica.confirmed_end());
+                let (log, end) = (replica.log(), replica.committed_mark());
                 let mut segments = log.plan_newest(end, &misleading);
                 segments
                     .retain(|segment| segment.key().is_none_or(|key| reaches_past(log, key, from)));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_lite::future;
 use rustc_hash::FxHashMap;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
@@ -30,7 +30,7 @@ use corelog_peer::replication_message::{
     Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
 };
 use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Target, UntilEnd};
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 /// The pause before reconnecting. It doubles after each failed attempt.
 const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -341,7 +341,7 @@ impl ReplicaFetcher {
                             if size_bytes > 0 && subscription.has_uncommitted(high_watermark) {
                                 self.context.disk().on_served();
                             }
-                            subscription.hear_leader(high_watermark, &self.parts.replies);
+                            subscription.on_leader_high_watermark(high_watermark, &self.parts.replies);
                         });
                     }
                 }
@@ -373,7 +373,7 @@ impl ReplicaFetcher {
         &self,
         ticket: Ticket,
         inbox: &mut Inbox,
-    ) -> Result<Option<Result<CopiedRun, BadRun>>, StreamEnd> {
+    ) -> Result<Option<Result<ReplicatedRun, BadRun>>, StreamEnd> {
         let expected = self.with(ticket, |subscription| subscription.next_run());
         // If the subscription has ended, use a check that rejects every batch, so that the batches are discarded.
         let no_epoch = LeaderEpoch::UNKNOWN..=LeaderEpoch::UNKNOWN;
@@ -385,7 +385,7 @@ impl ReplicaFetcher {
     fn append(
         &self,
         subscription: &mut Subscription,
-        run: CopiedRun,
+        run: ReplicatedRun,
         size_bytes: usize,
         high_watermark: Offset,
     ) {
@@ -400,7 +400,7 @@ impl ReplicaFetcher {
         }
         self.parts
             .intake
-            .append_copied(subscription.partition(), run);
+            .append_replicated(subscription.partition(), run);
     }
 
     /// Logs invalid batches from the leader and ends the subscription. The partition subscribes again after a back-off.
@@ -519,7 +519,7 @@ mod tests {
                 let subscription = fetcher.subscribe(partition.clone());
                 subscription
                     .expect("the leader may lack the follower's high watermark")
-                    .hear_leader(leader_high_watermark, &parts.replies);
+                    .on_leader_high_watermark(leader_high_watermark, &parts.replies);
             }
             assert!(!subscribes());
             shard.elect(&partition, Some(NodeId(2))).await;

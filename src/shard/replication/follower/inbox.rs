@@ -15,7 +15,7 @@ use corelog_io::recv::RecvPool;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::replication_message::{Delivery, FromLeader, Ticket};
 use corelog_peer::{Inflow, Refusal, StreamEnd};
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 /// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
 /// copied.
@@ -121,7 +121,7 @@ impl Inbox {
         &mut self,
         mut check: RunCheck,
         end: FilePosition,
-    ) -> Result<Option<Result<CopiedRun, BadRun>>, StreamEnd> {
+    ) -> Result<Option<Result<ReplicatedRun, BadRun>>, StreamEnd> {
         let item = self.announced[0];
         let begun = self
             .begun
@@ -129,7 +129,7 @@ impl Inbox {
         if begun.is_none() && item.is_small() {
             let head = self.small().await?;
             check.add(&head);
-            return Ok(Some(check.finish().map(|headers| CopiedRun {
+            return Ok(Some(check.finish().map(|headers| ReplicatedRun {
                 headers,
                 head,
                 chunks: Vec::new(),

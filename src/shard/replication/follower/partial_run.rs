@@ -6,7 +6,7 @@ use corelog_io::chunk::{ChunkPool, OpenChunk};
 use corelog_io::executor;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::{Inflow, StreamEnd};
-use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 /// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
 const PACED_CHUNK_BYTES: usize = 256 * 1024;
@@ -74,8 +74,8 @@ impl PartialRun {
         Ok(())
     }
 
-    pub fn finish(self, makes_way: bool) -> Result<CopiedRun, BadRun> {
-        Ok(CopiedRun {
+    pub fn finish(self, makes_way: bool) -> Result<ReplicatedRun, BadRun> {
+        Ok(ReplicatedRun {
             headers: self.check.finish()?,
             head: self.head.into(),
             chunks: self.chunks,

@@ -196,13 +196,13 @@ impl Subscription {
     }
 
     /// Adopts the leader's high watermark, and wakes the consumers that waited for it.
-    pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
+    pub fn on_leader_high_watermark(&mut self, high_watermark: Offset, replies: &Replies) {
         self.reported.get_or_insert_default();
         self.partition
             .replication()
             .on_high_watermark(self.leader, high_watermark);
         let mut replica = self.partition.replica_mut();
-        let waiters = replica.hear_leader(self.ticket().number, high_watermark);
+        let waiters = replica.on_leader_high_watermark(self.ticket().number, high_watermark);
         drop(replica);
         waiters.iter().for_each(|waiter| replies.wake(waiter));
         self.partition.changes().notify();

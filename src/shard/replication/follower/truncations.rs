@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
@@ -15,7 +15,7 @@ use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::event::Signal;
 use corelog_io::executor;
-use corelog_io::turns::Turn;
+use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
@@ -90,7 +90,7 @@ impl Truncations {
                 Cut::Diverged(common) => {
                     let end = replica.log_end();
                     let to =
-                        divergence::cut_at(log.epochs(), log.local_start()..end.offset, common);
+                        divergence::truncation_offset(log.epochs(), log.local_start()..end.offset, common);
                     // After a crash the high watermark lags, so it does not show all committed records.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.id());
@@ -150,7 +150,7 @@ impl Truncations {
         &self,
         partition: &Rc<HostedPartition>,
         offset: Offset,
-        lock: &Turn,
+        lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let (id, image) = (partition.id(), self.context.newest_image());
         let log_start = image
@@ -248,7 +248,7 @@ impl Truncations {
             epoch,
             left,
         }: Order,
-        lock: Rc<Turn>,
+        lock: Rc<FifoLockGuard>,
     ) {
         let is_reset = matches!(left, Left::Reset(..));
         let is_wanted = || {

@@ -9,11 +9,11 @@ use crate::context::ShardContext;
 use corelog_base::model::TopicPartition;
 use corelog_controller::ControllerCommand;
 use corelog_io::event::Signal;
-use corelog_metadata::{Nodes, Partition, Petition, Wish};
+use corelog_metadata::{Nodes, Partition, PartitionRequest, RequestedChange};
 
 pub struct AlterPartitionQueue {
     context: Rc<ShardContext>,
-    wanted: RefCell<BTreeMap<TopicPartition, Petition>>,
+    wanted: RefCell<BTreeMap<TopicPartition, PartitionRequest>>,
     added: Signal,
 }
 
@@ -32,14 +32,14 @@ impl AlterPartitionQueue {
         partition: TopicPartition,
         state: &Partition,
         nodes: &Nodes,
-        wish: Option<Wish>,
+        wish: Option<RequestedChange>,
     ) {
         let from = self.context.me();
         match wish.zip(nodes.serving_epoch(from)) {
             Some((wish, broker_epoch)) => {
                 self.wanted.borrow_mut().insert(
                     partition,
-                    Petition {
+                    PartitionRequest {
                         partition,
                         from,
                         broker_epoch,

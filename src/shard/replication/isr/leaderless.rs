@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{MetadataImage, Nodes, Partition, Wish};
+use corelog_metadata::{MetadataImage, Nodes, Partition, RequestedChange};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.
@@ -35,7 +35,7 @@ impl LeaderlessPartitions {
         state: &Partition,
         nodes: &Nodes,
         now: Monotonic,
-    ) -> Option<Wish> {
+    ) -> Option<RequestedChange> {
         let has_waited = self.has_waited(partition, state, now);
         let (replica, damage) = (partition.replica(), partition.health().damage());
         // Writes may still be in flight. On a failed disk they never complete, and the log end is known only after a restart.
@@ -44,15 +44,15 @@ impl LeaderlessPartitions {
         }
         // A damaged log reports its full length too. If a shorter log became leader, the records after the damage would be truncated.
         let end = replica.log_end();
-        if state.told_end(self.me) != Some(end) {
-            return Some(Wish::Stand(end));
+        if state.reported_log_end(self.me) != Some(end) {
+            return Some(RequestedChange::Stand(end));
         }
         let all_have_told = state
             .replicas
             .iter()
-            .all(|it| !nodes.serves(*it) || state.told_end(*it).is_some());
+            .all(|it| !nodes.serves(*it) || state.reported_log_end(*it).is_some());
         let may = partition.config().unclean_leader_election && damage.is_none();
-        (may && (all_have_told || has_waited)).then_some(Wish::ElectUnclean)
+        (may && (all_have_told || has_waited)).then_some(RequestedChange::ElectUnclean)
     }
 
     pub fn forget_filled(&self, image: &MetadataImage) {

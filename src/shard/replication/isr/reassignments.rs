@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Gauge;
-use corelog_metadata::{Partition, Wish};
+use corelog_metadata::{Partition, RequestedChange};
 
 /// `min.insync.replicas` once the reassignment has completed.
 pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) -> usize {
@@ -15,7 +15,7 @@ pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) 
 
 /// Returns the request that completes the reassignment, if the removing replicas are no longer needed. A new leader first waits until the
 /// target replicas in the ISR have the log that it inherited, and a leader that is damaged or cannot write keeps all replicas.
-pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Option<Wish> {
+pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Option<RequestedChange> {
     if !state.is_reassigning() {
         return None;
     }
@@ -34,7 +34,7 @@ pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Opti
             .all(|node| followers.durable_end_of(node) >= Some(leader.inherited_end()))
         && partition.health().damage().is_none()
         && partition.check_usable().is_ok();
-    is_due.then_some(Wish::CompleteReassignment {
+    is_due.then_some(RequestedChange::CompleteReassignment {
         partition_epoch: state.partition_epoch,
         min_in_sync_count,
     })

@@ -19,7 +19,7 @@ use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, Loss, Nodes, Partition, Wish};
+use corelog_metadata::{ClusterLevel, Loss, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
 
 const ROUND: Duration = Duration::from_millis(250);
@@ -143,11 +143,11 @@ impl IsrReview {
             }
             None => match self.table.loss_of_pending(id) {
                 loss if !state.counts_on(me, loss) => (None, None),
-                Loss::Everything => (Some(Wish::Forfeit), None),
+                Loss::Everything => (Some(RequestedChange::Forfeit), None),
                 loss => (None, is_dispensable.then_some(loss)),
             },
         };
-        let withdrawal = loss.map(Wish::Withdraw);
+        let withdrawal = loss.map(RequestedChange::Withdraw);
         self.alter_partition
             .set(id, state, nodes, withdrawal.or(requested_change));
     }
@@ -167,7 +167,7 @@ impl IsrReview {
         let is_stuck = !is_usable
             || partition.health().is_full(self.context.clock().monotonic())
             || partition.awaits_room();
-        (is_stuck && state.is_electable(self.context.me())).then_some(Loss::Something)
+        (is_stuck && state.is_eligible(self.context.me())).then_some(Loss::Something)
     }
 
     fn lead(
@@ -175,7 +175,7 @@ impl IsrReview {
         partition: &Rc<HostedPartition>,
         state: &Partition,
         nodes: &Nodes,
-    ) -> Option<Wish> {
+    ) -> Option<RequestedChange> {
         let lag_max = Duration::from_millis(self.context.config().replication.lag_time_max_ms);
         let mut replica = partition.replica_mut();
         let (own, high_watermark) = (replica.durable_end(), replica.high_watermark());
@@ -199,7 +199,7 @@ impl IsrReview {
         if !state.has_log_start() {
             // No follower joins before the controller knows the offset. A deletion that is still in flight counts.
             let start = partition.replica().log().planned_start();
-            return Some(Wish::RaiseStart(
+            return Some(RequestedChange::RaiseStart(
                 start.max(partition.replica().log().start()),
             ));
         }
@@ -225,7 +225,7 @@ impl IsrReview {
             && partition
                 .replica()
                 .leader()
-                .is_ok_and(|leader| leader.hand_over().is_none());
+                .is_ok_and(|leader| leader.leadership_transfer().is_none());
         if is_steady
             && let Some(follower) = short_replicas::next_to_recopy(partition, state, &self.context)
         {
@@ -233,13 +233,13 @@ impl IsrReview {
                 .order_recopy(partition.id(), follower);
         }
         transfer
-            .or(change.map(Wish::ChangeIsr))
-            .or(start.map(Wish::RaiseStart))
+            .or(change.map(RequestedChange::ChangeIsr))
+            .or(start.map(RequestedChange::RaiseStart))
             .or_else(|| {
                 reassignments::completion(partition, state)
                     .filter(|_| !short_replicas::needs_followers(partition, &self.context))
             })
-            .or(has_compacted.then_some(Wish::RaiseCompactedEnd(compacted_end)))
+            .or(has_compacted.then_some(RequestedChange::RaiseCompactedEnd(compacted_end)))
     }
 
     fn fail_pending_acks(&self, partition: &HostedPartition) {
@@ -250,7 +250,7 @@ impl IsrReview {
         let Ok(leader) = replica.leader_mut() else {
             return;
         };
-        leader.set_hand_over_paused(!has_lease);
+        leader.set_leadership_transfer_paused(!has_lease);
         let holds_batches = leader.holds_batches();
         for held in leader.take_acks(Acks::Leader, |token| {
             !token.is_appended() && (!holds_batches || token.is_late(now))

@@ -26,7 +26,7 @@ use corelog_base::model::NodeId;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_metadata::{Partition, Wish};
+use corelog_metadata::{Partition, RequestedChange};
 use corelog_writer::disk_guard::Room;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
@@ -166,14 +166,14 @@ impl LeadershipTransfers {
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         state: &Partition,
-    ) -> Option<Wish> {
-        let has_begun = partition.replica().leader().ok()?.hand_over().is_some();
+    ) -> Option<RequestedChange> {
+        let has_begun = partition.replica().leader().ok()?.leadership_transfer().is_some();
         if self.is_shutting_down.get() {
             self.begin(partition, state.successor);
         } else if let Some(successor) = state.successor {
             let is_short = partition.has_more_than(successor, &self.context.newest_image());
             if !has_begun && (is_short || self.lacks_room(partition, successor)) {
-                return Some(Wish::DeclineSuccessor);
+                return Some(RequestedChange::DeclineSuccessor);
             }
             self.begin(partition, Some(successor));
         } else if !has_begun && let Some(to) = self.successor_with_room(partition, state) {
@@ -185,17 +185,17 @@ impl LeadershipTransfers {
         }
         let replica = partition.replica();
         let leader = replica.leader().ok()?;
-        let hand_over = leader.hand_over()?;
-        let (to, is_shutting_down) = (hand_over.to?, self.is_shutting_down.get());
+        let leadership_transfer = leader.leadership_transfer()?;
+        let (to, is_shutting_down) = (leadership_transfer.to?, self.is_shutting_down.get());
         let has_drained = partition.is_drained()
-            || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
+            || self.context.clock().monotonic().since(leadership_transfer.since) >= DRAIN_MAX;
         let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
             _ if !self.is_time(partition) => return None,
-            _ if is_shutting_down => leader.followers().foremost(to).map_or(to, |(node, _)| node),
+            _ if is_shutting_down => leader.followers().most_advanced(to).map_or(to, |(node, _)| node),
             _ => self.context.me(),
         };
-        Some(Wish::HandOver(successor))
+        Some(RequestedChange::HandOver(successor))
     }
 
     /// Whether this replica may withdraw from the ISR now. A leader first transfers leadership, because it may be the last to learn that
@@ -227,8 +227,8 @@ impl LeadershipTransfers {
         let followers = replica.leader().ok()?.followers();
         let mut candidates = state.isr.clone();
         candidates.retain(|&node| {
-            let is_foremost = followers.foremost(node).is_some_and(|(foremost, durable)| {
-                foremost == node && durable >= replica.high_watermark()
+            let is_foremost = followers.most_advanced(node).is_some_and(|(most_advanced, durable)| {
+                most_advanced == node && durable >= replica.high_watermark()
             });
             is_foremost && self.has_room(partition, node)
         });
@@ -296,8 +296,8 @@ impl LeadershipTransfers {
     fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
         let replica = partition.replica();
         let leader = replica.leader().ok()?;
-        let to = leader.hand_over()?.to?;
-        let (node, durable) = leader.followers().foremost(to)?;
+        let to = leader.leadership_transfer()?.to?;
+        let (node, durable) = leader.followers().most_advanced(to)?;
         if node == to && !self.is_shutting_down.get() && self.lacks_room(partition, to) {
             return None;
         }
@@ -310,7 +310,7 @@ impl LeadershipTransfers {
             .replica()
             .leader()
             .ok()
-            .and_then(|it| it.hand_over());
+            .and_then(|it| it.leadership_transfer());
         begun.is_some_and(|it| {
             partition.is_drained()
                 || self.context.clock().monotonic().since(it.since) >= SUCCESSOR_WAIT_MAX
@@ -320,8 +320,8 @@ impl LeadershipTransfers {
     /// Starts a leadership transfer. Does nothing if this replica is not the leader or a transfer is already in progress.
     fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
         match partition.leader_mut() {
-            Ok(mut leader) if leader.hand_over().is_none() => {
-                leader.begin_hand_over(to, self.context.clock().monotonic())
+            Ok(mut leader) if leader.leadership_transfer().is_none() => {
+                leader.begin_leadership_transfer(to, self.context.clock().monotonic())
             }
             _ => return,
         }
@@ -408,7 +408,7 @@ mod tests {
                     .zip(successors)
                 {
                     executor::sleep(time).await;
-                    let requested_change = successor.map(NodeId).map(Wish::HandOver);
+                    let requested_change = successor.map(NodeId).map(RequestedChange::HandOver);
                     assert_eq!(transfers.requested_change(&partition, state), requested_change, "{name}");
                 }
             }

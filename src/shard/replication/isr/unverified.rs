@@ -12,7 +12,7 @@ use crate::replication::isr::leaderless::REPLICA_REPORT_TIMEOUT;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{Partition, Wish};
+use corelog_metadata::{Partition, RequestedChange};
 use corelog_partition::replication::divergence;
 
 /// The waits of the partitions that this shard leads.
@@ -32,7 +32,7 @@ impl UnverifiedLeaders {
         partition: &HostedPartition,
         state: &Partition,
         context: &ShardContext,
-    ) -> Option<Wish> {
+    ) -> Option<RequestedChange> {
         let (me, leader) = (context.me(), state.leader?);
         let replica = partition.replica();
         let log = replica.log();
@@ -40,17 +40,17 @@ impl UnverifiedLeaders {
             return None;
         }
         let mut end = replica.log_end();
-        if !state.is_electable(me) && !state.last_known.contains(&me) {
-            let leader_end = state.told_end(leader)?;
+        if !state.is_eligible(me) && !state.last_known.contains(&me) {
+            let leader_end = state.reported_log_end(leader)?;
             if !divergence::contains(log.epochs(), log.start()..end.offset, leader_end) {
                 end = end.min(leader_end);
             }
         }
-        if state.told_end(me) != Some(end) {
-            return Some(Wish::Stand(end));
+        if state.reported_log_end(me) != Some(end) {
+            return Some(RequestedChange::Stand(end));
         }
         (me == leader && self.has_timed_out(partition, state, context))
-            .then_some(Wish::ElectUnclean)
+            .then_some(RequestedChange::ElectUnclean)
     }
 
     /// Forgets the waits that have ended, and publishes the number of the others.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use futures_lite::future;
 use rustc_hash::FxHashSet;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log_with;
@@ -22,7 +22,7 @@ use corelog_base::config::ThrottleSide;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
-use corelog_partition::replication::window::Lane;
+use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::{Cut, Span, Ticket};
 
 pub struct CatchUp {
@@ -60,8 +60,8 @@ impl CatchUp {
 
     /// The tasks are never cancelled, because other tasks may be waiting for a file that they are opening. They exit after `stop`.
     pub fn start(self: &Rc<Self>) {
-        for lane in [Lane::Backlog, Lane::Throttled] {
-            executor::spawn_background(self.clone().run(lane)).detach();
+        for priority in [PriorityClass::Backlog, PriorityClass::Throttled] {
+            executor::spawn_background(self.clone().run(priority)).detach();
         }
     }
 
@@ -72,9 +72,9 @@ impl CatchUp {
         self.throttled.wake();
     }
 
-    /// Queues a partition whose subscription has moved to `lane`.
-    pub fn add(&self, id: TopicPartition, lane: Lane) {
-        self.queue(lane).enqueue(id);
+    /// Queues a partition whose subscription has moved to `priority`.
+    pub fn add(&self, id: TopicPartition, priority: PriorityClass) {
+        self.queue(priority).enqueue(id);
     }
 
     /// Call this when the window or the outbox may have room again.
@@ -85,12 +85,12 @@ impl CatchUp {
 
     pub fn on_heartbeat(&self) {
         for id in self.retries.take() {
-            let lane = self
+            let priority = self
                 .subscriptions
-                .with(id, |subscription, _| subscription.lane());
-            match lane {
-                Some(Lane::Live) => {}
-                Some(lane) => self.add(id, lane),
+                .with(id, |subscription, _| subscription.priority());
+            match priority {
+                Some(PriorityClass::Live) => {}
+                Some(priority) => self.add(id, priority),
                 None if self.repairs.has(id) => self.backlog.enqueue(id),
                 None => {}
             }
@@ -114,11 +114,11 @@ impl CatchUp {
         self.repairs.count()
     }
 
-    fn queue(&self, lane: Lane) -> &PartitionQueue {
-        match lane {
-            Lane::Backlog => &self.backlog,
-            Lane::Throttled => &self.throttled,
-            Lane::Live => unreachable!("the send task serves live subscriptions"),
+    fn queue(&self, priority: PriorityClass) -> &PartitionQueue {
+        match priority {
+            PriorityClass::Backlog => &self.backlog,
+            PriorityClass::Throttled => &self.throttled,
+            PriorityClass::Live => unreachable!("the send task serves live subscriptions"),
         }
     }
 
@@ -126,17 +126,17 @@ impl CatchUp {
         self.retries.borrow_mut().insert(id);
     }
 
-    async fn run(self: Rc<Self>, lane: Lane) {
+    async fn run(self: Rc<Self>, priority: PriorityClass) {
         while !self.is_stopped.get() {
-            let has_room = self.subscriptions.sender().has_room(lane);
-            let Some(id) = has_room.then(|| self.queue(lane).take()).flatten() else {
-                self.queue(lane).wait().await;
+            let has_room = self.subscriptions.sender().has_room(priority);
+            let Some(id) = has_room.then(|| self.queue(priority).take()).flatten() else {
+                self.queue(priority).wait().await;
                 continue;
             };
-            let step = if lane == Lane::Backlog && self.repairs.has(id) {
+            let step = if priority == PriorityClass::Backlog && self.repairs.has(id) {
                 self.check_repair(id).await
             } else {
-                self.send_run(id, lane).await
+                self.send_run(id, priority).await
             };
             // A later attempt finds the new start of the log, or a subscription that has ended because the leader is damaged.
             if let Err(Unreadable::Retry | Unreadable::Gone | Unreadable::Damaged) = step {
@@ -155,18 +155,18 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Sends one run, and returns the subscription to the send task. Does nothing if the subscription has ended or has left `lane`.
-    async fn send_run(&self, id: TopicPartition, lane: Lane) -> Result<(), Unreadable> {
+    /// Sends one run, and returns the subscription to the send task. Does nothing if the subscription has ended or has left `priority`.
+    async fn send_run(&self, id: TopicPartition, priority: PriorityClass) -> Result<(), Unreadable> {
         let begun = self.subscriptions.with(id, |subscription, sender| {
-            if subscription.lane() != lane {
+            if subscription.priority() != priority {
                 return None;
             }
             let mut throttled = Throttled::default();
-            if lane == Lane::Throttled {
+            if priority == PriorityClass::Throttled {
                 throttled = subscription.throttled(&self.context);
                 sender.window().set_throttle(self.rate_of(throttled));
             }
-            let max_bytes = sender.run_bytes(lane);
+            let max_bytes = sender.run_bytes(priority);
             let in_memory = subscription.read_from_memory(max_bytes);
             let source = (subscription.partition().clone(), subscription.next());
             Some((
@@ -210,8 +210,8 @@ impl CatchUp {
             (
                 subscription.ticket(),
                 subscription.next(),
-                subscription.lane(),
-            ) == (ticket, from, lane)
+                subscription.priority(),
+            ) == (ticket, from, priority)
         };
         self.subscriptions.with(id, |subscription, sender| {
             if is_unchanged(subscription) {

@@ -18,7 +18,7 @@ use corelog_io::clock::Monotonic;
 use corelog_io::{archive, executor};
 use corelog_partition::replication::liveness::Liveness;
 use corelog_partition::replication::send_state::NeverSent;
-use corelog_partition::replication::window::Lane;
+use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::{Cut, FromFollower, Report, Ticket};
 use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, TaggedFields, UntilEnd};
 use corelog_writer::disk_guard::Room;
@@ -175,7 +175,7 @@ impl FollowerConnection {
 
     fn next_message(&self) -> Option<Message> {
         let subscriptions = &self.subscriptions;
-        while subscriptions.sender().has_room(Lane::Live)
+        while subscriptions.sender().has_room(PriorityClass::Live)
             && let Some(id) = subscriptions.due().take()
         {
             self.send_live(id);
@@ -187,7 +187,7 @@ impl FollowerConnection {
     fn send_live(&self, id: TopicPartition) {
         match self.subscriptions.send_live(id) {
             LiveStep::Sent => self.subscriptions.due().enqueue(id),
-            LiveStep::CatchUp(lane) => self.catch_up.add(id, lane),
+            LiveStep::CatchUp(priority) => self.catch_up.add(id, priority),
             LiveStep::HighWatermarkDue if self.has_consumers.get() => {
                 self.subscriptions.send_high_watermark(id);
             }

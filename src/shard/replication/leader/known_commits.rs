@@ -12,13 +12,13 @@ use crate::hosted::replies::Replies;
 use crate::replication::backlog;
 use corelog_base::model::Offset;
 use corelog_io::executor;
-use corelog_io::turns::Turns;
+use corelog_io::fifo_lock::FifoLock;
 
 pub struct KnownCommits {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     /// One lookup at a time, because a follower subscribes to all its partitions at once and each lookup may read from disk.
-    lookups: Turns,
+    lookups: FifoLock,
 }
 
 impl KnownCommits {
@@ -26,7 +26,7 @@ impl KnownCommits {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
-            lookups: Turns::default(),
+            lookups: FifoLock::default(),
         })
     }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{FilePosition, Offset};
-use corelog_partition::replication::window::Lane;
+use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 use corelog_storage::reading::byte_run::ByteRun;
 
@@ -61,10 +61,10 @@ pub struct Message {
 
 impl Outbox {
     /// Whether the queue accepts more batches. Each queue may fill at most half of a message's items.
-    pub fn has_room(&self, lane: Lane) -> bool {
-        let queue = match lane {
-            Lane::Live => &self.live,
-            Lane::Backlog | Lane::Throttled => &self.backlog,
+    pub fn has_room(&self, priority: PriorityClass) -> bool {
+        let queue = match priority {
+            PriorityClass::Live => &self.live,
+            PriorityClass::Backlog | PriorityClass::Throttled => &self.backlog,
         };
         queue.unsent_bytes < MESSAGE_BYTES && queue.items.len() < ITEMS_PER_MESSAGE_MAX / 2
     }
@@ -77,7 +77,7 @@ impl Outbox {
     pub fn push_batches(
         &mut self,
         ticket: Ticket,
-        lane: Lane,
+        priority: PriorityClass,
         run: Option<ByteRun>,
         high_watermark: Offset,
     ) {
@@ -87,9 +87,9 @@ impl Outbox {
             unsent,
             high_watermark,
         };
-        match lane {
-            Lane::Live => self.push_live(ticket, item),
-            Lane::Backlog | Lane::Throttled => self.backlog.push(ticket, item),
+        match priority {
+            PriorityClass::Live => self.push_live(ticket, item),
+            PriorityClass::Backlog | PriorityClass::Throttled => self.backlog.push(ticket, item),
         }
     }
 
@@ -193,7 +193,7 @@ mod tests {
     const MESSAGE: usize = MESSAGE_BYTES / UNIT_BYTES;
 
     /// Queues a run in which every byte is the partition number.
-    fn push(outbox: &mut Outbox, partition: u8, lane: Lane, unit_count: usize) {
+    fn push(outbox: &mut Outbox, partition: u8, priority: PriorityClass, unit_count: usize) {
         let ticket = Ticket {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
@@ -204,7 +204,7 @@ mod tests {
         };
         let mut run = ByteRun::starting_at(FilePosition::ZERO);
         run.push(vec![partition; unit_count * UNIT_BYTES].into());
-        outbox.push_batches(ticket, lane, Some(run), Offset::ZERO);
+        outbox.push_batches(ticket, priority, Some(run), Offset::ZERO);
     }
 
     /// Takes one message. Returns (partition, size, run size) for each item, with the sizes in units of `UNIT_BYTES`.
@@ -233,13 +233,13 @@ mod tests {
     #[test]
     fn a_live_batch_waits_for_one_part_of_a_backlog_and_does_not_starve_the_backlog() {
         let mut outbox = Outbox::default();
-        push(&mut outbox, 1, Lane::Backlog, 51);
+        push(&mut outbox, 1, PriorityClass::Backlog, 51);
         assert_eq!(take(&mut outbox), [(1, 8, 51)]);
-        push(&mut outbox, 2, Lane::Live, 3);
+        push(&mut outbox, 2, PriorityClass::Live, 3);
         assert_eq!(take(&mut outbox), [(2, 3, 3), (1, 8, 51)]);
-        push(&mut outbox, 2, Lane::Live, 30);
+        push(&mut outbox, 2, PriorityClass::Live, 30);
         assert_eq!(take(&mut outbox), [(2, 30, 30), (1, 30, 51)]);
-        push(&mut outbox, 3, Lane::Backlog, 7);
+        push(&mut outbox, 3, PriorityClass::Backlog, 7);
         assert_eq!(take(&mut outbox), [(1, 5, 51), (3, 7, 7)]);
         assert_eq!(take(&mut outbox), []);
     }
@@ -247,15 +247,15 @@ mod tests {
     #[test]
     fn a_partition_keeps_its_order_across_the_live_and_backlog_queues() {
         let mut outbox = Outbox::default();
-        push(&mut outbox, 1, Lane::Backlog, 25);
-        push(&mut outbox, 2, Lane::Backlog, 5);
+        push(&mut outbox, 1, PriorityClass::Backlog, 25);
+        push(&mut outbox, 2, PriorityClass::Backlog, 5);
         assert_eq!(take(&mut outbox), [(1, 8, 25)]);
-        push(&mut outbox, 1, Lane::Live, 3);
+        push(&mut outbox, 1, PriorityClass::Live, 3);
         assert_eq!(take(&mut outbox), [(1, 17, 25), (1, 3, 3), (2, 5, 5)]);
 
-        push(&mut outbox, 2, Lane::Live, MESSAGE);
-        push(&mut outbox, 1, Lane::Live, 3);
-        push(&mut outbox, 1, Lane::Backlog, 4);
+        push(&mut outbox, 2, PriorityClass::Live, MESSAGE);
+        push(&mut outbox, 1, PriorityClass::Live, 3);
+        push(&mut outbox, 1, PriorityClass::Backlog, 4);
         assert_eq!(take(&mut outbox), [(2, MESSAGE, MESSAGE)]);
         assert_eq!(take(&mut outbox), [(1, 3, 3), (1, 4, 4)]);
     }

@@ -8,7 +8,7 @@ use corelog_io::clock::Monotonic;
 use corelog_partition::followers::ProbeRound;
 use corelog_partition::replication::probes::{Probed, Probes};
 use corelog_partition::replication::receipts::Receipts;
-use corelog_partition::replication::window::{Lane, Window};
+use corelog_partition::replication::window::{PriorityClass, Window};
 use corelog_peer::replication_message::{Cut, Report, Ticket, wants_receipt};
 use corelog_storage::reading::byte_run::ByteRun;
 
@@ -29,16 +29,16 @@ impl Sender {
         &self.window
     }
 
-    /// Whether another run may be queued in `lane`.
-    pub fn has_room(&self, lane: Lane) -> bool {
-        self.window.is_open(lane) && self.outbox.has_room(lane)
+    /// Whether another run may be queued in `priority`.
+    pub fn has_room(&self, priority: PriorityClass) -> bool {
+        self.window.is_open(priority) && self.outbox.has_room(priority)
     }
 
     /// The size of the next run. Two catch-up runs fit into their share of the window, so that sending and writing overlap.
-    pub fn run_bytes(&self, lane: Lane) -> usize {
-        match lane {
-            Lane::Live => RUN_BYTES_MAX,
-            Lane::Backlog | Lane::Throttled => RUN_BYTES_MAX.min(self.window.share_bytes(lane) / 2),
+    pub fn run_bytes(&self, priority: PriorityClass) -> usize {
+        match priority {
+            PriorityClass::Live => RUN_BYTES_MAX,
+            PriorityClass::Backlog | PriorityClass::Throttled => RUN_BYTES_MAX.min(self.window.share_bytes(priority) / 2),
         }
     }
 
@@ -49,11 +49,11 @@ impl Sender {
     pub fn push_batches(
         &mut self,
         ticket: Ticket,
-        lane: Lane,
+        priority: PriorityClass,
         run: Option<ByteRun>,
         high_watermark: Offset,
     ) {
-        self.outbox.push_batches(ticket, lane, run, high_watermark);
+        self.outbox.push_batches(ticket, priority, run, high_watermark);
     }
 
     pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
@@ -97,7 +97,7 @@ impl Sender {
     }
 
     fn pace(&self) -> Pace {
-        if !self.window.backlog_makes_way() {
+        if !self.window.should_catch_up_yield() {
             Pace::Full
         } else if self.receipts.allow_more() {
             Pace::Part
@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn a_probe_goes_before_queued_items() {
         let mut sender = Sender::default();
-        sender.push_batches(TICKET, Lane::Live, None, Offset::ZERO);
+        sender.push_batches(TICKET, PriorityClass::Live, None, Offset::ZERO);
         sender.request_probe(TICKET, ProbeRound::default());
         assert_ne!(take_tickets(&mut sender).unwrap(), [TICKET]);
         assert_eq!(take_tickets(&mut sender).unwrap(), [TICKET]);

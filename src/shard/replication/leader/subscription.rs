@@ -11,7 +11,7 @@ use crate::replication::throttle::{Throttled, Throttles};
 use corelog_base::model::{NodeId, Offset};
 use corelog_partition::followers::{Followers, ProbeRound, SubscriptionId};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
-use corelog_partition::replication::window::Lane;
+use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::Ticket;
 use corelog_storage::log::ReadPlace;
 use corelog_storage::reading::byte_run::ByteRun;
@@ -39,7 +39,7 @@ pub enum LiveStep {
     /// A run was queued, and more batches may follow it.
     Sent,
     /// The catch-up task of this priority class must send the next batches.
-    CatchUp(Lane),
+    CatchUp(PriorityClass),
     /// The follower has been sent every batch, but not the latest high watermark.
     HighWatermarkDue,
     Idle,
@@ -77,8 +77,8 @@ impl Subscription {
         self.state.next()
     }
 
-    pub fn lane(&self) -> Lane {
-        self.state.lane()
+    pub fn priority(&self) -> PriorityClass {
+        self.state.priority()
     }
 
     /// Whether this broker still leads the partition in the subscription's epoch. The methods below require that.
@@ -104,24 +104,24 @@ impl Subscription {
         }
         let is_throttled =
             !is_awaited && self.next() < high_watermark && self.throttled(context).on_either_side();
-        match self.lane() {
-            Lane::Live => {}
-            Lane::Throttled if !is_throttled => self.state.end_catch_up(),
-            Lane::Backlog | Lane::Throttled => return LiveStep::Idle,
+        match self.priority() {
+            PriorityClass::Live => {}
+            PriorityClass::Throttled if !is_throttled => self.state.end_catch_up(),
+            PriorityClass::Backlog | PriorityClass::Throttled => return LiveStep::Idle,
         }
         if self.state.may_send_live(written, is_awaited)
-            && let Some(run) = self.read_from_memory(sender.run_bytes(Lane::Live))
+            && let Some(run) = self.read_from_memory(sender.run_bytes(PriorityClass::Live))
         {
             self.send_run(run, context, sender);
             LiveStep::Sent
         } else if self.next() < written {
-            let lane = if is_throttled {
-                Lane::Throttled
+            let priority = if is_throttled {
+                PriorityClass::Throttled
             } else {
-                Lane::Backlog
+                PriorityClass::Backlog
             };
-            self.state.begin_catch_up(lane);
-            LiveStep::CatchUp(lane)
+            self.state.begin_catch_up(priority);
+            LiveStep::CatchUp(priority)
         } else if self.state.has_sent_high_watermark(high_watermark) {
             LiveStep::Idle
         } else {
@@ -155,7 +155,7 @@ impl Subscription {
     fn send(&mut self, bytes: Option<ByteRun>, sender: &mut Sender) {
         let high_watermark = self.partition.replica().high_watermark();
         self.state.on_high_watermark_sent(high_watermark);
-        sender.push_batches(self.ticket, self.lane(), bytes, high_watermark);
+        sender.push_batches(self.ticket, self.priority(), bytes, high_watermark);
     }
 
     /// Records that the follower's log is durable up to `durable`, and advances the high watermark.

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::attention::PartitionQueue;
+use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::local_starts::FollowerStart;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
@@ -28,7 +28,7 @@ use corelog_metadata::{ClusterLevel, LogEnd};
 use corelog_partition::followers::SubscriptionId;
 use corelog_partition::replication::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
-use corelog_partition::replication::window::Lane;
+use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::Identity;
 use corelog_peer::replication_message::{Cut, Position, Ticket};
 use corelog_writer::disk_guard::Room;
@@ -273,7 +273,7 @@ impl Subscriptions {
     /// Does nothing while a catch-up task has the subscription, because the next run carries the high watermark.
     pub fn send_high_watermark(&self, id: TopicPartition) {
         self.with(id, |subscription, sender| {
-            if subscription.lane() == Lane::Live {
+            if subscription.priority() == PriorityClass::Live {
                 subscription.send_high_watermark(sender);
             }
         });

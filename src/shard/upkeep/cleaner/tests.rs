@@ -3,7 +3,7 @@ use crate::test_shard::{TestShard, granted};
 use corelog_base::model::NodeId;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_io::fs;
-use corelog_metadata::Wish;
+use corelog_metadata::RequestedChange;
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
 
 const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];
@@ -95,7 +95,7 @@ fn a_tombstone_stays_until_all_replicas_are_in_sync_and_have_compacted_past_it()
         {
             let mut state = shard.parts.context.image().partition(id).unwrap().clone();
             (state.replicas, state.isr) = (both.into(), both[..isr_count].into());
-            let wish = Wish::RaiseCompactedEnd(Offset(compacted_end));
+            let wish = RequestedChange::RaiseCompactedEnd(Offset(compacted_end));
             shard.set_partition(id, &granted(id, state, wish)).await;
             shard.parts.cleaner.round().await;
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);

@@ -29,7 +29,7 @@ impl Scenario {
             let kind = self.stage.rng.random_range(0..6);
             self.stage
                 .world
-                .tell(format_args!("strike {kind} with write caching"));
+                .trace_line(format_args!("strike {kind} with write caching"));
             match kind {
                 0..2 => self.kill_caching_replicas()?,
                 2 => self.kill_all_caching(&topics)?,

@@ -95,7 +95,7 @@ impl Scenario {
             });
         stage
             .world
-            .tell(format_args!("journal damage at node {at}: {done:?}"));
+            .trace_line(format_args!("journal damage at node {at}: {done:?}"));
         stage.counts.damaged_journals += u64::from(done.is_some());
         done.is_some()
     }

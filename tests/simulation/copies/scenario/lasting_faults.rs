@@ -108,7 +108,7 @@ impl Scenario {
         let (host, mut faults) = (stage.machines[at].host, DiskFaults::default());
         stage
             .world
-            .tell(format_args!("node {at} has {fault:?} from now on"));
+            .trace_line(format_args!("node {at} has {fault:?} from now on"));
         match fault {
             Fault::DiskHangs => faults.hangs = true,
             Fault::DiskFails => faults.fails = 1.0,

@@ -202,7 +202,7 @@ impl Scenario {
                         && epoch_in(&image, *node) > epoch_in(&before, *node)
                 })
                 .collect();
-            if let Some(node) = back.iter().find(|node| state.is_electable(**node)) {
+            if let Some(node) = back.iter().find(|node| state.is_eligible(**node)) {
                 stage.world.fail(format!(
                     "a replica that may have lost records is eligible: node {node}, {state:?}"
                 ));

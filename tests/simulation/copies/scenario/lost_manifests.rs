@@ -51,7 +51,7 @@ impl Scenario {
                 }
                 let is_removed =
                     rng.random_bool(0.3) && (removes_pages || !matches!(object, Object::Page(_)));
-                self.stage.world.tell(format_args!("{key} is lost"));
+                self.stage.world.trace_line(format_args!("{key} is lost"));
                 store.replace(&key, (!is_removed).then(|| Bytes::from(bytes)));
                 self.load
                     .lost_objects

@@ -47,7 +47,7 @@ impl Scenario {
         self.settle()?;
         self.stage
             .world
-            .tell(format_args!("partitions may have one replica"));
+            .trace_line(format_args!("partitions may have one replica"));
         self.load.moves.allows_single_replicas.set(true);
         for _ in 0..self.stage.rng.random_range(2..6) {
             let time_ms = self.stage.rng.random_range(0..3_000);
@@ -99,7 +99,7 @@ impl Scenario {
         let (at, is_down) = (node.0 as usize, self.stage.rng.random_bool(0.5));
         self.stage
             .world
-            .tell(format_args!("node {at} loses its replica and gets it back"));
+            .trace_line(format_args!("node {at} loses its replica and gets it back"));
         if is_down {
             self.stage.kill(at);
         }

@@ -60,7 +60,7 @@ impl Scenario {
         self.stage.counts.disk_faults += 1;
         let (world, rng) = (&self.stage.world, &mut self.stage.rng);
         let damaged = world.with_files(host, |mut files| damage_batch(&mut files, rng));
-        world.tell(format_args!(
+        world.trace_line(format_args!(
             "offset {damaged} of the only replica is damaged"
         ));
         if self.stage.rng.random_bool(0.5) {

@@ -178,7 +178,7 @@ impl Scenario {
     fn replace_store(&mut self, at: usize, store: Option<SimulatedStore>) {
         self.stage
             .world
-            .tell(format_args!("node {at} gets another store, or none"));
+            .trace_line(format_args!("node {at} gets another store, or none"));
         self.stage.kill(at);
         let machine = &mut self.stage.machines[at];
         machine.set(SYSTEM_ENABLE, &store.is_some().to_string());
@@ -213,7 +213,7 @@ impl Scenario {
         meanwhile(self)?;
         self.stage
             .world
-            .tell(format_args!("node {at} gets an old snapshot of its disk"));
+            .trace_line(format_args!("node {at} gets an old snapshot of its disk"));
         self.harmed.borrow_mut().insert(at);
         self.stage.machines[at].swap_disk(&self.stage.world, &snapshot);
         let allowed_exit_errors = std::mem::replace(&mut self.stage.machines[at].allowed_exit_errors, &["outdated copy"]);
@@ -247,7 +247,7 @@ impl Scenario {
     ) -> Option<()> {
         self.stage
             .world
-            .tell(format_args!("{TOPIC} gets {name}={value}"));
+            .trace_line(format_args!("{TOPIC} gets {name}={value}"));
         let client = self.spawn(move |load| async move {
             while admin::set_config_of(&load, Some(TOPIC), name, value).await != Some(0) {
                 think(200).await;

@@ -48,7 +48,7 @@ impl Scenario {
         for at in state.replicas.iter().map(|node| node.0 as usize) {
             self.stage
                 .world
-                .tell(format_args!("node {at} loses {DIRECTORY}"));
+                .trace_line(format_args!("node {at} loses {DIRECTORY}"));
             self.stage.kill(at);
             let host = self.stage.machines[at].host;
             self.stage.world.with_files(host, |mut files| {

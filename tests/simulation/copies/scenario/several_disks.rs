@@ -88,7 +88,7 @@ impl Scenario {
             self.stage.machines[at].host,
             disk_moves::some_step(&mut self.stage.rng),
         );
-        self.stage.world.tell(format_args!(
+        self.stage.world.trace_line(format_args!(
             "node {at} moves {topic:?} to {target}, and crashes in {word}"
         ));
         self.stage.world.kill_in(host, word, after);
@@ -113,7 +113,7 @@ impl Scenario {
             return self.without_moves(Self::rolling_restart);
         };
         let kind = self.stage.rng.random_range(0..11);
-        self.stage.world.tell(format_args!(
+        self.stage.world.trace_line(format_args!(
             "disk strike {kind} at {} of node {at}",
             path.display()
         ));

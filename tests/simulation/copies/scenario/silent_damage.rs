@@ -71,7 +71,7 @@ impl Scenario {
     fn damage_disk(&mut self, at: usize, damage: Damage) {
         let (stage, partition) = (&mut self.stage, self.load.partition(Topic::Kept));
         let (world, host, rng) = (&stage.world, stage.machines[at].host, &mut stage.rng);
-        world.tell(format_args!("silent damage at node {at}: {damage:?}"));
+        world.trace_line(format_args!("silent damage at node {at}: {damage:?}"));
         stage.counts.disk_faults += 1;
         match damage {
             Damage::LastBatch => {

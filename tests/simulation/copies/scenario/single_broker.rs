@@ -4,7 +4,7 @@
 use rand::RngExt;
 
 use super::{DISK_ERRORS, HARMLESS_FAULT_KIND_COUNT, Scenario};
-use crate::{faults, struck};
+use crate::{faults, killed_steps};
 
 /// The position of the only machine.
 const BROKER: usize = 0;
@@ -43,7 +43,7 @@ impl Scenario {
                 self.crash_after_kill()?;
             }
             4..6 => {
-                let word = [".txnindex", struck::some_word(&mut self.stage.rng)];
+                let word = [".txnindex", killed_steps::some_word(&mut self.stage.rng)];
                 let word = word[self.stage.rng.random_range(0..2)];
                 let operation_count = self.stage.rng.random_range(0..60);
                 self.stage.world.kill_in(host, word, operation_count);

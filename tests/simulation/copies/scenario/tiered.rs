@@ -176,7 +176,7 @@ impl Scenario {
             _ => {}
         }
         self.stage.counts.tiering.store_faults += 1;
-        self.stage.world.tell(format_args!("{faults:?}"));
+        self.stage.world.trace_line(format_args!("{faults:?}"));
         self.stage.store.as_ref()?.set_faults(faults);
         Some(faults.hang_share > 0.0)
     }

@@ -61,7 +61,7 @@ impl Scenario {
                 self.stage.counts.tiering.unclean_resets += 1;
                 up.log = stored.to_vec();
             }
-            self.stage.world.tell(format_args!(
+            self.stage.world.trace_line(format_args!(
                 "node {} is elected uncleanly: the store ends at {stored_count}, and the log must end at {}",
                 up.node,
                 up.log.len()

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use corelog_base::record::records::RecordReader;
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::executor::sleep;
 use corelog_io::random::up_to;
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::incremental_alter_configs_request::{
@@ -253,7 +253,7 @@ impl Member {
             .iter()
             .map(|(delivery, kind)| (delivery.offset, *kind))
             .collect();
-        tell(format_args!(
+        trace_line(format_args!(
             "{:?} member {} on {}: {sent:?} -> {codes:?} {acquired:?}",
             group.id, self.number, connection.broker
         ));
@@ -305,7 +305,7 @@ impl Member {
                 header.crc_fits(batch) && !header.attributes.is_control(),
                 "a damaged batch or a marker is delivered"
             );
-            let mut records = RecordReader::new(batch, InflateBounds::holding(1 << 20))
+            let mut records = RecordReader::new(batch, DecompressionLimits::holding(1 << 20))
                 .expect("a batch has records");
             while let Some(record) = records.next_record().expect("a record is whole") {
                 let offset = record.offset.0;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use corelog_base::record::records::RecordReader;
-use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::random::up_to;
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -88,7 +88,7 @@ impl Reader {
         }
         let (from, broker) = (self.position, connection.broker);
         self.connection = Some(connection);
-        tell(format_args!(
+        trace_line(format_args!(
             "{:?} is read from {from} on {broker}: stable to {} of {}, aborted {:?}",
             self.log,
             answer.last_stable_offset,
@@ -113,7 +113,7 @@ impl Reader {
                 aborted_producers.insert(id);
             }
             if header.attributes.is_transactional() {
-                let mut records = RecordReader::new(batch, InflateBounds::holding(1 << 20))
+                let mut records = RecordReader::new(batch, DecompressionLimits::holding(1 << 20))
                     .expect("a batch has records");
                 while let Some(record) = records.next_record().expect("a record is whole") {
                     let offset = record.offset.0;

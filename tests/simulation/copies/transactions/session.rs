@@ -9,7 +9,7 @@ use corelog_base::record::header::Attributes;
 use corelog_base::record::{Codec, RecordBatchHeader};
 use corelog_io::clock::Clock;
 use corelog_io::random::up_to;
-use corelog_io::simulation::tell;
+use corelog_io::simulation::trace_line;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -444,7 +444,7 @@ impl Session {
 
     fn trace(&self, event: &str) {
         let (id, (producer_id, epoch)) = (self.id.as_str(), self.producer);
-        tell(format_args!(
+        trace_line(format_args!(
             "{id} ({producer_id}/{epoch}, {:?}) {:?} {event}",
             self.flow, self.transaction
         ));

@@ -4,7 +4,7 @@
 use std::sync::{LazyLock, RwLock};
 use std::time::Duration;
 
-use corelog_client::connection::{self, ClientOptions, Sent, ServedVersions};
+use corelog_client::connection::{self, ClientOptions, Sent, SupportedVersions};
 use corelog_client::security::Security;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
@@ -78,7 +78,7 @@ impl Connection {
         self.0.address()
     }
 
-    pub fn versions(&self) -> &ServedVersions {
+    pub fn versions(&self) -> &SupportedVersions {
         self.0.versions()
     }
 

@@ -281,7 +281,7 @@ fn without_a_lease_a_leadership_transfer_holds_no_batches() {
             .replica_mut()
             .leader_mut()
             .unwrap()
-            .begin_hand_over(Some(FOLLOWER), now);
+            .begin_leadership_transfer(Some(FOLLOWER), now);
         let held = shard.produce(&partition, 10);
         executor::spawn_local(shard.parts.review.clone().run()).detach();
         assert!(matches!(held.await, Err(PartitionError::NotLeader)));

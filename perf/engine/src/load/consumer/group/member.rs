@@ -7,8 +7,8 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use super::assignor::Share;
-use super::attendance::{ActiveMember, Commits, End, refusal};
-use super::desk::MemberPositions;
+use super::active_member::{ActiveMember, Commits, End, refusal};
+use super::member_positions::MemberPositions;
 use super::protocol::Membership;
 use super::rotation::Rotation;
 use super::{ReceivedOffsets, MemberPlan, Seen, Shared};

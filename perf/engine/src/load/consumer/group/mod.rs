@@ -5,9 +5,9 @@
 //! heartbeats, and one reader thread per leader of its partitions.
 
 mod assignor;
-mod attendance;
-mod desk;
-mod handed;
+mod active_member;
+mod member_positions;
+mod received_offsets;
 mod member;
 mod protocol;
 mod rotation;
@@ -15,7 +15,7 @@ mod rotation;
 mod tests;
 
 pub use assignor::Assignor;
-pub use handed::{Consumption, ReceivedOffsets};
+pub use received_offsets::{Consumption, ReceivedOffsets};
 pub use member::MemberResult;
 pub use protocol::GroupProtocol;
 

@@ -7,7 +7,7 @@ use corelog_base::record::header::RecordBatchHeader;
 use corelog_io::chunk::OpenChunk;
 
 /// One or more consecutive, complete batches with valid checksums. They come from one segment of the leader, and go into one segment.
-pub struct CopiedRun {
+pub struct ReplicatedRun {
     pub headers: Vec<RecordBatchHeader>,
     /// The first bytes, which the append copies: all of a small run, or the part of a large run that fills the log's last page.
     pub head: Bytes,
@@ -17,7 +17,7 @@ pub struct CopiedRun {
     pub makes_way: bool,
 }
 
-impl CopiedRun {
+impl ReplicatedRun {
     pub fn extent(&self) -> Extent {
         let all = self
             .headers

@@ -5,12 +5,12 @@ use std::io::Write;
 
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::{
-    CHECK_STEP_BYTES, INFLATE_BUFFER_BYTES, INFLATE_READ_WORK_BYTES, INFLATED_BATCH_BYTES_MAX,
+    CHECK_STEP_BYTES, DECOMPRESS_BUFFER_BYTES, DECOMPRESS_READ_WORK_BYTES, DECOMPRESSED_BATCH_BYTES_MAX,
 };
 use corelog_base::record::encode::BatchBuilder;
-use corelog_base::record::inflater::InflateError;
+use corelog_base::record::decompressor::DecompressError;
 use corelog_base::record::{
-    Codec, InflateBounds, InvalidBatch, RecordValidation, Validation, ValidationRules, validate,
+    Codec, DecompressionLimits, InvalidBatch, RecordValidation, Validation, ValidationRules, validate,
 };
 
 use crate::compressed_batches::{
@@ -25,10 +25,10 @@ const BY_HEADER: ValidationRules = ValidationRules {
 #[test]
 fn a_record_that_decompresses_beyond_the_limit_is_too_large() {
     // One record that alone exceeds the limit for a decompressed batch.
-    let value = vec![0; INFLATED_BATCH_BYTES_MAX];
+    let value = vec![0; DECOMPRESSED_BATCH_BYTES_MAX];
     let plain = record(&[&[0, 0, 0, 1], &varint(value.len()), &value, &[0]]);
     let too_large = InvalidBatch::InflatesTooLarge {
-        inflated_bytes_max: INFLATED_BATCH_BYTES_MAX,
+        inflated_bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
     let bare_snappy = snap::raw::Encoder::new().compress_vec(&plain).unwrap();
     for (codec, bytes) in [
@@ -46,7 +46,7 @@ fn a_record_that_decompresses_beyond_the_limit_is_too_large() {
 /// Only the filled part of the window takes memory, so a small batch needs little memory even at a high compression level.
 #[test]
 fn a_batch_that_needs_too_much_memory_to_decompress_is_refused_and_smaller_batches_pass() {
-    let bounds = InflateBounds::holding(1 << 20);
+    let bounds = DecompressionLimits::holding(1 << 20);
     let check = |batch: &[u8]| {
         let mut validation = Validation::begin(batch, RULES, bounds, NOW)?;
         loop {
@@ -108,14 +108,14 @@ fn incremental_validation_does_bounded_work_per_step() {
         builder.push(TimestampMs(1_000), Some(b"key"), Some(&value), &[]);
     }
     let plain = builder.build();
-    let inflated_bytes = plain.len() - RECORDS;
+    let decompressed_bytes = plain.len() - RECORDS;
     for codec in CODECS {
         let batch = compressed(codec, 2_000, &plain[RECORDS..]);
         let step_bytes = 50_000;
         let (valid, step_count) = in_steps(&batch, RULES, step_bytes);
         assert_eq!(valid, validate(&batch, &RULES, NOW));
         // A step ends at the first full buffer after `step_bytes`.
-        let least_count = inflated_bytes / (step_bytes + INFLATE_BUFFER_BYTES);
+        let least_count = decompressed_bytes / (step_bytes + DECOMPRESS_BUFFER_BYTES);
         assert!(step_count >= least_count, "{codec:?}: {step_count} steps");
     }
     let (valid, step_count) = in_steps(&plain, RULES, 50_000);
@@ -164,7 +164,7 @@ fn a_batch_of_many_empty_parts_is_corrupt() {
         assert!(few.is_ok(), "{codec:?}: {few:?}");
         let many = refused(&with_empty(50_000));
         assert!(
-            matches!(many, InvalidBatch::Inflate(InflateError::Corrupt { .. })),
+            matches!(many, InvalidBatch::Inflate(DecompressError::Corrupt { .. })),
             "{codec:?}: {many:?}"
         );
     }
@@ -212,7 +212,7 @@ fn with_empty_blocks(codec: Codec, pieces: &[&[u8]], empty_count: usize) -> Vec<
 fn assert_corrupt(codec: Codec, record_count: i32, stream: &[u8]) {
     let refused = refused(&batch_of(codec, record_count, stream));
     assert!(
-        matches!(refused, InvalidBatch::Inflate(InflateError::Corrupt { .. })),
+        matches!(refused, InvalidBatch::Inflate(DecompressError::Corrupt { .. })),
         "{codec:?}: {refused:?}"
     );
 }
@@ -297,7 +297,7 @@ fn a_batch_in_many_small_parts_is_corrupt() {
             let larger = batch_of(
                 codec,
                 count as i32,
-                &in_parts(&plain, INFLATE_READ_WORK_BYTES),
+                &in_parts(&plain, DECOMPRESS_READ_WORK_BYTES),
             );
             let valid = validate(&larger, &RULES, NOW);
             assert!(valid.is_ok(), "{codec:?}: {valid:?}");

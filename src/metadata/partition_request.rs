@@ -6,18 +6,18 @@ use super::partition::{Candidate, LogEnd, Loss, Partition};
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Petition {
+pub struct PartitionRequest {
     pub partition: TopicPartition,
     /// The requesting broker, followed by its broker epoch and the leader epoch that it knows. A request with a stale epoch is ignored.
     pub from: NodeId,
     pub broker_epoch: BrokerEpoch,
     pub leader_epoch: LeaderEpoch,
     /// The requested change.
-    pub wish: Wish,
+    pub wish: RequestedChange,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum RequestedChange {
     /// From the leader: shrink or expand the ISR.
     ChangeIsr(IsrChange),
     /// From the leader: raise the log start offset. Records below it are deleted.
@@ -59,7 +59,7 @@ pub struct IsrChange {
     pub min_in_sync_count: usize,
 }
 
-impl Petition {
+impl PartitionRequest {
     /// Returns the partition with the request applied. `None` if the request is stale or not allowed.
     pub fn grant(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {
         let nodes = nodes.for_partition(self.partition);
@@ -73,7 +73,7 @@ impl Petition {
             .filter(|it| it.epoch == self.broker_epoch && before.replicas.contains(&from))?;
         if broker.is_fenced {
             // A fenced broker may only report a loss found by its recovery. The loss holds in any leader epoch.
-            let Wish::Withdraw(loss) = self.wish else {
+            let RequestedChange::Withdraw(loss) = self.wish else {
                 return None;
             };
             return before.counts_on(from, loss).then(|| {
@@ -90,19 +90,19 @@ impl Petition {
         let (is_vacant, is_waiting) = (before.leader.is_none(), before.has_unverified_leader());
         let leads = before.leader == Some(from) && !is_waiting;
         Some(match self.wish {
-            Wish::ChangeIsr(ref change)
+            RequestedChange::ChangeIsr(ref change)
                 if leads && change.partition_epoch == before.partition_epoch =>
             {
                 before.changed(|it| change.apply(it, nodes))
             }
-            Wish::RaiseStart(to) if leads => before.with_log_start(to, nodes.level())?,
-            Wish::RaiseCompactedEnd(to) if leads => before.with_compacted_end(to, nodes.level())?,
-            Wish::HandOver(to) if leads => before
+            RequestedChange::RaiseStart(to) if leads => before.with_log_start(to, nodes.level())?,
+            RequestedChange::RaiseCompactedEnd(to) if leads => before.with_compacted_end(to, nodes.level())?,
+            RequestedChange::HandOver(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
-            Wish::DeclineSuccessor if leads && before.successor.is_some() => {
+            RequestedChange::DeclineSuccessor if leads && before.successor.is_some() => {
                 before.changed(|it| it.successor = None)
             }
-            Wish::CompleteReassignment {
+            RequestedChange::CompleteReassignment {
                 partition_epoch,
                 min_in_sync_count,
             } if leads
@@ -111,27 +111,27 @@ impl Petition {
             {
                 before.changed(|it| it.complete_reassignment(nodes))
             }
-            Wish::Stand(end) if is_vacant || is_waiting => before.changed(|it| {
+            RequestedChange::Stand(end) if is_vacant || is_waiting => before.changed(|it| {
                 it.candidates.retain(|it| it.node != from);
                 it.candidates.push(Candidate { node: from, end });
                 it.elect(nodes, |_| 0);
             }),
-            Wish::ElectUnclean if is_vacant => {
+            RequestedChange::ElectUnclean if is_vacant => {
                 // A new replica that has copied nothing would discard the whole partition. Only an operator may elect it.
                 let is_new_and_empty = |node| {
                     !before.original_replicas().contains(&node)
                         && before
-                            .told_end(node)
+                            .reported_log_end(node)
                             .is_none_or(|end| end.offset == Offset::ZERO)
                 };
                 let after = before.after_unclean_election(nodes);
                 after.filter(|after| !after.leader.is_some_and(is_new_and_empty))?
             }
-            Wish::ElectUnclean if before.leader == Some(from) => before.after_ending_wait(nodes)?,
-            Wish::Withdraw(loss) if before.can_do_without(from, nodes) => {
+            RequestedChange::ElectUnclean if before.leader == Some(from) => before.after_ending_wait(nodes)?,
+            RequestedChange::Withdraw(loss) if before.can_do_without(from, nodes) => {
                 before.after_withdrawal(from, loss, nodes)
             }
-            Wish::Forfeit if before.counts_on(from, Loss::Everything) => {
+            RequestedChange::Forfeit if before.counts_on(from, Loss::Everything) => {
                 before.after_withdrawal(from, Loss::Everything, nodes)
             }
             _ => return None,
@@ -163,8 +163,8 @@ mod tests {
 
     const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    fn partition_request(from: i32, state: &Partition, wish: Wish) -> Petition {
-        Petition {
+    fn partition_request(from: i32, state: &Partition, wish: RequestedChange) -> PartitionRequest {
+        PartitionRequest {
             partition: TopicPartition {
                 topic: TopicId::ZERO,
                 partition: PartitionIndex(0),
@@ -176,12 +176,12 @@ mod tests {
         }
     }
 
-    fn after(from: i32, state: &Partition, wish: Wish) -> Option<Partition> {
+    fn after(from: i32, state: &Partition, wish: RequestedChange) -> Option<Partition> {
         partition_request(from, state, wish).grant(state, &Nodes::example())
     }
 
-    fn change(state: &Partition, joining: &[(NodeId, BrokerEpoch)], leaving: &[NodeId]) -> Wish {
-        Wish::ChangeIsr(IsrChange {
+    fn change(state: &Partition, joining: &[(NodeId, BrokerEpoch)], leaving: &[NodeId]) -> RequestedChange {
+        RequestedChange::ChangeIsr(IsrChange {
             partition_epoch: state.partition_epoch,
             joining: joining.to_vec(),
             leaving: leaving.to_vec(),
@@ -197,15 +197,15 @@ mod tests {
         assert_eq!((&next.isr[..], next.elr.len()), (&ALL[..2], 0));
         assert_eq!(sound.grant(&next, &Nodes::example()), None);
         for void in [
-            Petition {
+            PartitionRequest {
                 from: ALL[1],
                 ..sound.clone()
             },
-            Petition {
+            PartitionRequest {
                 broker_epoch: BrokerEpoch(0),
                 ..sound.clone()
             },
-            Petition {
+            PartitionRequest {
                 leader_epoch: LeaderEpoch(7),
                 ..sound
             },
@@ -240,7 +240,7 @@ mod tests {
             state = after(
                 node,
                 &state,
-                Wish::Stand(LogEnd {
+                RequestedChange::Stand(LogEnd {
                     epoch: LeaderEpoch(epoch),
                     offset: Offset(offset),
                 }),
@@ -255,23 +255,23 @@ mod tests {
         let state = after(
             1,
             &Partition::new(ALL[..2].into()),
-            Wish::Withdraw(Loss::Everything),
+            RequestedChange::Withdraw(Loss::Everything),
         )
         .unwrap();
         assert_eq!(
             (state.leader, state.counts_on(ALL[0], Loss::Everything)),
             (Some(ALL[1]), false)
         );
-        assert_eq!(after(2, &state, Wish::Withdraw(Loss::Everything)), None);
+        assert_eq!(after(2, &state, RequestedChange::Withdraw(Loss::Everything)), None);
     }
 
     #[test]
     fn a_replica_that_lost_its_log_leaves_the_isr_and_does_not_block_an_election() {
         let mut state = Partition::new(ALL.into());
         state.isr.truncate(1);
-        let vacant = after(1, &state, Wish::Forfeit).unwrap();
+        let vacant = after(1, &state, RequestedChange::Forfeit).unwrap();
         assert!(vacant.leader.is_none() && vacant.leader_epoch > state.leader_epoch);
-        assert_eq!(after(1, &vacant, Wish::Forfeit), None);
+        assert_eq!(after(1, &vacant, RequestedChange::Forfeit), None);
 
         let state = Partition {
             last_known: ALL[1..].into(),
@@ -281,10 +281,10 @@ mod tests {
             epoch: LeaderEpoch::FIRST,
             offset: Offset(5),
         };
-        let state = after(2, &state, Wish::Stand(end)).unwrap();
+        let state = after(2, &state, RequestedChange::Stand(end)).unwrap();
         assert_eq!(state.leader, None);
         assert_eq!(
-            after(3, &state, Wish::Forfeit).unwrap().leader,
+            after(3, &state, RequestedChange::Forfeit).unwrap().leader,
             Some(ALL[1])
         );
     }
@@ -300,7 +300,7 @@ mod tests {
                     epoch: LeaderEpoch::UNKNOWN,
                     offset: Offset(offset),
                 };
-                partition_request(node, &state, Wish::Stand(end))
+                partition_request(node, &state, RequestedChange::Stand(end))
                     .grant(&state, nodes)
                     .unwrap()
             };
@@ -325,11 +325,11 @@ mod tests {
                 epoch: LeaderEpoch::FIRST,
                 offset: Offset(offset),
             };
-            state = after(node, &state, Wish::Stand(end)).unwrap();
+            state = after(node, &state, RequestedChange::Stand(end)).unwrap();
             assert_eq!(state.leader, None);
         }
         assert_eq!(
-            after(3, &state, Wish::ElectUnclean).unwrap().leader,
+            after(3, &state, RequestedChange::ElectUnclean).unwrap().leader,
             Some(ALL[1])
         );
     }

@@ -38,7 +38,7 @@ pub struct ConsumerApp {
 
 impl ConsumerApp {
     pub fn new(owners: &Rc<Owners>, group: &'static str, client: usize) -> Self {
-        let life = Self {
+        let app = Self {
             owners: owners.clone(),
             group,
             client,
@@ -48,8 +48,8 @@ impl ConsumerApp {
             ends: owners.clock.monotonic() + Duration::from_millis(up_to(12_000)),
             coordinator: None,
         };
-        life.claim();
-        life
+        app.claim();
+        app
     }
 
     pub fn group_id(&self) -> GroupId {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
-use super::foreign::foreign_lane;
+use super::foreign::foreign_queue;
 use super::inbox::{Inbox, Receiving};
 use super::outbox::{TargetQueue, Outbox, Sending};
 #[cfg(feature = "simulation")]
@@ -16,7 +16,7 @@ pub const MESH_QUEUE_BATCHES_MAX: usize = 64;
 pub(super) type Waiting = Arc<AtomicUsize>;
 
 /// One member's ends of its queues, before `join` connects them on the member's executor.
-pub struct MeshSeat<T: Send> {
+pub struct PendingMeshEnd<T: Send> {
     member: usize,
     /// Indexed by the target member. This member's own entry is `None`.
     senders: Vec<Option<(Sending<T>, Waiting)>>,
@@ -30,14 +30,14 @@ fn queue<T: Send>() -> (Sending<T>, Receiving<T>) {
         let queue = SimulatedQueue::new(MESH_QUEUE_BATCHES_MAX);
         return (Sending::Simulated(queue.clone()), Receiving::Simulated(queue));
     }
-    let (sender, receiver) = foreign_lane(MESH_QUEUE_BATCHES_MAX);
+    let (sender, receiver) = foreign_queue(MESH_QUEUE_BATCHES_MAX);
     (Sending::Real(sender), Receiving::Real(receiver))
 }
 
 /// Creates all queues of a mesh of `member_count` executors. Returns the ends of each member, in member order.
-pub fn seats<T: Send>(member_count: usize) -> Vec<MeshSeat<T>> {
+pub fn pending_ends<T: Send>(member_count: usize) -> Vec<PendingMeshEnd<T>> {
     let mut ends: Vec<_> = (0..member_count)
-        .map(|member| MeshSeat {
+        .map(|member| PendingMeshEnd {
             member,
             senders: Vec::new(),
             receivers: Vec::new(),
@@ -69,7 +69,7 @@ pub struct MeshEnd<T: Send + 'static> {
     pub inboxes: Vec<Inbox<T>>,
 }
 
-impl<T: Send + 'static> MeshSeat<T> {
+impl<T: Send + 'static> PendingMeshEnd<T> {
     #[cfg(test)]
     pub(crate) fn member(&self) -> usize {
         self.member

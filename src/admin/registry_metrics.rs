@@ -9,7 +9,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use corelog_registry::{BackupMetrics, Figure, FigureKind, Registry};
+use corelog_registry::{BackupMetrics, MetricValue, MetricKind, Registry};
 
 pub(super) type BackupSlot = Arc<OnceLock<BackupMetrics>>;
 
@@ -26,22 +26,22 @@ impl fmt::Debug for RegistryCollector {
 
 impl Collector for RegistryCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let figures = match &self.registry {
-            Some(registry) => registry.figures(),
+        let metric_values = match &self.registry {
+            Some(registry) => registry.metric_values(),
             None => Vec::from_iter(self.backup.get().map(BackupMetrics::metric_value)),
         };
-        for Figure {
+        for MetricValue {
             name,
             help,
             kind,
             value,
-        } in figures
+        } in metric_values
         {
             let name = format!("corelog_schema_registry_{name}");
             match kind {
-                FigureKind::Counter => ConstCounter::new(value)
+                MetricKind::Counter => ConstCounter::new(value)
                     .encode(encoder.encode_descriptor(&name, help, None, MetricType::Counter)?)?,
-                FigureKind::Gauge => ConstGauge::new(value as i64)
+                MetricKind::Gauge => ConstGauge::new(value as i64)
                     .encode(encoder.encode_descriptor(&name, help, None, MetricType::Gauge)?)?,
             }
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::desk::MemberPositions;
+use super::member_positions::MemberPositions;
 use super::protocol::Membership;
 use super::rotation::Rotation;
 use super::{MemberPlan, Shared};

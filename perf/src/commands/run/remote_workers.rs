@@ -2,7 +2,7 @@
 
 use super::error::RunError;
 use crate::commands::worker::{ClockOffset, Ended, Link, LinkControl, WorkerError};
-use crate::load::crew::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder, LoadResult};
+use crate::load::thread_group::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder, LoadResult};
 use crate::load::load_stage::LoadStage;
 use crate::load::record::ProducerNumber;
 use crate::probe::clock::Clock;

@@ -6,12 +6,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::Run;
-use super::course::StepHistory;
-use super::crews::{ThreadGroupResult, PreparedLoad, LoadControl};
+use super::step_history::StepHistory;
+use super::remote_workers::{ThreadGroupResult, PreparedLoad, LoadControl};
 use super::meter::Meter;
 use super::seconds::SampleMerger;
 use crate::commands::worker::WorkerError;
-use crate::load::crew::LoadEvent;
+use crate::load::thread_group::LoadEvent;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::output::progress::Extent;

@@ -1,20 +1,20 @@
 //! Limits the decompressed size of a batch and the memory that decompression may use.
 
-use crate::model::limits::INFLATED_BATCH_BYTES_MAX;
+use crate::model::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
 /// The limits for decompressing one batch. A decoder keeps as much output as the codec's window covers, so a batch that decompresses to at
 /// most `window_bytes_max` is never rejected for its window size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InflateBounds {
+pub struct DecompressionLimits {
     /// The limit on the decompressed size of all records in the batch.
     pub inflated_bytes_max: usize,
     /// The limit on the output that a decoder keeps in memory. It also limits a record that is held in memory as a whole.
     pub window_bytes_max: usize,
 }
 
-impl InflateBounds {
+impl DecompressionLimits {
     /// The largest allowed batch, entirely in memory. This suits tools, which read one batch at a time.
-    pub const WIDEST: Self = Self::up_to(INFLATED_BATCH_BYTES_MAX);
+    pub const WIDEST: Self = Self::up_to(DECOMPRESSED_BATCH_BYTES_MAX);
 
     /// Limits both the decompressed size and the window to the same number of bytes.
     pub const fn up_to(inflated_bytes_max: usize) -> Self {
@@ -27,7 +27,7 @@ impl InflateBounds {
     /// Allows the largest decompressed size, but limits the decoder's window to `window_bytes_max`.
     pub fn holding(window_bytes_max: usize) -> Self {
         Self {
-            window_bytes_max: window_bytes_max.min(INFLATED_BATCH_BYTES_MAX),
+            window_bytes_max: window_bytes_max.min(DECOMPRESSED_BATCH_BYTES_MAX),
             ..Self::WIDEST
         }
     }

@@ -15,13 +15,13 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::DRAIN_MS;
-use corelog_controller::{ClusterView, ControllerCommand, ControllerError, Life, ScramChange};
+use corelog_controller::{ClusterView, ControllerCommand, ControllerError, LifecycleState, ScramChange};
 use corelog_io::answer::{Answer, AnswerSender, answer};
 use corelog_io::executor;
 use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Acl, Loss, MetadataImage, Partition, Petition, Registration, SecurityRecord, Wish,
+    Acl, Loss, MetadataImage, Partition, PartitionRequest, Registration, SecurityRecord, RequestedChange,
 };
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
@@ -32,7 +32,7 @@ use super::StopError;
 use super::controller_executor::ControllerExecutor;
 use super::initial_users;
 use super::metadata_publisher::MetadataPublisher;
-use super::shard_lanes::ShardQueues;
+use super::shard_queues::ShardQueues;
 
 /// How long a stopping broker waits to be fenced, and then for the leaders to continue without it. A leader with too few replicas never does.
 const FENCING_AWAITED: Duration = Duration::from_secs(2);
@@ -137,7 +137,7 @@ impl NodeLifecycle {
             if result.is_ok() && shards.log_dirs.mark_stopped().await.is_ok() {
                 // A failure is safe: without the mark, the next registration only fails to report that this shutdown was clean.
                 let _unmarked = controller
-                    .unless_failed(mark(controller, Life::Stopped))
+                    .unless_failed(mark(controller, LifecycleState::Stopped))
                     .await;
             }
         }
@@ -173,9 +173,9 @@ async fn join(
                 mark(
                     controller,
                     if has_replicated_partitions {
-                        Life::Recovering
+                        LifecycleState::Recovering
                     } else {
-                        Life::Running { boot_id }
+                        LifecycleState::Running { boot_id }
                     },
                 )
                 .await;
@@ -206,7 +206,7 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     shards.log_dirs.clear_stale_marks();
     // If this fails, a shard repeats it. Until then, another start would only withdraw the replicas once more.
     let _repeated_later = shards.log_dirs.save().await;
-    mark(controller, Life::Running { boot_id }).await;
+    mark(controller, LifecycleState::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
         shards.image.clone(),
         shards.queues.clone(),
@@ -263,12 +263,12 @@ async fn withdraw(
             let state = image
                 .partition(partition)
                 .filter(|it| it.is_replicated() && it.counts_on(from, loss))?;
-            Some(Petition {
+            Some(PartitionRequest {
                 partition,
                 from,
                 broker_epoch: image.nodes().broker(from)?.epoch,
                 leader_epoch: state.leader_epoch,
-                wish: Wish::Withdraw(loss),
+                wish: RequestedChange::Withdraw(loss),
             })
         };
         let petitions: Vec<_> = doubtful.iter().filter_map(withdrawal).collect();
@@ -317,7 +317,7 @@ async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &B
             view.image
                 .topics()
                 .flat_map(|it| &it.partitions)
-                .all(|it| it.leader.is_none() || !it.is_electable(view.node))
+                .all(|it| it.leader.is_none() || !it.is_eligible(view.node))
         };
         let _late = executor::timeout(RELEASE_AWAITED, until(is_released)).await;
         let released = controller.until(|state, now| {
@@ -351,9 +351,9 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
 }
 
 /// Records `life` in the metadata log. Completes when that state is synced, or the sync has failed.
-async fn mark(controller: &ControllerExecutor, life: Life) {
-    controller.update(|it, _| it.set_life(life));
-    controller.until(|it, _| it.is_life_settled()).await;
+async fn mark(controller: &ControllerExecutor, life: LifecycleState) {
+    controller.update(|it, _| it.set_lifecycle_state(life));
+    controller.until(|it, _| it.is_lifecycle_state_settled()).await;
 }
 
 /// Stops the shards, which first stop serving clients and then flush their logs. Completes when the logs are synced.

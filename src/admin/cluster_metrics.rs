@@ -9,7 +9,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use corelog_controller::{ClusterView, ClusterWatch, HealingState};
-use corelog_metadata::{BrokerFault, Member, Seat};
+use corelog_metadata::{BrokerFault, Member, QuorumRole};
 
 /// A metric's name, its help text, and the function that reads its value.
 type MetricDefinition<Read> = (&'static str, &'static str, Read);
@@ -67,7 +67,7 @@ const OF_CLUSTER: &[MetricDefinition<OfCluster>] = &[
 
 const OF_NODES: &[MetricDefinition<OfNode>] = &[
     ("corelog_node_voter", "1 if the node is a voter", |_, it| {
-        Some((it.seat == Seat::Voter).into())
+        Some((it.seat == QuorumRole::Voter).into())
     }),
     (
         "corelog_node_image_version",

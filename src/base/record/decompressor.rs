@@ -2,15 +2,15 @@
 
 use std::io::{self, Read};
 
-use crate::model::limits::{INFLATE_BUFFER_BYTES, INFLATE_READ_WORK_BYTES};
+use crate::model::limits::{DECOMPRESS_BUFFER_BYTES, DECOMPRESS_READ_WORK_BYTES};
 
 use super::compression::Codec;
-use super::inflate_bounds::InflateBounds;
+use super::decompression_limits::DecompressionLimits;
 use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
 
-/// The most decoder reads that may return fewer than `INFLATE_READ_WORK_BYTES` although the buffer has room. Each `INFLATE_READ_WORK_BYTES`
+/// The most decoder reads that may return fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has room. Each `DECOMPRESS_READ_WORK_BYTES`
 /// of output allows one more. A batch beyond the limit gets CORRUPT_MESSAGE. No client produces such small parts, and opening them would
 /// cost thousands of times more than their content.
 const SHORT_READS_MAX: usize = 64;
@@ -23,7 +23,7 @@ const LZ4_READS_WITHOUT_OUTPUT_MAX: usize = 1_024;
 const WORK_PER_INPUT_BYTE: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InflateError {
+pub enum DecompressError {
     #[error("cannot decompress the {codec:?} data: {reason}")]
     Corrupt { codec: Codec, reason: String },
     #[error("the {codec:?} data decompresses to more than {inflated_bytes_max} bytes")]
@@ -42,7 +42,7 @@ pub enum InflateError {
 
 /// Decompresses the records of a batch incrementally. It holds only one buffer and the codec's window, and fails at its limits, so a
 /// small batch cannot exhaust the broker's memory.
-pub struct Inflater<'a> {
+pub struct Decompressor<'a> {
     codec: Codec,
     source: Source<'a>,
     /// `buffer[start..end]` is decompressed but not yet consumed.
@@ -50,10 +50,10 @@ pub struct Inflater<'a> {
     start: usize,
     end: usize,
     is_source_at_end: bool,
-    inflated_bytes: usize,
-    bounds: InflateBounds,
+    decompressed_bytes: usize,
+    bounds: DecompressionLimits,
     work_bytes: usize,
-    /// The number of reads that returned less than `INFLATE_READ_WORK_BYTES` although the buffer had room for more.
+    /// The number of reads that returned less than `DECOMPRESS_READ_WORK_BYTES` although the buffer had room for more.
     short_read_count: usize,
 }
 
@@ -103,13 +103,13 @@ enum SourceError {
     Snappy(SnappyError),
 }
 
-impl<'a> Inflater<'a> {
+impl<'a> Decompressor<'a> {
     pub fn new(
         codec: Codec,
         compressed: &'a [u8],
-        bounds: InflateBounds,
-    ) -> Result<Self, InflateError> {
-        let corrupt = |error: io::Error| InflateError::Corrupt {
+        bounds: DecompressionLimits,
+    ) -> Result<Self, DecompressError> {
+        let corrupt = |error: io::Error| DecompressError::Corrupt {
             codec,
             reason: error.to_string(),
         };
@@ -130,11 +130,11 @@ impl<'a> Inflater<'a> {
         Ok(Self {
             codec,
             source,
-            buffer: vec![0; INFLATE_BUFFER_BYTES].into_boxed_slice(),
+            buffer: vec![0; DECOMPRESS_BUFFER_BYTES].into_boxed_slice(),
             start: 0,
             end: 0,
             is_source_at_end: false,
-            inflated_bytes: 0,
+            decompressed_bytes: 0,
             bounds,
             work_bytes: 0,
             short_read_count: 0,
@@ -146,8 +146,8 @@ impl<'a> Inflater<'a> {
     }
 
     /// The decompressed size so far, consumed or not.
-    pub fn inflated_bytes(&self) -> usize {
-        self.inflated_bytes
+    pub fn decompressed_bytes(&self) -> usize {
+        self.decompressed_bytes
     }
 
     /// The work done so far, in decompressed bytes. Data in many small parts is charged more than its decompressed size.
@@ -158,7 +158,7 @@ impl<'a> Inflater<'a> {
     /// Returns the next bytes without consuming them: at least `wanted_bytes`, or fewer at the end of the data. `wanted_bytes` must not
     /// exceed the buffer size.
     #[inline]
-    pub fn peek(&mut self, wanted_bytes: usize) -> Result<&[u8], InflateError> {
+    pub fn peek(&mut self, wanted_bytes: usize) -> Result<&[u8], DecompressError> {
         if self.end - self.start < wanted_bytes {
             self.fill_buffer(wanted_bytes)?;
         }
@@ -176,16 +176,16 @@ impl<'a> Inflater<'a> {
     }
 
     /// Consumes and returns the next `len_bytes`, which must not exceed the buffer size.
-    pub fn take(&mut self, len_bytes: usize) -> Result<&[u8], InflateError> {
+    pub fn take(&mut self, len_bytes: usize) -> Result<&[u8], DecompressError> {
         if self.peek(len_bytes)?.len() < len_bytes {
-            return Err(InflateError::CutShort { codec: self.codec });
+            return Err(DecompressError::CutShort { codec: self.codec });
         }
         self.start += len_bytes;
         Ok(&self.buffer[self.start - len_bytes..self.start])
     }
 
     /// Whether all decompressed data was consumed. Bytes after the end of the compressed stream do not count.
-    pub fn is_at_end(&mut self) -> Result<bool, InflateError> {
+    pub fn is_at_end(&mut self) -> Result<bool, DecompressError> {
         self.peek(1).map(<[u8]>::is_empty)
     }
 
@@ -196,7 +196,7 @@ impl<'a> Inflater<'a> {
         out: &mut Vec<u8>,
         len_bytes: usize,
         work_bytes: usize,
-    ) -> Result<bool, InflateError> {
+    ) -> Result<bool, DecompressError> {
         let stop_at_bytes = self.work_bytes.saturating_add(work_bytes);
         while out.len() < len_bytes {
             if self.work_bytes >= stop_at_bytes {
@@ -204,7 +204,7 @@ impl<'a> Inflater<'a> {
             }
             let decompressed = self.peek(1)?;
             if decompressed.is_empty() {
-                return Err(InflateError::CutShort { codec: self.codec });
+                return Err(DecompressError::CutShort { codec: self.codec });
             }
             let taken_bytes = decompressed.len().min(len_bytes - out.len());
             out.extend_from_slice(&decompressed[..taken_bytes]);
@@ -214,7 +214,7 @@ impl<'a> Inflater<'a> {
     }
 
     /// Fails if `len_bytes` exceeds the limit for data that is held in memory at once.
-    pub fn check_held(&self, len_bytes: usize) -> Result<(), InflateError> {
+    pub fn check_held(&self, len_bytes: usize) -> Result<(), DecompressError> {
         if len_bytes > self.bounds.window_bytes_max {
             return Err(self.window_too_large());
         }
@@ -222,14 +222,14 @@ impl<'a> Inflater<'a> {
     }
 
     /// Returns the number of bytes after the compressed stream, or an error if the stream is incomplete. Call this after reading all data.
-    pub fn bytes_after_stream(self) -> Result<usize, InflateError> {
+    pub fn bytes_after_stream(self) -> Result<usize, DecompressError> {
         let rest = match self.source {
             Source::Plain(rest) => rest,
             Source::Gzip(members) => members.rest(),
             Source::Snappy(decoder) => decoder.rest(),
             Source::Lz4(decoder) => {
                 let (rest, complete) = decoder.finish();
-                complete.map_err(|_| InflateError::Corrupt {
+                complete.map_err(|_| DecompressError::Corrupt {
                     codec: self.codec,
                     reason: "the frame is incomplete".to_owned(),
                 })?;
@@ -241,7 +241,7 @@ impl<'a> Inflater<'a> {
     }
 
     #[cold]
-    fn fill_buffer(&mut self, wanted_bytes: usize) -> Result<(), InflateError> {
+    fn fill_buffer(&mut self, wanted_bytes: usize) -> Result<(), DecompressError> {
         assert!(wanted_bytes <= self.buffer.len(), "more than a buffer");
         self.buffer.copy_within(self.start..self.end, 0);
         (self.start, self.end) = (0, self.end - self.start);
@@ -256,22 +256,22 @@ impl<'a> Inflater<'a> {
             })?;
             self.is_source_at_end = read_bytes == 0;
             self.end += read_bytes;
-            self.inflated_bytes += read_bytes;
+            self.decompressed_bytes += read_bytes;
             let taken_bytes = self.source.take_consumed_bytes();
             self.work_bytes += read_bytes
-                .max(INFLATE_READ_WORK_BYTES)
+                .max(DECOMPRESS_READ_WORK_BYTES)
                 .max(WORK_PER_INPUT_BYTE * taken_bytes);
             self.short_read_count +=
-                usize::from(read_bytes < room_bytes.min(INFLATE_READ_WORK_BYTES));
+                usize::from(read_bytes < room_bytes.min(DECOMPRESS_READ_WORK_BYTES));
             let short_reads_max =
-                SHORT_READS_MAX + self.inflated_bytes / INFLATE_READ_WORK_BYTES;
+                SHORT_READS_MAX + self.decompressed_bytes / DECOMPRESS_READ_WORK_BYTES;
             if self.short_read_count > short_reads_max {
                 return Err(self.corrupt("the data is split into too many small blocks"));
             }
-            if self.inflated_bytes > self.bounds.inflated_bytes_max {
+            if self.decompressed_bytes > self.bounds.inflated_bytes_max {
                 return Err(self.too_large());
             }
-            if self.inflated_bytes > self.bounds.window_bytes_max
+            if self.decompressed_bytes > self.bounds.window_bytes_max
                 && self.source.window_bytes() > self.bounds.window_bytes_max
             {
                 return Err(self.window_too_large());
@@ -280,24 +280,32 @@ impl<'a> Inflater<'a> {
         Ok(())
     }
 
-    fn corrupt(&self, reason: impl ToString) -> InflateError {
-        InflateError::Corrupt {
+    fn corrupt(&self, reason: impl ToString) -> DecompressError {
+        DecompressError::Corrupt {
             codec: self.codec,
             reason: reason.to_string(),
         }
     }
 
-    fn too_large(&self) -> InflateError {
-        InflateError::TooLarge {
+    fn too_large(&self) -> DecompressError {
+        DecompressError::TooLarge {
             codec: self.codec,
             inflated_bytes_max: self.bounds.inflated_bytes_max,
         }
     }
 
-    fn window_too_large(&self) -> InflateError {
-        InflateError::WindowTooLarge {
+    fn window_too_large(&self) -> DecompressError {
+        DecompressError::WindowTooLarge {
             codec: self.codec,
             window_bytes_max: self.bounds.window_bytes_max,
         }
+    }
+}
+
+/// The names of 0.2.0.
+impl<'a> Decompressor<'a> {
+    #[doc(hidden)]
+    pub fn inflated_bytes(&self) -> usize {
+        self.decompressed_bytes()
     }
 }

@@ -8,23 +8,23 @@ use super::oneshot::{OneshotSender, oneshot};
 
 /// An async lock that is granted in the order of the requests.
 #[derive(Default)]
-pub struct Turns(Rc<Queue>);
+pub struct FifoLock(Rc<Queue>);
 
 #[derive(Default)]
 struct Queue {
     is_taken: Cell<bool>,
     is_closed: Cell<bool>,
     /// The waiting tasks, oldest first. A release sends the guard directly to the next task.
-    waiting: RefCell<VecDeque<OneshotSender<Turn>>>,
+    waiting: RefCell<VecDeque<OneshotSender<FifoLockGuard>>>,
 }
 
-/// The guard of a [`Turns`]. Dropping it releases the lock.
+/// The guard of a [`FifoLock`]. Dropping it releases the lock.
 #[must_use = "the lock is released when this guard is dropped"]
-pub struct Turn(Rc<Queue>);
+pub struct FifoLockGuard(Rc<Queue>);
 
-impl Turns {
+impl FifoLock {
     /// Acquires the lock after all tasks that requested it earlier. Returns `None` once the lock is closed.
-    pub async fn take(&self) -> Option<Turn> {
+    pub async fn take(&self) -> Option<FifoLockGuard> {
         if self.0.is_closed.get() {
             return None;
         }
@@ -32,14 +32,14 @@ impl Turns {
     }
 
     /// Acquires the lock without waiting, if it is free and not closed.
-    pub fn try_take(&self) -> Option<Turn> {
+    pub fn try_take(&self) -> Option<FifoLockGuard> {
         let is_free = !self.0.is_closed.get() && !self.0.is_taken.replace(true);
-        is_free.then(|| Turn(self.0.clone()))
+        is_free.then(|| FifoLockGuard(self.0.clone()))
     }
 
     /// Closes the lock: all waiting and future calls of `take` return `None`. The returned future acquires the lock one last time, after the
     /// current holder releases it. Panics if the lock is already closed.
-    pub fn close(&self) -> impl Future<Output = Turn> + use<'_> {
+    pub fn close(&self) -> impl Future<Output = FifoLockGuard> + use<'_> {
         assert!(
             !self.0.is_closed.replace(true),
             "the lock is closed only once"
@@ -50,9 +50,9 @@ impl Turns {
         async { self.wait().await.expect("the lock is not closed twice") }
     }
 
-    async fn wait(&self) -> Option<Turn> {
+    async fn wait(&self) -> Option<FifoLockGuard> {
         if !self.0.is_taken.replace(true) {
-            return Some(Turn(self.0.clone()));
+            return Some(FifoLockGuard(self.0.clone()));
         }
         let (next, guard) = oneshot();
         self.0.waiting.borrow_mut().push_back(next);
@@ -60,7 +60,7 @@ impl Turns {
     }
 }
 
-impl Drop for Turn {
+impl Drop for FifoLockGuard {
     fn drop(&mut self) {
         loop {
             let next = self.0.waiting.borrow_mut().pop_front();
@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn the_lock_is_granted_to_one_task_at_a_time_in_fifo_order() {
         block_on(async {
-            let lock = Rc::new(Turns::default());
+            let lock = Rc::new(FifoLock::default());
             let seen = Rc::new(RefCell::new(Vec::new()));
             let tasks: Vec<_> = (0..5)
                 .map(|number| {
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn a_cancelled_waiter_does_not_block_later_waiters() {
         block_on(async {
-            let lock = Rc::new(Turns::default());
+            let lock = Rc::new(FifoLock::default());
             let held = lock.try_take().expect("it is free");
             assert!(lock.try_take().is_none());
             assert!(timeout(A_MOMENT, lock.take()).await.is_err());
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_closed_lock_refuses_current_and_later_waiters() {
         block_on(async {
-            let lock = Rc::new(Turns::default());
+            let lock = Rc::new(FifoLock::default());
             let held = lock.try_take();
             let waits = lock.clone();
             let refused = spawn_local(async move { waits.take().await.is_none() });

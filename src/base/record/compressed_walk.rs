@@ -1,10 +1,10 @@
 //! Iterates over the records of a compressed batch without keeping them in memory. Keys and values are skipped as they are decompressed.
 
-use crate::model::limits::INFLATE_BUFFER_BYTES;
+use crate::model::limits::DECOMPRESS_BUFFER_BYTES;
 
 use super::compression::Codec;
-use super::inflate_bounds::InflateBounds;
-use super::inflater::{InflateError, Inflater};
+use super::decompression_limits::DecompressionLimits;
+use super::decompressor::{DecompressError, Decompressor};
 use super::invalid_batch::InvalidBatch;
 use super::record_checks::{RecordChecks, RecordFacts};
 use super::records::{RECORD_HEADER_BYTES_MIN, RecordBody, RecordProblem, check_header_count};
@@ -17,7 +17,7 @@ const RECORD_PREFIX_BYTES_MAX: usize =
 /// Decompresses and checks the records of a batch. A record that fits into the decompressor's buffer is parsed there. For a larger record,
 /// the walk reads the numeric fields and skips the rest. The walk can pause after any buffer.
 pub(super) struct CompressedWalk<'a> {
-    inflater: Inflater<'a>,
+    decompressor: Decompressor<'a>,
     /// The large record that the walk has partly read.
     large: Option<LargeRecord>,
 }
@@ -52,11 +52,11 @@ impl<'a> CompressedWalk<'a> {
     pub fn new(
         codec: Codec,
         compressed: &'a [u8],
-        bounds: InflateBounds,
+        bounds: DecompressionLimits,
     ) -> Result<Self, InvalidBatch> {
-        let inflater = Inflater::new(codec, compressed, bounds).map_err(refused)?;
+        let decompressor = Decompressor::new(codec, compressed, bounds).map_err(refused)?;
         Ok(Self {
-            inflater,
+            decompressor,
             large: None,
         })
     }
@@ -67,10 +67,10 @@ impl<'a> CompressedWalk<'a> {
         checks: &mut RecordChecks,
         work_bytes: usize,
     ) -> Result<Walked, InvalidBatch> {
-        let stop_at_bytes = self.inflater.work_bytes().saturating_add(work_bytes);
+        let stop_at_bytes = self.decompressor.work_bytes().saturating_add(work_bytes);
         loop {
             if let Some(large) = &mut self.large {
-                if large.pass(&mut self.inflater, checks)? {
+                if large.pass(&mut self.decompressor, checks)? {
                     checks.check(large.facts)?;
                     self.large = None;
                 }
@@ -79,7 +79,7 @@ impl<'a> CompressedWalk<'a> {
             } else {
                 self.next_record(checks)?;
             }
-            if self.inflater.work_bytes() >= stop_at_bytes {
+            if self.decompressor.work_bytes() >= stop_at_bytes {
                 return Ok(Walked::SoFar);
             }
         }
@@ -87,28 +87,28 @@ impl<'a> CompressedWalk<'a> {
 
     /// Call this after the last record. Rejects trailing data, which no consumer would see, and returns the decompressed size.
     pub fn finish(mut self, record_count: i32) -> Result<usize, InvalidBatch> {
-        if !self.inflater.is_at_end().map_err(refused)? {
+        if !self.decompressor.is_at_end().map_err(refused)? {
             return Err(InvalidBatch::RecordsBehindLast { record_count });
         }
-        let inflated_bytes = self.inflater.inflated_bytes();
-        match self.inflater.bytes_after_stream().map_err(refused)? {
-            0 => Ok(inflated_bytes),
+        let decompressed_bytes = self.decompressor.decompressed_bytes();
+        match self.decompressor.bytes_after_stream().map_err(refused)? {
+            0 => Ok(decompressed_bytes),
             behind_bytes => Err(InvalidBatch::BytesBehindStream { behind_bytes }),
         }
     }
 
     fn next_record(&mut self, checks: &mut RecordChecks) -> Result<(), InvalidBatch> {
-        let decompressed = self.inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
+        let decompressed = self.decompressor.peek(varint::I32_BYTES_MAX).map_err(refused)?;
         let mut rest = decompressed;
         let length = varint::read_i32(&mut rest).and_then(|length| usize::try_from(length).ok());
         let length = length.ok_or_else(|| checks.refused(RecordProblem::Length))?;
         let length_bytes = decompressed.len() - rest.len();
-        self.inflater.consume(length_bytes);
-        if length > INFLATE_BUFFER_BYTES {
-            self.large = Some(LargeRecord::begin(&mut self.inflater, length, checks)?);
+        self.decompressor.consume(length_bytes);
+        if length > DECOMPRESS_BUFFER_BYTES {
+            self.large = Some(LargeRecord::begin(&mut self.decompressor, length, checks)?);
             return Ok(());
         }
-        let decompressed = self.inflater.peek(length).map_err(refused)?;
+        let decompressed = self.decompressor.peek(length).map_err(refused)?;
         let body = decompressed.get(..length);
         let body = body.ok_or_else(|| checks.refused(RecordProblem::Length))?;
         let record = RecordBody::parse(body).map_err(|problem| checks.refused(problem))?;
@@ -117,19 +117,19 @@ impl<'a> CompressedWalk<'a> {
             offset_delta: record.offset_delta,
             has_key: record.key.is_some(),
         })?;
-        self.inflater.consume(length);
+        self.decompressor.consume(length);
         Ok(())
     }
 }
 
 impl LargeRecord {
     fn begin(
-        inflater: &mut Inflater<'_>,
+        decompressor: &mut Decompressor<'_>,
         length: usize,
         checks: &RecordChecks,
     ) -> Result<Self, InvalidBatch> {
         let problem = |problem| checks.refused(problem);
-        let prefix = inflater.peek(RECORD_PREFIX_BYTES_MAX).map_err(refused)?;
+        let prefix = decompressor.peek(RECORD_PREFIX_BYTES_MAX).map_err(refused)?;
         let (_attributes, mut rest) = prefix
             .split_first()
             .ok_or_else(|| problem(RecordProblem::Prefix))?;
@@ -139,7 +139,7 @@ impl LargeRecord {
             varint::read_i32(&mut rest).ok_or_else(|| problem(RecordProblem::Prefix))?;
         let key_length = varint::read_i32(&mut rest).ok_or_else(|| problem(RecordProblem::Key))?;
         let prefix_bytes = prefix.len() - rest.len();
-        inflater.consume(prefix_bytes);
+        decompressor.consume(prefix_bytes);
         let left_bytes = length - prefix_bytes;
         Ok(Self {
             facts: RecordFacts {
@@ -157,16 +157,16 @@ impl LargeRecord {
     /// Advances by at most one buffer. Returns true at the end of the record.
     fn pass(
         &mut self,
-        inflater: &mut Inflater<'_>,
+        decompressor: &mut Decompressor<'_>,
         checks: &RecordChecks,
     ) -> Result<bool, InvalidBatch> {
         if self.skipped_bytes > 0 {
-            let inflated_bytes = inflater.peek(1).map_err(refused)?.len();
-            if inflated_bytes == 0 {
+            let decompressed_bytes = decompressor.peek(1).map_err(refused)?.len();
+            if decompressed_bytes == 0 {
                 return Err(checks.refused(RecordProblem::Length));
             }
-            let bytes = inflated_bytes.min(self.skipped_bytes);
-            inflater.consume(bytes);
+            let bytes = decompressed_bytes.min(self.skipped_bytes);
+            decompressor.consume(bytes);
             self.skipped_bytes -= bytes;
             self.left_bytes -= bytes;
             return Ok(false);
@@ -174,7 +174,7 @@ impl LargeRecord {
         let (problem, next) = match self.next {
             Field::Value => (RecordProblem::Value, Field::HeaderCount),
             Field::HeaderCount => {
-                let count = self.read_i32(inflater)?;
+                let count = self.read_i32(decompressor)?;
                 let count = count.and_then(|count| usize::try_from(count).ok());
                 let left_count = count
                     .filter(|count| *count <= self.left_bytes / RECORD_HEADER_BYTES_MIN)
@@ -198,7 +198,7 @@ impl LargeRecord {
             }
         };
         let may_be_null = !matches!(self.next, Field::HeaderKey { .. });
-        let length = self.read_i32(inflater)?;
+        let length = self.read_i32(decompressor)?;
         let length = length.filter(|length| may_be_null || *length != NULL);
         self.skipped_bytes = length
             .and_then(|length| nullable(length, self.left_bytes))
@@ -208,13 +208,13 @@ impl LargeRecord {
     }
 
     /// Reads the next varint. Returns `None` if it is invalid or extends past the end of the record.
-    fn read_i32(&mut self, inflater: &mut Inflater<'_>) -> Result<Option<i32>, InvalidBatch> {
-        let decompressed = inflater.peek(varint::I32_BYTES_MAX).map_err(refused)?;
+    fn read_i32(&mut self, decompressor: &mut Decompressor<'_>) -> Result<Option<i32>, InvalidBatch> {
+        let decompressed = decompressor.peek(varint::I32_BYTES_MAX).map_err(refused)?;
         let number = &decompressed[..decompressed.len().min(self.left_bytes)];
         let mut rest = number;
         let value = varint::read_i32(&mut rest);
         let value_bytes = number.len() - rest.len();
-        inflater.consume(value_bytes);
+        decompressor.consume(value_bytes);
         self.left_bytes -= value_bytes;
         Ok(value)
     }
@@ -240,12 +240,12 @@ fn nullable(length: i32, left_bytes: usize) -> Option<usize> {
     }
 }
 
-pub(super) fn refused(error: InflateError) -> InvalidBatch {
+pub(super) fn refused(error: DecompressError) -> InvalidBatch {
     match error {
-        InflateError::TooLarge {
+        DecompressError::TooLarge {
             inflated_bytes_max, ..
         } => InvalidBatch::InflatesTooLarge { inflated_bytes_max },
-        InflateError::WindowTooLarge {
+        DecompressError::WindowTooLarge {
             window_bytes_max, ..
         } => InvalidBatch::InflatingTakesTooMuch { window_bytes_max },
         error => InvalidBatch::Inflate(error),

@@ -4,11 +4,11 @@
 //! The thread that calls [`ThreadGroup::work`] samples the counters, and each producer and consumer has its own thread.
 
 mod load_order;
-mod load_yield;
+mod load_result;
 mod sample;
 
 pub use load_order::{LoadOrder, ProducerOrder};
-pub use load_yield::{Consumed, Edges, GroupResult, LoadResult, TopicLedger};
+pub use load_result::{Consumed, Edges, GroupResult, LoadResult, TopicLedger};
 pub use sample::Sample;
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

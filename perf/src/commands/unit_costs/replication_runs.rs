@@ -2,13 +2,13 @@
 //! c_follow. To split that sum, one broker leads all partitions, first alone and then with two followers. Those brokers are busier than
 //! usual at that rate and so pay less per byte, which is why only the proportion is used.
 
-use super::copy_cost::ReplicaCost;
+use super::replica_cost::ReplicaCost;
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::quiet::Quiet;
 use super::report::ReplicationCosts;
-use super::stretch::{self, Shape, Measurement};
+use super::measurement::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::security;
@@ -173,7 +173,7 @@ impl<'a> ReplicationRuns<'a> {
     }
 
     fn run(&mut self, shape: &Shape) -> Result<Used, UnitCostsError> {
-        let (measurement, report) = stretch::run(&self.flags, shape, self.interrupt)?;
+        let (measurement, report) = measurement::run(&self.flags, shape, self.interrupt)?;
         self.measurements.push(measurement);
         Used::of(&report, self.brokers.len()).ok_or(UnitCostsError::NoCpu)
     }

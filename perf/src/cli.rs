@@ -202,7 +202,9 @@ mod tests {
         for flag in ["--replication-factor", "--replication", "--copies"] {
             let (run, size) = (parse(&["run", flag, "2"]), parse(&["size", flag, "2"]));
             assert!(matches!(run, Command::Run(run) if run.replication == Some(2)));
-            assert!(matches!(size, Command::Size(size) if size.demand.replication_factor == Some(2)));
+            assert!(
+                matches!(size, Command::Size(size) if size.demand.replication_factor == Some(2))
+            );
         }
         for flag in ["--reference", "--walkthrough"] {
             assert!(matches!(parse(&["size", flag]), Command::Size(size) if size.walkthrough));

@@ -9,7 +9,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use corelog_registry::{BackupMetrics, MetricValue, MetricKind, Registry};
+use corelog_registry::{BackupMetrics, MetricKind, MetricValue, Registry};
 
 pub(super) type BackupSlot = Arc<OnceLock<BackupMetrics>>;
 

@@ -12,8 +12,8 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::metrics_page::api_name;
 use corelog_base::metrics::{
-    ApiMetrics, Counter, Deletion, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardMetricValues,
-    Stage,
+    ApiMetrics, Counter, Deletion, Gauge, Latency, LatencyHistogram, MetricsRegistry,
+    ShardMetricValues, Stage,
 };
 
 /// The bucket bounds of every latency histogram: powers of two in nanoseconds, from 16 us to 69 s. The counts at these bounds are exact.

@@ -23,8 +23,8 @@ pub mod node;
 mod node_lifecycle;
 mod recovery;
 mod shard_executor;
-mod shard_queues;
 mod shard_limit;
+mod shard_queues;
 mod tls_stores;
 
 use std::net::SocketAddr;

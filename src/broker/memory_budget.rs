@@ -17,10 +17,10 @@ use std::path::PathBuf;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{
-    FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, DECOMPRESS_WINDOWS_PER_SHARD,
-    DECOMPRESSED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
-    REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, PREFAULT_BYTES_MAX,
-    PREFAULT_BYTES_MIN,
+    DECOMPRESS_WINDOWS_PER_SHARD, DECOMPRESSED_BATCH_BYTES_MAX, FETCH_SESSION_BYTES_PER_SHARD_MAX,
+    GROUP_BYTES_PER_PARTITION_MAX, PREFAULT_BYTES_MAX, PREFAULT_BYTES_MIN,
+    READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN, REPLY_BYTES_PER_SHARD_MAX,
+    REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
 };
 use corelog_io::memory_limit::MemoryLimit;
 use corelog_io::net::TLS_BYTES_PER_CONNECTION;
@@ -371,10 +371,7 @@ impl Requirements {
             of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
             of_process(
                 8 * MIB,
-                reserve_bytes.clamp(
-                    PREFAULT_BYTES_MIN as u64,
-                    PREFAULT_BYTES_MAX as u64,
-                ),
+                reserve_bytes.clamp(PREFAULT_BYTES_MIN as u64, PREFAULT_BYTES_MAX as u64),
             ),
             // Leave room for a larger buffer, because the config can be raised while the broker runs.
             of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
@@ -512,7 +509,10 @@ mod tests {
         );
         assert_eq!(budget.share.reply_bytes, REPLY_BYTES_PER_SHARD_MAX);
         assert_eq!(budget.touched_ahead_bytes, PREFAULT_BYTES_MAX);
-        assert_eq!(budget.share.inflate_window_bytes, DECOMPRESSED_BATCH_BYTES_MAX);
+        assert_eq!(
+            budget.share.inflate_window_bytes,
+            DECOMPRESSED_BATCH_BYTES_MAX
+        );
         assert_eq!(budget.connections, 8_000);
         assert!(sum(&budget) < 24 * GIB);
     }
@@ -564,7 +564,10 @@ mod tests {
             "{message}"
         );
         let needed = refused.needed_bytes.div_ceil(MIB);
-        assert!(message.contains(&format!("at least {needed} MiB")), "{message}");
+        assert!(
+            message.contains(&format!("at least {needed} MiB")),
+            "{message}"
+        );
         assert!(needed < 300, "a container of 300 MiB does for two shards");
         MemoryBudget::divide(limit(needed * MIB), demand(2)).unwrap();
     }
@@ -574,10 +577,16 @@ mod tests {
         let needed = MemoryBudget::divide(limit(0), demand(2)).unwrap_err();
         let least = MemoryBudget::divide(limit(needed.needed_bytes), demand(2)).unwrap();
         let window_bytes = least.share.inflate_window_bytes as u64;
-        assert!(window_bytes >= DECOMPRESSION_WINDOW_BYTES_MIN, "{window_bytes}");
+        assert!(
+            window_bytes >= DECOMPRESSION_WINDOW_BYTES_MIN,
+            "{window_bytes}"
+        );
         let small = MemoryBudget::divide(limit(600 * MIB), demand(2)).unwrap();
         let window_bytes = small.share.inflate_window_bytes;
-        assert!(window_bytes < DECOMPRESSED_BATCH_BYTES_MAX, "{window_bytes}");
+        assert!(
+            window_bytes < DECOMPRESSED_BATCH_BYTES_MAX,
+            "{window_bytes}"
+        );
         let parts = small.parts();
         let part = parts.iter().find(|(name, _)| *name == "inflating").unwrap();
         assert!(part.1 >= 2 * DECOMPRESS_WINDOWS_PER_SHARD as u64 * DECOMPRESSION_WINDOW_BYTES_MIN);
@@ -594,8 +603,14 @@ mod tests {
         let small = MemoryBudget::divide(limit(600 * MIB), asking).unwrap();
         assert!(sum(&small) <= 600 * MIB);
         let message = small.too_large_setting(&config).unwrap();
-        assert!(message.contains("log.tail.cache.bytes=2147483648"), "{message}");
-        assert!(message.contains(&small.tail_cache_bytes.to_string()), "{message}");
+        assert!(
+            message.contains("log.tail.cache.bytes=2147483648"),
+            "{message}"
+        );
+        assert!(
+            message.contains(&small.tail_cache_bytes.to_string()),
+            "{message}"
+        );
         let large = MemoryBudget::divide(limit(24 * GIB), asking).unwrap();
         assert_eq!(large.tail_cache_bytes as u64, 2 * GIB);
         assert_eq!(large.too_large_setting(&config), None);

@@ -192,8 +192,11 @@ impl JoiningNode {
             disk_probe::DiskProbe::of_home(&parts.config, parts.cluster.clone(), clock.clone());
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
-                futures_lite::future::or(lifecycle.run(&ControllerExecutor::start(inputs)), probe.run())
-                    .await;
+                futures_lite::future::or(
+                    lifecycle.run(&ControllerExecutor::start(inputs)),
+                    probe.run(),
+                )
+                .await;
                 // The shards send commands to this executor, so it runs until the process exits.
                 std::future::pending::<()>().await;
             })?;

@@ -15,13 +15,16 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::DRAIN_MS;
-use corelog_controller::{ClusterView, ControllerCommand, ControllerError, LifecycleState, ScramChange};
+use corelog_controller::{
+    ClusterView, ControllerCommand, ControllerError, LifecycleState, ScramChange,
+};
 use corelog_io::answer::{Answer, AnswerSender, answer};
 use corelog_io::executor;
 use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Acl, Loss, MetadataImage, Partition, PartitionRequest, Registration, SecurityRecord, RequestedChange,
+    Acl, Loss, MetadataImage, Partition, PartitionRequest, Registration, RequestedChange,
+    SecurityRecord,
 };
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
@@ -353,7 +356,9 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
 /// Records `life` in the metadata log. Completes when that state is synced, or the sync has failed.
 async fn mark(controller: &ControllerExecutor, life: LifecycleState) {
     controller.update(|it, _| it.set_lifecycle_state(life));
-    controller.until(|it, _| it.is_lifecycle_state_settled()).await;
+    controller
+        .until(|it, _| it.is_lifecycle_state_settled())
+        .await;
 }
 
 /// Stops the shards, which first stop serving clients and then flush their logs. Completes when the logs are synced.

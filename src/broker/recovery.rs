@@ -80,7 +80,8 @@ impl RecoveredAll {
             .map(RecoveredPartition::partition);
         let unopened = self.unopened.iter().map(|it| it.partition);
         let lost = self.lost.iter().map(|(it, _)| (*it, Loss::Everything));
-        may_have_lost_records.chain(unopened)
+        may_have_lost_records
+            .chain(unopened)
             .map(|it| (it, Loss::Something))
             .chain(lost)
             .collect()

@@ -159,6 +159,11 @@ impl ClusterArguments {
             .map_err(|error| SecurityFailure::from(error).at(""))?;
         let first = self.skipped_count % brokers.len();
         brokers.rotate_left(first);
-        Cluster::connect_secured(&brokers, options, security, Wait::new(self.timeout(), print_notice))
+        Cluster::connect_secured(
+            &brokers,
+            options,
+            security,
+            Wait::new(self.timeout(), print_notice),
+        )
     }
 }

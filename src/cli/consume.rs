@@ -24,8 +24,8 @@ use corelog_client::wait::Wait;
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
-use super::signals::on_first_signal;
 use super::print_notice;
+use super::signals::on_first_signal;
 use super::time::{parse_time, parse_timeout};
 use decoding::DecodeArguments;
 use end::Until;

@@ -390,7 +390,10 @@ mod tests {
     fn the_request_lists_partitions_in_the_given_order() {
         let fetch_order = [("a", 1), ("b", 0), ("b", 1), ("a", 0)]
             .map(|(topic, partition)| TopicPartition::new(topic, partition));
-        let positions = fetch_order.iter().map(|at| (at.clone(), Offset(7))).collect();
+        let positions = fetch_order
+            .iter()
+            .map(|at| (at.clone(), Offset(7)))
+            .collect();
         let partitions: Vec<&TopicPartition> = fetch_order.iter().collect();
         let request = request(&positions, &partitions, Duration::ZERO, PARTITION_BYTES);
         let asked = request.topics.iter().flat_map(|topic| {

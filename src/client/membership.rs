@@ -152,7 +152,10 @@ impl Membership {
         }
     }
 
-    fn standing(&mut self, answer: Result<(), ClientError>) -> Result<AssignmentStatus, ClientError> {
+    fn standing(
+        &mut self,
+        answer: Result<(), ClientError>,
+    ) -> Result<AssignmentStatus, ClientError> {
         match answer {
             Ok(()) => Ok(AssignmentStatus::Holds),
             Err(error) if self.member.must_rejoin_after(&error) => Ok(AssignmentStatus::MustRejoin),

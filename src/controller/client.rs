@@ -5,8 +5,8 @@ use std::rc::Rc;
 use crate::{ControllerCommand, Reply};
 use corelog_io::answer::answer;
 use corelog_io::executor;
-use corelog_io::mesh::ForeignSendError;
 use corelog_io::fifo_lock::FifoLock;
+use corelog_io::mesh::ForeignSendError;
 
 /// Enqueues a command for the controller's thread.
 type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>>;

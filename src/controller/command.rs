@@ -14,8 +14,8 @@ use corelog_base::model::{
 };
 use corelog_metadata::store_identity::StoreIdentity;
 use corelog_metadata::{
-    Acl, AclFilter, DirectoryId, LogDirReport, MetadataImage, PartitionRequest, QuotaEntity, Registration,
-    RemotePointer, RemoteRequest, Topic,
+    Acl, AclFilter, DirectoryId, LogDirReport, MetadataImage, PartitionRequest, QuotaEntity,
+    Registration, RemotePointer, RemoteRequest, Topic,
 };
 
 /// A callback that delivers a result to the requester, on any core.

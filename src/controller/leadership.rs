@@ -15,7 +15,9 @@ use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, Registration, QuorumRole};
+use corelog_metadata::{
+    BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, QuorumRole, Registration,
+};
 use corelog_peer::{HeartbeatAck, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
 /// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::contacts::PRESENCE;
     use corelog_base::model::BrokerEpoch;
-    use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, Registration, QuorumRole};
+    use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, QuorumRole, Registration};
     use corelog_peer::Heartbeat;
 
     const OLD: LevelSupport = LevelSupport::UNANNOUNCED;
@@ -137,10 +137,9 @@ mod tests {
     impl Cluster {
         fn running(levels: [LevelSupport; 3]) -> Self {
             let mut records = vec![NodeRecord::FeatureLevelFinalized(1)];
-            records.extend(
-                [1, 2, 3]
-                    .map(|node| NodeRecord::MemberSet(process(node, OLD).as_member(QuorumRole::Voter))),
-            );
+            records.extend([1, 2, 3].map(|node| {
+                NodeRecord::MemberSet(process(node, OLD).as_member(QuorumRole::Voter))
+            }));
             records.extend([1, 2].map(|node| {
                 NodeRecord::BrokerRegistered(Registration::example(NodeId(node), None))
             }));

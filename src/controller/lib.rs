@@ -55,8 +55,8 @@ pub use followed::{Followed, NotFollowed};
 pub use healing::{HealingState, HealingWatch};
 pub use lease::Grant;
 pub use log::{
-    DataDirectoryError, LifecycleState, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save, SaveFailure,
-    check_identity, evidence_of_use, write_meta_properties,
+    DataDirectoryError, LifecycleState, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save,
+    SaveFailure, check_identity, evidence_of_use, write_meta_properties,
 };
 #[cfg(any(test, feature = "testing"))]
 pub use plan::LonePlanner;

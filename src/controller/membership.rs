@@ -24,8 +24,8 @@ use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
 use corelog_peer::{
-    HeartbeatAck, Heartbeat, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage,
-    Refusal,
+    Heartbeat, HeartbeatAck, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal,
+    RaftMessage, Refusal,
 };
 
 /// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
@@ -246,7 +246,10 @@ impl Membership {
             return Err(ControllerError::OlderCopyOfOnlyVoter);
         }
         if !self.has_outdated_directory {
-            (self.has_outdated_directory, self.quorum.state_mut().directory) = (true, DirectoryId::random());
+            (
+                self.has_outdated_directory,
+                self.quorum.state_mut().directory,
+            ) = (true, DirectoryId::random());
         }
         Ok(())
     }
@@ -274,7 +277,10 @@ impl Membership {
         if self.suspended_until.is_none() {
             tracing::error!(%error, "cannot store a metadata change");
         }
-        self.suspended_until = Some(self.suspended_until.map_or(now, |_| now + SUSPEND_AFTER_FAILURE));
+        self.suspended_until = Some(
+            self.suspended_until
+                .map_or(now, |_| now + SUSPEND_AFTER_FAILURE),
+        );
         self.quorum = Quorum::new(
             &saved,
             self.basis.image.clone(),

@@ -88,7 +88,12 @@ impl Requests {
 
     /// Queues partition changes ahead of all commands that have not started, because producers wait for them. The requests of all shards
     /// are merged into one change.
-    fn push_partition_requests(&mut self, mut more: Vec<PartitionRequest>, also: Reply<()>, now: Monotonic) {
+    fn push_partition_requests(
+        &mut self,
+        mut more: Vec<PartitionRequest>,
+        also: Reply<()>,
+        now: Monotonic,
+    ) {
         let place = usize::from(!matches!(self.step, Step::New));
         if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
             self.queue.get_mut(place)
@@ -155,7 +160,9 @@ impl Requests {
         loop {
             let (command, since) = self.queue.front()?;
             // A sole voter waits only for its own disk, so its commands do not time out.
-            if now.since(self.progressed_at.max(*since)) >= COMMAND_TIMEOUT && !quorum.is_only_voter() {
+            if now.since(self.progressed_at.max(*since)) >= COMMAND_TIMEOUT
+                && !quorum.is_only_voter()
+            {
                 self.conclude(basis, Err(NotStored::Unconfirmed), now);
                 continue;
             }

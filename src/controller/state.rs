@@ -21,7 +21,7 @@ use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::model::BrokerEpoch;
 use corelog_io::clock::Monotonic;
 use corelog_io::random;
-use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, QuorumRole};
+use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, QuorumRole, Registration};
 use corelog_peer::{
     Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
 };

@@ -47,7 +47,8 @@ pub mod configs {
 /// A connection to one broker. It negotiates API versions once, then sends and receives size-prefixed frames.
 pub mod connection {
     pub use corelog_client::connection::{
-        ClientOptions, Connection, NonblockingConnection, Sent, SupportedVersions as ServedVersions, Traffic, frame_size,
+        ClientOptions, Connection, NonblockingConnection, Sent,
+        SupportedVersions as ServedVersions, Traffic, frame_size,
     };
 }
 
@@ -118,7 +119,9 @@ pub mod log_dirs {
 
 /// Consumer group membership with the classic protocol and the range assignor: join, receive an assignment, heartbeat, commit, leave.
 pub mod membership {
-    pub use corelog_client::membership::{Membership, REBALANCE_TIMEOUT, AssignmentStatus as Standing};
+    pub use corelog_client::membership::{
+        AssignmentStatus as Standing, Membership, REBALANCE_TIMEOUT,
+    };
 }
 
 /// Requests cluster metadata: brokers, topics and partition leaders.
@@ -179,7 +182,9 @@ pub mod reassignments {
 
 /// Lists the APIs that the client supports, with the version range and response schema of each.
 pub mod response_shapes {
-    pub use corelog_client::response_shapes::{SUPPORTED_APIS as SPOKEN, SupportedApi as SpokenApi, supported_api as spoken};
+    pub use corelog_client::response_shapes::{
+        SUPPORTED_APIS as SPOKEN, SupportedApi as SpokenApi, supported_api as spoken,
+    };
 }
 
 /// How a client secures its connections: TLS, a SASL login, or both, configured by Kafka's client properties.

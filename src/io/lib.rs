@@ -37,7 +37,7 @@ pub mod tls;
 pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
 pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};
 pub use memory::{chunk, page_allocator, page_toucher, recv};
-pub use sync::{answer, event, oneshot, slots, fifo_lock};
+pub use sync::{answer, event, fifo_lock, oneshot, semaphore};
 #[doc(hidden)]
 pub use test_hooks::fault_point;
 pub use test_hooks::{exercise, planted, reached};

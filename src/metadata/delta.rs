@@ -42,7 +42,10 @@ impl MetadataDelta {
 
 impl TopicChange {
     /// The partitions whose replica on `node` is new, each with its topic. A replica that was removed and added again is new.
-    pub fn new_replicas(&self, node: NodeId) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
+    pub fn new_replicas(
+        &self,
+        node: NodeId,
+    ) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
         replicas_only_in(self.after.as_ref(), self.before.as_deref(), node)
     }
 

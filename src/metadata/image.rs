@@ -11,7 +11,7 @@ use super::group_configs::GroupConfigs;
 use super::level::ClusterLevel;
 use super::nodes::{NodeRecord, Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
-use super::record::{AssignmentRecord, ReplicationRecord, MetadataRecord, PartitionRecord};
+use super::record::{AssignmentRecord, MetadataRecord, PartitionRecord, ReplicationRecord};
 use super::remote::{RemoteRecord, RemoteTable};
 use super::replica_counts::ReplicaCounts;
 use super::scram_credentials::ScramCredentials;

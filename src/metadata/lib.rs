@@ -23,8 +23,8 @@ mod log_dirs;
 mod member;
 mod nodes;
 mod partition;
-mod partitions;
 mod partition_request;
+mod partitions;
 #[doc(hidden)]
 pub mod placement;
 pub mod quota;
@@ -58,12 +58,12 @@ pub use log_dirs::{LogDirReport, ReportedLogDir};
 pub use member::{DirectoryId, Member, QuorumRole};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};
-pub use partitions::Partitions;
 pub use partition_request::{IsrChange, PartitionRequest, RequestedChange};
+pub use partitions::Partitions;
 pub use reassignment::AssignmentHistory;
 pub use record::{
-    AssignmentRecord, ReplicationRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION,
-    RecordError, decode_records, encode_records, layout_version_of,
+    AssignmentRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError,
+    ReplicationRecord, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
 #[doc(hidden)]

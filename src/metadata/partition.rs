@@ -257,7 +257,8 @@ impl Partition {
             let leader = self.last_known[0];
             self.set_verified(leader, false);
             self.set_leader(Some(leader));
-        } else if is_time && let Some(leader) = self.longest_log(|it| self.last_known.contains(&it)) {
+        } else if is_time && let Some(leader) = self.longest_log(|it| self.last_known.contains(&it))
+        {
             self.elect_with_remaining_log(leader);
         } else if is_time && self.was_never_written(nodes) {
             self.elect_with_remaining_log(self.replicas[0]);
@@ -283,7 +284,9 @@ impl Partition {
     }
 
     fn elect_with_remaining_log(&mut self, leader: NodeId) {
-        let end = self.reported_log_end(leader).map_or(Offset::ZERO, |it| it.offset);
+        let end = self
+            .reported_log_end(leader)
+            .map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
         self.set_verified(leader, true);
         self.bounds.limit_compacted_end(end);

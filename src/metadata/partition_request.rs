@@ -96,7 +96,9 @@ impl PartitionRequest {
                 before.changed(|it| change.apply(it, nodes))
             }
             RequestedChange::RaiseStart(to) if leads => before.with_log_start(to, nodes.level())?,
-            RequestedChange::RaiseCompactedEnd(to) if leads => before.with_compacted_end(to, nodes.level())?,
+            RequestedChange::RaiseCompactedEnd(to) if leads => {
+                before.with_compacted_end(to, nodes.level())?
+            }
             RequestedChange::HandOver(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
             RequestedChange::DeclineSuccessor if leads && before.successor.is_some() => {
@@ -127,7 +129,9 @@ impl PartitionRequest {
                 let after = before.after_unclean_election(nodes);
                 after.filter(|after| !after.leader.is_some_and(is_new_and_empty))?
             }
-            RequestedChange::ElectUnclean if before.leader == Some(from) => before.after_ending_wait(nodes)?,
+            RequestedChange::ElectUnclean if before.leader == Some(from) => {
+                before.after_ending_wait(nodes)?
+            }
             RequestedChange::Withdraw(loss) if before.can_do_without(from, nodes) => {
                 before.after_withdrawal(from, loss, nodes)
             }
@@ -180,7 +184,11 @@ mod tests {
         partition_request(from, state, wish).grant(state, &Nodes::example())
     }
 
-    fn change(state: &Partition, joining: &[(NodeId, BrokerEpoch)], leaving: &[NodeId]) -> RequestedChange {
+    fn change(
+        state: &Partition,
+        joining: &[(NodeId, BrokerEpoch)],
+        leaving: &[NodeId],
+    ) -> RequestedChange {
         RequestedChange::ChangeIsr(IsrChange {
             partition_epoch: state.partition_epoch,
             joining: joining.to_vec(),
@@ -262,7 +270,10 @@ mod tests {
             (state.leader, state.counts_on(ALL[0], Loss::Everything)),
             (Some(ALL[1]), false)
         );
-        assert_eq!(after(2, &state, RequestedChange::Withdraw(Loss::Everything)), None);
+        assert_eq!(
+            after(2, &state, RequestedChange::Withdraw(Loss::Everything)),
+            None
+        );
     }
 
     #[test]
@@ -315,8 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn after_all_in_sync_disks_are_lost_an_unclean_election_picks_the_longest_log()
-    {
+    fn after_all_in_sync_disks_are_lost_an_unclean_election_picks_the_longest_log() {
         let mut state = Partition::new(ALL.into());
         state.isr.truncate(1);
         state.drop_out(ALL[0], Loss::Everything);
@@ -329,7 +339,9 @@ mod tests {
             assert_eq!(state.leader, None);
         }
         assert_eq!(
-            after(3, &state, RequestedChange::ElectUnclean).unwrap().leader,
+            after(3, &state, RequestedChange::ElectUnclean)
+                .unwrap()
+                .leader,
             Some(ALL[1])
         );
     }

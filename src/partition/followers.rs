@@ -385,7 +385,11 @@ impl Followers {
 
     /// Records `id` as the follower's latest subscription, and returns the follower. `None` if a later subscription has been seen, or if
     /// `node` is not a follower.
-    fn follower_for_subscription(&mut self, node: NodeId, id: SubscriptionId) -> Option<&mut FollowerProgress> {
+    fn follower_for_subscription(
+        &mut self,
+        node: NodeId,
+        id: SubscriptionId,
+    ) -> Option<&mut FollowerProgress> {
         let it = self
             .all
             .iter_mut()

@@ -115,7 +115,8 @@ impl<A> Leader<A> {
 
     /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
     pub fn begin_leadership_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
-        self.leadership_transfer.get_or_insert(LeadershipTransfer { to, since: now });
+        self.leadership_transfer
+            .get_or_insert(LeadershipTransfer { to, since: now });
     }
 
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
@@ -126,8 +127,9 @@ impl<A> Leader<A> {
 
     /// Whether new batches wait for the successor.
     pub fn holds_batches(&self) -> bool {
-        self.leadership_transfer
-            .is_some_and(|leadership_transfer| leadership_transfer.to.is_none() || !self.is_transfer_paused)
+        self.leadership_transfer.is_some_and(|leadership_transfer| {
+            leadership_transfer.to.is_none() || !self.is_transfer_paused
+        })
     }
 
     pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {

@@ -14,9 +14,9 @@ use corelog_base::model::{
 };
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
-use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::{Admission, Ahead, Extent, Log};
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
 mod invariants;
@@ -358,7 +358,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
     /// Returns the waiting fetches that now have enough bytes.
     #[must_use]
-    pub fn on_leader_high_watermark(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
+    pub fn on_leader_high_watermark(
+        &mut self,
+        subscription: u64,
+        high_watermark: Offset,
+    ) -> Vec<W> {
         let Role::Follower(follower) = &mut self.role else {
             return Vec::new();
         };

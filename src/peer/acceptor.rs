@@ -155,7 +155,8 @@ impl Acceptor {
                 from,
             }) => {
                 let queue = self.shards.borrow().get(usize::from(shard)).cloned();
-                if let Some((queue, place)) = queue.zip(self.shard_streams.take(self.streams_max())) {
+                if let Some((queue, place)) = queue.zip(self.shard_streams.take(self.streams_max()))
+                {
                     self.connections.borrow_mut().remove(&number);
                     if let Ok(socket) = reader.release(writer) {
                         // If the shard's queue is full, the connection is closed and the peer reconnects.

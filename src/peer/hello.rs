@@ -15,7 +15,7 @@ use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_io::archive;
 use corelog_metadata::{
-    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, QuorumRole,
+    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, QuorumRole, Registration,
 };
 
 /// The longest host name (RFC 1035).

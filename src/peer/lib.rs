@@ -33,8 +33,8 @@ pub use flow::{Flow, Inflow, Outflow, UntilEnd};
 pub use hello::{Hello, Identity, Target, Verdict};
 pub use local::{PeerEvent, Sender};
 pub use message::{
-    Entry, HeartbeatAck, Heartbeat, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage, Proposal,
-    RaftKind, RaftMessage, Snapshot,
+    Entry, Heartbeat, HeartbeatAck, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage,
+    Proposal, RaftKind, RaftMessage, Snapshot,
 };
 pub use network::PeerNetwork;
 pub use refusal::{Refusal, RefusalCounts};

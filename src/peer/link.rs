@@ -19,8 +19,8 @@ use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, read_frame, write_frame};
 use corelog_base::config::HostPort;
 use corelog_io::event::Signal;
 use corelog_io::executor::{sleep, timeout};
-use corelog_io::net::{self, Connection, Reader, Writer};
 use corelog_io::fifo_lock::FifoLock;
+use corelog_io::net::{self, Connection, Reader, Writer};
 use corelog_io::{archive, blocking};
 
 /// While this many bytes are queued for a peer, further messages to it are dropped.

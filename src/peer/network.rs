@@ -15,9 +15,9 @@ use super::transport::PeerTransport;
 use corelog_base::config::HostPort;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
+use corelog_io::fifo_lock::FifoLock;
 use corelog_io::mesh::ForeignSender;
 use corelog_io::net::BoundListener;
-use corelog_io::fifo_lock::FifoLock;
 
 /// A link that has been unused for this long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);

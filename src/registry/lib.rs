@@ -21,7 +21,7 @@ pub use backup::{
 };
 pub use client::{CallError, Client, Method, path_segment};
 pub use error::ApiError;
-pub use metrics::{BackupMetrics, MetricValue, MetricKind};
+pub use metrics::{BackupMetrics, MetricKind, MetricValue};
 pub use reader::{Described, Reader};
 pub use registry::Registry;
 pub use rest::{RegistryError, RegistryServer};

@@ -73,8 +73,7 @@ mod tests {
 
     /// Each connection has received one buffer of small requests, all addressed to a busy shard.
     #[test]
-    fn buffered_requests_are_admitted_one_by_one_and_a_mesh_queue_never_exceeds_its_limit()
-     {
+    fn buffered_requests_are_admitted_one_by_one_and_a_mesh_queue_never_exceeds_its_limit() {
         const CONNECTIONS: usize = 300;
         const FRAMES: usize = 1000;
         let is_busy = Arc::new(AtomicBool::new(true));

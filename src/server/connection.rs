@@ -14,7 +14,7 @@ use crate::in_flight::Unfinished;
 use crate::login::Login;
 use crate::pace::Pace;
 use crate::response_order::{Completed, Dispatched, ResponseOrder};
-use crate::roster::{Entry, ConnectionActivity, Sending};
+use crate::roster::{ConnectionActivity, Entry, Sending};
 use corelog_api::admin_context::AdminContext;
 use corelog_api::context::ApiContext;
 use corelog_api::dispatch;
@@ -149,10 +149,14 @@ async fn receive(
     loop {
         // A connection that a client quota has muted reads nothing, so it holds no request memory.
         let unmuted = context.throttle.unmuted(&context.shard, &context.principal);
-        presence.pause_request_timeout(context.shard.clock(), unmuted).await;
+        presence
+            .pause_request_timeout(context.shard.clock(), unmuted)
+            .await;
         let wanted_bytes = receiver.wanted_bytes();
         let ready = admission.ready_to_receive(router, &mut unfinished, wanted_bytes);
-        presence.pause_request_timeout(context.shard.clock(), ready).await;
+        presence
+            .pause_request_timeout(context.shard.clock(), ready)
+            .await;
         pace.before_receive(receiver.missing_bytes());
         let frames = match receiver.receive(&mut reader).await? {
             Received::Part => {
@@ -203,7 +207,9 @@ async fn receive(
                 }
                 admission.ready_to_dispatch(router, size).await;
             };
-            presence.pause_request_timeout(context.shard.clock(), ready).await;
+            presence
+                .pause_request_timeout(context.shard.clock(), ready)
+                .await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
             // The quota never refuses a small fetch, so charging its long poll would only block larger requests.
             if size != ReplySize::OfGrant || frame.len() > RECV_BUF_BYTES_MIN {
@@ -249,7 +255,9 @@ async fn receive(
             }
             if dispatched.is_exclusive {
                 let drained = order.drained();
-                presence.pause_request_timeout(context.shard.clock(), drained).await;
+                presence
+                    .pause_request_timeout(context.shard.clock(), drained)
+                    .await;
             }
             // One buffer can hold thousands of small requests, so yield to the other connections.
             executor::yield_if_needed().await;

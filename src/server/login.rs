@@ -15,7 +15,7 @@ use crate::pending_logins::{PendingLogins, SMALL_FRAME_BYTES_MAX};
 use corelog_api::context::ApiContext;
 use corelog_api::dispatch::{self, Dispatch};
 use corelog_api::reply::{Reply, RequestId};
-use corelog_api::sasl_session::{ListenerLogin, LoginError, Session, LoginStep};
+use corelog_api::sasl_session::{ListenerLogin, LoginError, LoginStep, Session};
 use corelog_base::model::Principal;
 use corelog_base::protocol::frame::{self, SIZE_PREFIX_BYTES};
 use corelog_base::protocol::request::{Request, RequestError};
@@ -49,7 +49,8 @@ impl Login {
         let pending = self.pending.clone();
         let place = pending.enter(closer);
         let limit = self.session.settings().login_timeout;
-        let outcome = executor::timeout(limit, self.exchange_messages(context, reader, writer)).await;
+        let outcome =
+            executor::timeout(limit, self.exchange_messages(context, reader, writer)).await;
         let outcome = match outcome {
             _ if place.is_evicted() => Err(LoginError::Evicted),
             Err(_elapsed) => Err(LoginError::TimedOut),

@@ -38,7 +38,11 @@ impl ConnectionActivity {
     }
 
     /// Awaits a delay that the broker causes, such as a quota. The delay does not count towards the timeout of a partly received request.
-    pub async fn pause_request_timeout<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
+    pub async fn pause_request_timeout<T>(
+        &self,
+        clock: &Clock,
+        wait: impl Future<Output = T>,
+    ) -> T {
         let mut wait = pin!(wait);
         if let Some(result) = future::poll_once(wait.as_mut()).await {
             return result;
@@ -315,8 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_reads_nothing_is_closed_after_the_idle_time_but_a_slow_reader_is_not()
-     {
+    fn a_client_that_reads_nothing_is_closed_after_the_idle_time_but_a_slow_reader_is_not() {
         block_on(async {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();

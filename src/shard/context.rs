@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::partition_queue::PartitionQueue;
 use crate::follower_reads::FollowerReads;
 use crate::lease::ShardLease;
 use crate::log_dirs::LogDirs;
 use crate::lost_objects::LostObjects;
 use crate::memory_share::{CacheLoans, MemoryShare};
+use crate::partition_queue::PartitionQueue;
 use crate::pinned_buffers::PinnedBuffers;
 use crate::retention_clock::{ClockStep, RetentionClock};
 use crate::router::Router;
@@ -231,7 +231,8 @@ impl ShardContext {
 
     /// The bounds that a broker with one shard would have. `None` if they are no larger than this shard's.
     pub(super) fn large_decompression_limits(&self) -> Option<DecompressionLimits> {
-        let bounds = DecompressionLimits::holding(self.of_all_shards(self.memory.inflate_window_bytes));
+        let bounds =
+            DecompressionLimits::holding(self.of_all_shards(self.memory.inflate_window_bytes));
         (bounds != self.decompression_limits()).then_some(bounds)
     }
 

@@ -12,7 +12,6 @@
 //!
 //! A borrow of a partition's replica is never held across an await.
 
-mod partition_queue;
 pub mod call;
 pub mod command;
 pub mod context;
@@ -20,7 +19,6 @@ mod continuing_producers;
 mod coordinators;
 mod follower_reads;
 mod groups;
-mod growth_budget;
 mod hosted;
 mod housekeeping;
 mod lease;
@@ -29,6 +27,7 @@ pub mod log_dirs;
 pub mod long_poll;
 mod lost_objects;
 pub mod memory_share;
+mod partition_queue;
 mod parts;
 mod pinned_buffers;
 mod read;

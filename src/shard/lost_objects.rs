@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
-use corelog_io::slots::{Slot, Slots};
+use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, PageEntry, SegmentEntry};
 
@@ -37,7 +37,7 @@ impl Derived {
 
 /// Runs one rebuild at a time, so that the readers, the uploader and the sweep share a result.
 pub struct RebuildQueue {
-    slot: Slots,
+    slot: Semaphore,
     latest: RefCell<Option<Rebuilt>>,
 }
 
@@ -48,8 +48,8 @@ struct Rebuilt {
 }
 
 impl RebuildQueue {
-    pub async fn enter(&self) -> Slot {
-        self.slot.take().await
+    pub async fn enter(&self) -> Permit {
+        self.slot.acquire(1).await
     }
 
     pub fn shared<T: Clone + 'static>(
@@ -82,7 +82,7 @@ impl Default for LostObjects {
     fn default() -> Self {
         Self {
             rebuilds: std::array::from_fn(|_| RebuildQueue {
-                slot: Slots::new(1),
+                slot: Semaphore::new(1),
                 latest: RefCell::default(),
             }),
             unrepaired: RefCell::default(),

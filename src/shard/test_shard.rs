@@ -120,7 +120,11 @@ impl TestShard {
         let recovered: Vec<_> = recovered.map(|(id, _)| id).collect();
         let setup = ShardSetup {
             ring: None,
-            router: Router::new(ShardId(0), 1, mesh::pending_ends(1).remove(0).join().await.outbox),
+            router: Router::new(
+                ShardId(0),
+                1,
+                mesh::pending_ends(1).remove(0).join().await.outbox,
+            ),
             controller: ControllerClient::new(|_| Ok(())),
             cluster: ClusterWatch::default(),
             clock: Clock::system(),

@@ -550,7 +550,13 @@ fn truncation_removes_a_whole_cleaned_segment_and_later_records_are_dirty() {
     use super::cleaner::checkpoint as cleaned;
     let dir = partition_directory();
     cleaned::write(dir.path(), Offset(60)).unwrap();
-    truncate_to(dir.path(), Offset(50), ProducerState::default(), TRUNCATION_RULES).unwrap();
+    truncate_to(
+        dir.path(),
+        Offset(50),
+        ProducerState::default(),
+        TRUNCATION_RULES,
+    )
+    .unwrap();
     let recovered = recover(dir.path(), partition(), &RULES).unwrap();
     assert_eq!(recovered.log_end_offset, Offset(30));
     assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(30))));

@@ -11,7 +11,6 @@ pub mod cache;
 pub mod caching_mark;
 pub mod checkpoint;
 pub mod cleaner;
-pub mod replicated_run;
 pub mod directory;
 #[cfg(test)]
 mod fault_sweep;
@@ -27,6 +26,7 @@ pub mod marks;
 pub mod producers;
 pub mod reading;
 pub mod recovery;
+pub mod replicated_run;
 pub mod retention;
 mod search;
 pub mod segment;

@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use crate::write_back::WriteBack;
 use corelog_io::event::Event;
+use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_io::reached::Reached;
-use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendPriority {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use corelog_io::blocking;
-use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
+use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 
 pub struct Directory {
     path: Arc<Path>,

@@ -28,7 +28,7 @@ use corelog_base::config::{DiskRates, RemoteRates, ThrottleSide};
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
 use corelog_io::reached::Reached;
-use corelog_io::slots::{Slot, Slots};
+use corelog_io::semaphore::{Permit, Semaphore};
 
 /// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
@@ -79,7 +79,7 @@ pub struct DiskScheduler {
     rates: Cell<DiskRates>,
     remote_rates: Cell<RemoteRates>,
     write_back_bytes: Cell<usize>,
-    catch_up_writes: Slots,
+    catch_up_writes: Semaphore,
     move_rate: Cell<f64>,
     load: Rc<ShardLoad>,
     sync_interval: RefCell<SyncInterval>,
@@ -100,7 +100,7 @@ impl DiskScheduler {
             rates: Cell::new(rates),
             remote_rates: Cell::new(remote_rates),
             write_back_bytes: Cell::new(0),
-            catch_up_writes: Slots::new(CATCH_UP_WRITES_MAX),
+            catch_up_writes: Semaphore::new(CATCH_UP_WRITES_MAX),
             move_rate: Cell::new(f64::MAX),
             load: Rc::default(),
             sync_interval: RefCell::new(SyncInterval::new()),
@@ -211,8 +211,8 @@ impl DiskScheduler {
     }
 
     /// Completes when a catch-up write that yields to clients may start. The write holds the slot until it completes.
-    pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Slot {
-        let slot = self.catch_up_writes.take().await;
+    pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Permit {
+        let slot = self.catch_up_writes.acquire(1).await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
         slot
     }

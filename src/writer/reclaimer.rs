@@ -20,8 +20,8 @@ use crate::syncer::Syncer;
 use crate::write_back::WriteBack;
 use corelog_base::model::Offset;
 use corelog_io::executor;
-use corelog_io::planted::Planted;
 use corelog_io::fifo_lock::FifoLock;
+use corelog_io::planted::Planted;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 

@@ -87,7 +87,10 @@ fn a_recreated_topic_never_adopts_the_leftover_directory_of_the_deleted_topic() 
         assert_eq!(directories(data, "-stray").len(), 1, "{}", broker.log());
         broker.await_log("ready: ");
         let stray_lines: Vec<_> = broker.log().lines().map(str::to_owned).collect();
-        let stray_lines = stray_lines.iter().filter(|line| line.contains("stray")).count();
+        let stray_lines = stray_lines
+            .iter()
+            .filter(|line| line.contains("stray"))
+            .count();
         assert_eq!(stray_lines, 1, "told once\n{}", broker.log());
         create_topic(&mut client, "t", 1, &[]);
         assert_eq!(log_end(&mut client, "t"), 0);

@@ -173,7 +173,10 @@ fn offsets_are_committed_up_to_the_reserve_watermark() {
 fn retention_frees_a_disk_on_which_not_a_page_is_left() {
     let disk = SmallDisk::new(DISK_BYTES);
     let data = disk.path().join("data");
-    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS]);
+    let broker = Broker::start(
+        &data,
+        &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS],
+    );
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);
     for number in 0..40 {
@@ -192,7 +195,10 @@ fn retention_frees_a_disk_on_which_not_a_page_is_left() {
     broker.kill();
 
     fs::remove_file(disk.path().join("ballast")).unwrap();
-    let broker = Broker::start(&data, &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS]);
+    let broker = Broker::start(
+        &data,
+        &["log.dirs.high.watermark=1", FREQUENT_RETENTION_CHECKS],
+    );
     let mut client = broker.client();
     expect_value(&mut client, "t", end, &value(end));
     alter_topic(&mut client, "t", &[("retention.bytes", "0")]);

@@ -207,8 +207,5 @@ fn a_broker_that_stops_during_validation_keeps_the_acked_batches() {
     }
     let broker = Broker::start(data.path(), &["cores=0"]);
     let end = log_end(&mut broker.client(), "t");
-    assert!(
-        end >= acked_count,
-        "{acked_count} confirmed, {end} there"
-    );
+    assert!(end >= acked_count, "{acked_count} confirmed, {end} there");
 }

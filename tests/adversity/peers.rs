@@ -97,7 +97,8 @@ impl Scene {
     }
 
     fn refused_count(&self, reason: &str) -> u64 {
-        self.broker.metric_sum("corelog_peer_refusals_total", reason) as u64
+        self.broker
+            .metric_sum("corelog_peer_refusals_total", reason) as u64
     }
 
     /// Asserts that the controller can still commit a change, and stops the broker.

@@ -166,7 +166,8 @@ fn segments_are_deleted_when_their_newest_record_expires_and_retention_changes_o
         4 + 2
     );
     assert!(
-        broker.metric_sum("corelog_deleted_bytes_total", "retention_ms") >= 6.0 * VALUE_BYTES as f64
+        broker.metric_sum("corelog_deleted_bytes_total", "retention_ms")
+            >= 6.0 * VALUE_BYTES as f64
     );
 }
 
@@ -430,7 +431,10 @@ fn a_fetch_during_deletion_gets_data_or_out_of_range_and_keeps_its_connection() 
 fn retention_in_ms_overrides_minutes_and_minutes_override_hours() {
     let data = new_directory();
     let [hours, minutes] = ["log.retention.hours=24", "log.retention.minutes=2880"];
-    let broker = Broker::start(data.path(), &[FREQUENT_RETENTION_CHECKS, ONE_SHARD, hours, minutes]);
+    let broker = Broker::start(
+        data.path(),
+        &[FREQUENT_RETENTION_CHECKS, ONE_SHARD, hours, minutes],
+    );
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT]);
     create_topic(&mut client, "own", 1, &[SMALLEST_SEGMENT, KEEP_FOREVER]);

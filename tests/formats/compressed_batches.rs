@@ -3,8 +3,8 @@
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::{
-    Attributes, Codec, DecompressionLimits, InvalidBatch, RecordValidation, TimestampType, ValidBatch,
-    Validation, ValidationRules, validate,
+    Attributes, Codec, DecompressionLimits, InvalidBatch, RecordValidation, TimestampType,
+    ValidBatch, Validation, ValidationRules, validate,
 };
 
 pub const NOW: TimestampMs = TimestampMs(1_000_000);

@@ -2,8 +2,8 @@
 
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::DECOMPRESS_BUFFER_BYTES;
-use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::decompressor::DecompressError;
+use corelog_base::record::encode::{BatchBuilder, seal};
 use corelog_base::record::records::RecordProblem;
 use corelog_base::record::{Codec, InvalidBatch, RecordValidation, ValidationRules, validate};
 use proptest::prelude::*;

@@ -5,12 +5,14 @@ use std::io::Write;
 
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::{
-    CHECK_STEP_BYTES, DECOMPRESS_BUFFER_BYTES, DECOMPRESS_READ_WORK_BYTES, DECOMPRESSED_BATCH_BYTES_MAX,
+    CHECK_STEP_BYTES, DECOMPRESS_BUFFER_BYTES, DECOMPRESS_READ_WORK_BYTES,
+    DECOMPRESSED_BATCH_BYTES_MAX,
 };
-use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::decompressor::DecompressError;
+use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::{
-    Codec, DecompressionLimits, InvalidBatch, RecordValidation, Validation, ValidationRules, validate,
+    Codec, DecompressionLimits, InvalidBatch, RecordValidation, Validation, ValidationRules,
+    validate,
 };
 
 use crate::compressed_batches::{
@@ -212,7 +214,10 @@ fn with_empty_blocks(codec: Codec, pieces: &[&[u8]], empty_count: usize) -> Vec<
 fn assert_corrupt(codec: Codec, record_count: i32, stream: &[u8]) {
     let refused = refused(&batch_of(codec, record_count, stream));
     assert!(
-        matches!(refused, InvalidBatch::Inflate(DecompressError::Corrupt { .. })),
+        matches!(
+            refused,
+            InvalidBatch::Inflate(DecompressError::Corrupt { .. })
+        ),
         "{codec:?}: {refused:?}"
     );
 }

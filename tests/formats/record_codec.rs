@@ -2,8 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use corelog_base::record::encode::{BatchBuilder, restamp, seal};
 use corelog_base::record::decompressor::{DecompressError, Decompressor};
+use corelog_base::record::encode::{BatchBuilder, restamp, seal};
 use corelog_base::record::records::{
     RecordReader, RecordsError, first_at_or_after, first_of_max_timestamp,
 };
@@ -348,8 +348,12 @@ fn a_snappy_block_that_declares_gigabytes_allocates_nothing() {
         &b"\xff\xff\xff\xff\x0f"[..],
         b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0\0\x05\xff\xff\xff\xff\x0f",
     ] {
-        let mut decompressor =
-            Decompressor::new(Codec::Snappy, compressed, DecompressionLimits::up_to(usize::MAX)).unwrap();
+        let mut decompressor = Decompressor::new(
+            Codec::Snappy,
+            compressed,
+            DecompressionLimits::up_to(usize::MAX),
+        )
+        .unwrap();
         let refused = decompressor.peek(1).unwrap_err();
         assert!(
             matches!(
@@ -371,8 +375,12 @@ fn several_gzip_members_are_one_stream() {
         Codec::Gzip.compress(b"second").unwrap(),
     ]
     .concat();
-    let mut decompressor =
-        Decompressor::new(Codec::Gzip, &both, DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX)).unwrap();
+    let mut decompressor = Decompressor::new(
+        Codec::Gzip,
+        &both,
+        DecompressionLimits::up_to(DECOMPRESSED_BYTES_MAX),
+    )
+    .unwrap();
     let mut out = Vec::new();
     decompressor.append_to(&mut out, 12, usize::MAX).unwrap();
     assert_eq!(out, b"first second");

@@ -422,7 +422,8 @@ fn record_headers_count_towards_the_work_of_a_step() {
     let again = validate_within(&batch, RULES, NOW, &mut 10_000);
     assert_eq!(again, Ok(None), "it needs more than that");
 
-    let mut validation = Validation::begin(&batch, RULES, DecompressionLimits::WIDEST, NOW).unwrap();
+    let mut validation =
+        Validation::begin(&batch, RULES, DecompressionLimits::WIDEST, NOW).unwrap();
     let mut step_count = 1;
     while validation.step(20_000).unwrap().is_none() {
         step_count += 1;

@@ -110,10 +110,7 @@ impl Counts {
     pub fn never_done(&self, kind: Kind) -> Option<&'static str> {
         let reached = |path: Reached| self.reached[path as usize];
         let work = [
-            (
-                "plain produce",
-                self.acked.saturating_sub(self.idempotent),
-            ),
+            ("plain produce", self.acked.saturating_sub(self.idempotent)),
             ("idempotent produce", self.idempotent),
             ("fetch", self.read),
             ("commit", self.commits),

@@ -108,7 +108,10 @@ impl FetchSession {
         }
         let mut reported = BTreeMap::new();
         for place in positions.keys() {
-            let before = self.reported.remove(place).filter(|data| data.error_code == 0);
+            let before = self
+                .reported
+                .remove(place)
+                .filter(|data| data.error_code == 0);
             let data = listed
                 .entry(*place)
                 .or_insert_with(|| before.expect("a new or failed partition is listed"));

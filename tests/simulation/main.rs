@@ -17,6 +17,7 @@ mod faults;
 mod fetch_session;
 mod groups;
 mod inspection;
+mod killed_steps;
 mod ledger;
 mod load;
 mod log_lines;
@@ -29,7 +30,6 @@ mod producer;
 mod replication_timing;
 mod runner;
 mod scenario;
-mod killed_steps;
 mod topic_traffic;
 mod wire;
 

@@ -378,8 +378,11 @@ async fn send_in_sequence(
                     return Went::Wrong;
                 }
                 Verdict::Gone => {
-                    let is_being_deleted =
-                        load.with(|it| it.topics.get(&place.topic).is_none_or(|it| it.is_being_deleted));
+                    let is_being_deleted = load.with(|it| {
+                        it.topics
+                            .get(&place.topic)
+                            .is_none_or(|it| it.is_being_deleted)
+                    });
                     if !is_being_deleted {
                         load.with(|it| {
                             it.violation(format!(

@@ -16,9 +16,9 @@ use corelog_io::planted::Planted;
 use crate::clients::Clients;
 use crate::copies::Workload;
 use crate::counts::Counts;
+use crate::killed_steps::KilledSteps;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::killed_steps::KilledSteps;
 use crate::{cluster, copies, groups, pinned, replication_timing};
 
 /// Each planted fault must be detected within this many seeds.

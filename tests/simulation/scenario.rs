@@ -11,9 +11,9 @@ use crate::broker::{Broker, Setup, Started, settings};
 use crate::clients::Clients;
 use crate::counts::Counts;
 use crate::disk_set::DiskSet;
+use crate::killed_steps::{self, KilledSteps};
 use crate::ledger::Ending;
 use crate::load::Load;
-use crate::killed_steps::{self, KilledSteps};
 use crate::{disk_moves, faults, inspection, log_lines};
 
 mod disturbances;
@@ -423,7 +423,8 @@ impl Scenario {
             6..9 => End::PowerLossAtOperation,
             _ => End::Stop,
         };
-        self.world.trace_line(format_args!("this life ends: {end:?}"));
+        self.world
+            .trace_line(format_args!("this life ends: {end:?}"));
         let mut is_clean = false;
         match end {
             End::Kill | End::PowerLoss => {}

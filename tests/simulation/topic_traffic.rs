@@ -27,7 +27,8 @@ impl TrafficWatch {
             self.next_at = now + SAMPLE_INTERVAL;
             for shard_metrics in metrics.shards() {
                 let (shard, arrived) = (shard_metrics.shard(), self.arrived.clone());
-                shard_metrics.request_sample(move |sample| arrived.lock().unwrap().push((shard, sample)));
+                shard_metrics
+                    .request_sample(move |sample| arrived.lock().unwrap().push((shard, sample)));
             }
         }
         let arrived = std::mem::take(&mut *self.arrived.lock().unwrap());

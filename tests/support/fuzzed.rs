@@ -11,8 +11,8 @@ use corelog_base::record::encode::seal;
 use corelog_base::record::header::LOG_OVERHEAD_BYTES;
 use corelog_base::record::records::{RecordReader, first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
-    Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType, ValidationRules,
-    validate,
+    Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
+    ValidationRules, validate,
 };
 use corelog_metadata::MetadataImage;
 use corelog_storage::checkpoint::PartitionCheckpoint;

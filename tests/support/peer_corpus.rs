@@ -6,16 +6,16 @@ use corelog_base::model::{
 };
 use corelog_io::archive;
 use corelog_metadata::{
-    DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION,
-    QuorumRole, encode_records,
+    DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, QuorumRole,
+    RECORD_LAYOUT_VERSION, encode_records,
 };
 use corelog_peer::frame::{FrameKind, header_of};
 use corelog_peer::transaction_message::{
     MarkerResult, Request, RequestNumber, Requests, Response, Verification, Verify, WriteMarkers,
 };
 use corelog_peer::{
-    Entry, HeartbeatAck, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
-    RaftMessage, Snapshot, Target,
+    Entry, Heartbeat, HeartbeatAck, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal,
+    RaftKind, RaftMessage, Snapshot, Target,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -105,7 +105,8 @@ fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
     let [term, index, log_term, commit, commit_term, reject_hint] =
         [(); 6].map(|()| rng.random_range(0..=number_max));
     let [own, other] = [1, 2].map(|node| {
-        let seat = [QuorumRole::Voter, QuorumRole::Learner, QuorumRole::Observer][rng.random_range(0..3)];
+        let seat =
+            [QuorumRole::Voter, QuorumRole::Learner, QuorumRole::Observer][rng.random_range(0..3)];
         MetadataRecord::from(NodeRecord::MemberSet(identity(node).as_member(seat)))
     });
     let one = change(&[if rng.random() {

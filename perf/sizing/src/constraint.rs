@@ -34,7 +34,8 @@ impl Constraint {
         [leader_needs, follower_needs]: [u128; 2],
         broker_has: impl Into<u128>,
     ) -> Self {
-        let following = follower_needs.saturating_mul(u128::from(demand.replication_factor.value - 1));
+        let following =
+            follower_needs.saturating_mul(u128::from(demand.replication_factor.value - 1));
         Self {
             resource,
             leader_needs,
@@ -286,7 +287,11 @@ pub struct BrokerCounts {
 
 impl BrokerCounts {
     /// The arithmetic of the reference estimate, for an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
-    pub(crate) fn even(constraints: &[Constraint], replication_factor: u64, headroom: Percent) -> Self {
+    pub(crate) fn even(
+        constraints: &[Constraint],
+        replication_factor: u64,
+        headroom: Percent,
+    ) -> Self {
         let most = |used: Percent| {
             let brokers = constraints
                 .iter()

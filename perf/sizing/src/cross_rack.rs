@@ -18,7 +18,10 @@ pub struct CrossRack {
 
 impl CrossRack {
     pub fn of(demand: &Demand, brokers: u64) -> Self {
-        let (racks, replicas) = (demand.racks.value.min(brokers), demand.replication_factor.value);
+        let (racks, replicas) = (
+            demand.racks.value.min(brokers),
+            demand.replication_factor.value,
+        );
         let ingest = demand.average_log_bytes_per_s() as f64;
         let consumed = ingest * demand.reader_groups.value.count();
         let outside =

@@ -57,5 +57,9 @@ pub fn constraints_at(estimate: &Estimate, ingest_bytes_per_s: u64) -> Vec<Const
     let growth = ingest_bytes_per_s as f64 / estimate.demand.ingest_bytes_per_s.value as f64;
     let brokers = (estimate.chosen_brokers.value as f64 * growth).ceil() as u64;
     let demand = estimate.demand.at_ingest(ingest_bytes_per_s);
-    Constraint::all(&demand, &estimate.broker, brokers.max(demand.replication_factor.value))
+    Constraint::all(
+        &demand,
+        &estimate.broker,
+        brokers.max(demand.replication_factor.value),
+    )
 }

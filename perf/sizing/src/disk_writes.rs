@@ -83,7 +83,8 @@ impl DiskWrites {
             Some(shard_bytes) => shard_bytes.value.saturating_mul(shards),
             None => ACK_BUFFERS_BYTES.max(shards * SHARD_ACK_BUFFER_BYTES_MIN),
         };
-        let replicas = (partitions * demand.replication_factor.value as f64 / brokers as f64).max(1.0);
+        let replicas =
+            (partitions * demand.replication_factor.value as f64 / brokers as f64).max(1.0);
         let in_time = bytes / partitions * GATHER_S_MAX;
         let gathered = gathered_bytes(bytes / partitions, buffers as f64 / replicas, batch);
         let once = demand.framing_factor.value * PADDING_FACTOR;

@@ -211,7 +211,9 @@ fn put_together(
     found.collect()
 }
 
-fn without_offsets((name, indexes): (WireTopicName, Vec<i32>)) -> (WireTopicName, Vec<PartitionSlot>) {
+fn without_offsets(
+    (name, indexes): (WireTopicName, Vec<i32>),
+) -> (WireTopicName, Vec<PartitionSlot>) {
     let places = indexes.into_iter().map(|index| PartitionSlot {
         index,
         committed: None,

@@ -189,7 +189,12 @@ impl Session {
     }
 
     /// `now` is the time that was passed to [`Self::intercepts`].
-    pub async fn answer(&mut self, context: &ApiContext, request: Request, now: Monotonic) -> LoginStep {
+    pub async fn answer(
+        &mut self,
+        context: &ApiContext,
+        request: Request,
+        now: Monotonic,
+    ) -> LoginStep {
         let id = RequestId::from(&request);
         if let (Some(established), None) = (&self.established, &self.exchange) {
             if !self.may_reauthenticate(&request, now) {
@@ -218,11 +223,21 @@ impl Session {
             }
             (ApiKey::SaslHandshake, Some(_)) => {
                 let response = illegal_handshake();
-                Some(LoginStep::of(&id, &response, response.error_code, out_of_order))
+                Some(LoginStep::of(
+                    &id,
+                    &response,
+                    response.error_code,
+                    out_of_order,
+                ))
             }
             (ApiKey::SaslAuthenticate, None) => {
                 let response = illegal_authenticate("SaslHandshake must come first");
-                Some(LoginStep::of(&id, &response, response.error_code, out_of_order))
+                Some(LoginStep::of(
+                    &id,
+                    &response,
+                    response.error_code,
+                    out_of_order,
+                ))
             }
             (key, None) => Some(LoginStep::closing(LoginError::NotLoggedIn(key))),
             (key, Some(_)) => Some(LoginStep::closing(LoginError::OutOfOrder(key))),

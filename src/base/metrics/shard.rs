@@ -268,14 +268,7 @@ mod tests {
             .map(|(key, api)| (key, api.requests()))
             .collect();
         assert_eq!(by_key, [(0, 0), (127, 4)]);
-        let errors: Vec<_> = metrics
-            .values()
-            .apis()
-            .next()
-            .unwrap()
-            .1
-            .errors()
-            .collect();
+        let errors: Vec<_> = metrics.values().apis().next().unwrap().1.errors().collect();
         assert_eq!(errors, [(-1, 2), (0, 1), (35, 1), (158, 1)]);
     }
 

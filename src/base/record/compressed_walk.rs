@@ -98,7 +98,10 @@ impl<'a> CompressedWalk<'a> {
     }
 
     fn next_record(&mut self, checks: &mut RecordChecks) -> Result<(), InvalidBatch> {
-        let decompressed = self.decompressor.peek(varint::I32_BYTES_MAX).map_err(refused)?;
+        let decompressed = self
+            .decompressor
+            .peek(varint::I32_BYTES_MAX)
+            .map_err(refused)?;
         let mut rest = decompressed;
         let length = varint::read_i32(&mut rest).and_then(|length| usize::try_from(length).ok());
         let length = length.ok_or_else(|| checks.refused(RecordProblem::Length))?;
@@ -129,7 +132,9 @@ impl LargeRecord {
         checks: &RecordChecks,
     ) -> Result<Self, InvalidBatch> {
         let problem = |problem| checks.refused(problem);
-        let prefix = decompressor.peek(RECORD_PREFIX_BYTES_MAX).map_err(refused)?;
+        let prefix = decompressor
+            .peek(RECORD_PREFIX_BYTES_MAX)
+            .map_err(refused)?;
         let (_attributes, mut rest) = prefix
             .split_first()
             .ok_or_else(|| problem(RecordProblem::Prefix))?;
@@ -208,7 +213,10 @@ impl LargeRecord {
     }
 
     /// Reads the next varint. Returns `None` if it is invalid or extends past the end of the record.
-    fn read_i32(&mut self, decompressor: &mut Decompressor<'_>) -> Result<Option<i32>, InvalidBatch> {
+    fn read_i32(
+        &mut self,
+        decompressor: &mut Decompressor<'_>,
+    ) -> Result<Option<i32>, InvalidBatch> {
         let decompressed = decompressor.peek(varint::I32_BYTES_MAX).map_err(refused)?;
         let number = &decompressed[..decompressed.len().min(self.left_bytes)];
         let mut rest = number;

@@ -3,8 +3,8 @@
 use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::compression::UnknownCodec;
-use super::header::MAGIC;
 use super::decompressor::DecompressError;
+use super::header::MAGIC;
 use super::records::RecordProblem;
 
 /// The reason for rejecting a batch. Each variant's comment names the Kafka error that the producer gets.

@@ -6,13 +6,13 @@
 //! Runs on: whichever core holds the bytes. The code is plain functions over slices, with no state and no clock of its own.
 //! After a crash: batches survive in segment files. Nothing in this module survives.
 
+mod compressed_walk;
 pub mod compression;
 pub mod crc;
+mod decompression_limits;
+pub mod decompressor;
 pub mod encode;
 pub mod header;
-mod decompression_limits;
-mod compressed_walk;
-pub mod decompressor;
 mod invalid_batch;
 pub mod kept_records;
 pub mod marker;
@@ -27,7 +27,7 @@ pub mod varint;
 mod zstd_context;
 
 pub use compression::{Codec, Compression};
-pub use header::{Attributes, HeaderError, RecordBatchHeader, TimestampType};
 pub use decompression_limits::DecompressionLimits;
+pub use header::{Attributes, HeaderError, RecordBatchHeader, TimestampType};
 pub use invalid_batch::InvalidBatch;
 pub use validate::{RecordValidation, ValidBatch, Validation, ValidationRules, validate};

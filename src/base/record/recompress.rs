@@ -7,12 +7,12 @@ use std::io;
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 
+use super::compressed_walk::refused;
 use super::compression::{Codec, Compression, Compressor};
 use super::crc::crc32c_append;
-use super::header::{CRC_COVERS_FROM, LOG_OVERHEAD_BYTES, RecordBatchHeader};
 use super::decompression_limits::DecompressionLimits;
-use super::compressed_walk::refused;
 use super::decompressor::Decompressor;
+use super::header::{CRC_COVERS_FROM, LOG_OVERHEAD_BYTES, RecordBatchHeader};
 use super::invalid_batch::InvalidBatch;
 use super::validate::ValidBatch;
 
@@ -86,7 +86,9 @@ impl<'a> Recompression<'a> {
         let source = match plan.batch.codec {
             Codec::None => Source::Plain(records),
             codec => Source::Compressed {
-                decompressor: Box::new(Decompressor::new(codec, records, plan.bounds).map_err(refused)?),
+                decompressor: Box::new(
+                    Decompressor::new(codec, records, plan.bounds).map_err(refused)?,
+                ),
                 piece: Vec::new(),
             },
         };
@@ -118,7 +120,10 @@ impl<'a> Recompression<'a> {
             Source::Plain(rest) => rest
                 .split_off(..piece_bytes)
                 .expect("validation measured the records"),
-            Source::Compressed { decompressor, piece } => {
+            Source::Compressed {
+                decompressor,
+                piece,
+            } => {
                 piece.clear();
                 decompressor
                     .append_to(piece, piece_bytes, usize::MAX)
@@ -238,7 +243,8 @@ mod tests {
             .codec()
             .unwrap();
         let records = &batch[RECORD_BATCH_HEADER_BYTES..];
-        let mut decompressor = Decompressor::new(codec, records, DecompressionLimits::holding(2 << 20)).unwrap();
+        let mut decompressor =
+            Decompressor::new(codec, records, DecompressionLimits::holding(2 << 20)).unwrap();
         let mut plain = Vec::new();
         decompressor
             .append_to(&mut plain, plain_bytes, usize::MAX)

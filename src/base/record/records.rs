@@ -4,9 +4,9 @@ use crate::model::limits::{DECOMPRESS_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::model::{Offset, TimestampMs};
 
 use super::compression::{Codec, UnknownCodec};
-use super::header::{HeaderError, RecordBatchHeader, TimestampType};
 use super::decompression_limits::DecompressionLimits;
 use super::decompressor::{DecompressError, Decompressor};
+use super::header::{HeaderError, RecordBatchHeader, TimestampType};
 use super::varint;
 
 /// The most headers per record. They are parsed without yielding, which takes about 0.3 ms. A record with more gets INVALID_RECORD.
@@ -345,7 +345,9 @@ impl Source<'_> {
     }
 }
 
-fn read_record_length(decompressor: &mut Decompressor<'_>) -> Result<Option<usize>, DecompressError> {
+fn read_record_length(
+    decompressor: &mut Decompressor<'_>,
+) -> Result<Option<usize>, DecompressError> {
     let codec = decompressor.codec();
     let decompressed = decompressor.peek(varint::I32_BYTES_MAX)?;
     let mut rest = decompressed;

@@ -169,7 +169,11 @@ struct Block<'a> {
 }
 
 impl<'a> Block<'a> {
-    fn begin(&mut self, compressed: &'a [u8], bounds: DecompressionLimits) -> Result<(), SnappyError> {
+    fn begin(
+        &mut self,
+        compressed: &'a [u8],
+        bounds: DecompressionLimits,
+    ) -> Result<(), SnappyError> {
         self.decompressed_bytes =
             snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
         if self.decompressed_bytes > compressed.len().saturating_mul(RATIO_MAX) {
@@ -285,7 +289,8 @@ mod tests {
     /// Decompresses a raw block in steps, even if the block is small.
     fn in_steps(compressed: &[u8], step_bytes: usize) -> Result<Vec<u8>, SnappyError> {
         let length_bytes = compressed.iter().take_while(|byte| **byte >= 0x80).count() + 1;
-        let decompressed_bytes = snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
+        let decompressed_bytes =
+            snap::raw::decompress_len(compressed).map_err(SnappyError::corrupt)?;
         let mut block = Block {
             elements: &compressed[length_bytes..],
             decompressed_bytes,

@@ -3,11 +3,11 @@
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
+use super::compressed_walk::{CompressedWalk, Walked};
 use super::compression::Codec;
 use super::crc::crc32c_append;
-use super::header::{self, CRC_COVERS_FROM, HeaderError, RecordBatchHeader, TimestampType};
 use super::decompression_limits::DecompressionLimits;
-use super::compressed_walk::{CompressedWalk, Walked};
+use super::header::{self, CRC_COVERS_FROM, HeaderError, RecordBatchHeader, TimestampType};
 use super::invalid_batch::InvalidBatch;
 use super::record_checks::{RecordChecks, RecordFacts, check_timestamp};
 use super::records::{RecordBody, split_record};

@@ -6,8 +6,8 @@ use clap::Args;
 
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
-use crate::cli::registry::{Parts, Registry, RegistryFlag};
 use crate::cli::print_notice;
+use crate::cli::registry::{Parts, Registry, RegistryFlag};
 use corelog_base::record::records::Record;
 use corelog_client::metadata::TopicPartition;
 use corelog_registry::CallError;

@@ -8,7 +8,7 @@ use corelog_base::model::Offset;
 use corelog_client::cluster::Cluster;
 use corelog_client::error::ClientError;
 use corelog_client::fetch::{Fetched, is_out_of_range};
-use corelog_client::membership::{Membership, AssignmentStatus};
+use corelog_client::membership::{AssignmentStatus, Membership};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 
@@ -197,8 +197,8 @@ impl Session {
             if self.retry_through_outage(cluster, Self::poll_once)? != Some(Flow::Continue) {
                 return Ok(Flow::End);
             }
-            let Some(standing) =
-                self.retry_through_outage(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?
+            let Some(standing) = self
+                .retry_through_outage(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?
             else {
                 return Ok(Flow::End);
             };

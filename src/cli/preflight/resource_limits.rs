@@ -71,7 +71,10 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
     match budget.is_plenty {
         true => Finding::ok(CHECK, budget.summary()),
         false => {
-            let found = format!("{}; more memory would allow larger caches", budget.summary());
+            let found = format!(
+                "{}; more memory would allow larger caches",
+                budget.summary()
+            );
             Finding::warn(CHECK, found, RAISE)
         }
     }

@@ -10,5 +10,5 @@ mod offsets;
 pub use consumer::ShareConsumer;
 pub use delivery::Delivery;
 pub use group::{AnyGroup, ShareGroup, describe, describe_any, is_share_type};
-pub use lag::{SharePartitionStats, ShareGroupLag, SharePartitionLag};
+pub use lag::{ShareGroupLag, SharePartitionLag, SharePartitionStats};
 pub use offsets::{DeletedTopic, ShareOffsets, Totals, alter_offsets, delete_offsets, offsets};

@@ -268,7 +268,8 @@ impl FrameLog {
                 cut_bytes = self.reserved_bytes - self.length_bytes,
                 "truncating an incomplete write at the end of the metadata log"
             );
-            self.erase_partial_frame().map_err(io_error(&path, "truncate it"))?;
+            self.erase_partial_frame()
+                .map_err(io_error(&path, "truncate it"))?;
         }
         if is_unfinished || self.sequence > promised {
             let position = self.length_bytes - unpromised.len() as u64;

@@ -12,7 +12,9 @@ use corelog_base::config::BrokerConfig;
 use corelog_io::archive;
 use corelog_io::checksum_frame::NumberedFrame;
 use corelog_io::planted::Planted;
-use corelog_metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, QuorumRole, decode_records};
+use corelog_metadata::{
+    LevelSupport, Member, MetadataImage, MetadataRecord, QuorumRole, decode_records,
+};
 
 pub struct MetadataLog {
     file: FrameLog,

@@ -26,7 +26,9 @@ pub(super) fn plan(
         Ok(vec![NodeRecord::MemberSet(member).into()])
     };
     match change {
-        MemberChange::AddVoter(_) | MemberChange::Unregister if member.seat == QuorumRole::Voter => {
+        MemberChange::AddVoter(_) | MemberChange::Unregister
+            if member.seat == QuorumRole::Voter =>
+        {
             Err(MemberError::Voter(node))
         }
         MemberChange::AddVoter(directory) | MemberChange::RemoveVoter(directory)

@@ -93,7 +93,10 @@ mod tests {
             following: Vec::new(),
             announcements: Default::default(),
         };
-        let image = basis.image.apply(&add_internal_topic_replicas(&basis)).unwrap();
+        let image = basis
+            .image
+            .apply(&add_internal_topic_replicas(&basis))
+            .unwrap();
         image.topic(OFFSETS_TOPIC).unwrap().partitions[0]
             .replicas
             .len()

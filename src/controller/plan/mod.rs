@@ -14,9 +14,9 @@ mod create_topics;
 mod delete_topics;
 mod elect_leaders;
 mod group_configs;
+mod internal_topic_replicas;
 #[cfg(any(test, feature = "testing"))]
 mod lone_planner;
-mod internal_topic_replicas;
 mod placement;
 mod planner;
 mod reassign;
@@ -25,9 +25,9 @@ mod security;
 mod shard_spread;
 mod upgrade_gate;
 
+pub use internal_topic_replicas::add_internal_topic_replicas;
 #[cfg(any(test, feature = "testing"))]
 pub use lone_planner::LonePlanner;
-pub use internal_topic_replicas::add_internal_topic_replicas;
 pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};
 pub(super) use reassign::plan_reassignments;

@@ -19,8 +19,8 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Ending, MetadataImage, MetadataRecord, NodeRecord, PartitionRequest, Registration, RemoteRecord,
-    RemoteRequest, Topic,
+    Ending, MetadataImage, MetadataRecord, NodeRecord, PartitionRequest, Registration,
+    RemoteRecord, RemoteRequest, Topic,
 };
 
 /// The number of producer ids that a broker reserves with one change, as in Kafka. A restart discards the rest of the block.

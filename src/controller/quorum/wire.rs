@@ -13,7 +13,10 @@ const NUMBER_MAX: u64 = 1 << 62;
 
 pub(super) fn members_of(image: &MetadataImage) -> ConfState {
     let id = |member: &Member| member.directory.raft_id();
-    let learners = image.nodes().members().filter(|it| it.seat != QuorumRole::Voter);
+    let learners = image
+        .nodes()
+        .members()
+        .filter(|it| it.seat != QuorumRole::Voter);
     ConfState::from((image.nodes().voters().map(id), learners.map(id)))
 }
 

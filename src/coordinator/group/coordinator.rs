@@ -7,6 +7,7 @@ mod markers;
 use std::rc::Rc;
 
 use super::answer::{GroupAnswer, GroupError, ListedGroup};
+use super::call_context::CallContext;
 use super::check::check;
 use super::classic::Membership;
 use super::cluster::Cluster;
@@ -27,7 +28,6 @@ use super::rules::GroupRules;
 use super::share_messages::ShareRequest;
 use super::sweep::Sweep;
 use super::timers::{TimerKey, Timers};
-use super::call_context::CallContext;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
@@ -433,7 +433,9 @@ impl<T> Coordinator<T> {
                 }
                 TimerKey::ShareSession(id, member) => {
                     self.on_group(&id, now, wall, &mut effects, |group, context| {
-                        group.on_share(context, |share, context| share.on_session_alarm(context, member));
+                        group.on_share(context, |share, context| {
+                            share.on_session_alarm(context, member)
+                        });
                     });
                 }
                 TimerKey::Rewrite(id) => {

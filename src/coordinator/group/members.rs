@@ -247,7 +247,10 @@ impl<T> Members<T> {
         self.bytes -= member.bytes();
         self.joining_count -= usize::from(member.joining.is_some());
         for name in distinct(&member.protocols) {
-            let count = self.protocol_counts.get_mut(&name).expect("the member was counted");
+            let count = self
+                .protocol_counts
+                .get_mut(&name)
+                .expect("the member was counted");
             *count -= 1;
             if *count == 0 {
                 self.protocol_counts.remove(&name);

@@ -13,6 +13,7 @@
 
 mod answer;
 mod assignor;
+mod call_context;
 mod check;
 mod classic;
 mod cluster;
@@ -40,7 +41,6 @@ mod sweep;
 mod tests;
 mod timers;
 mod topic_regex;
-mod call_context;
 mod write;
 
 pub use answer::{

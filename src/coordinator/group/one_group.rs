@@ -6,6 +6,7 @@ mod offsets;
 mod outcome;
 
 use super::answer::{DescribedGroup, GroupAnswer, GroupError, ListedGroup};
+use super::call_context::CallContext;
 use super::classic::Membership;
 use super::consumer::{ConsumerGroup, Entry};
 use super::group_offsets::GroupOffsets;
@@ -15,7 +16,6 @@ use super::protocol::Protocol;
 use super::request::GroupRequest;
 use super::share::{ShareEntry, ShareGroup};
 use super::timers::Alarm;
-use super::call_context::CallContext;
 use conversion::Conversion;
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::TopicPartition;
@@ -178,7 +178,12 @@ impl<T> Group<T> {
         }
     }
 
-    fn execute_on_members(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
+    fn execute_on_members(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        request: GroupRequest,
+        token: T,
+    ) {
         if matches!(request, GroupRequest::Share(..))
             && !matches!(self.protocol, Protocol::Share(_))
         {

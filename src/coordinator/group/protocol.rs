@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::answer::{GroupAnswer, GroupError};
+use super::call_context::CallContext;
 use super::classic::Membership;
 use super::consumer::ConsumerGroup;
 use super::embedded_protocol::CONSUMER;
 use super::request::{CommitRequest, FetchOffsetsRequest, GroupRequest};
 use super::share::{SHARE, ShareGroup};
 use super::state::GroupState;
-use super::call_context::CallContext;
 use corelog_base::model::{TimestampMs, TopicName};
 
 /// For each group, the metrics name at most this many members that block a rebalance.

@@ -176,7 +176,8 @@ pub mod reply_budget {
 
 pub mod sasl_session {
     pub use corelog_api::sasl_session::{
-        ListenerLogin, LoginError, Session, LoginStep as Turn, refuse_authenticate, refuse_handshake,
+        ListenerLogin, LoginError, LoginStep as Turn, Session, refuse_authenticate,
+        refuse_handshake,
     };
 }
 

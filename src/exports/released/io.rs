@@ -42,7 +42,8 @@ pub mod cpu_quota {
 
 pub mod descriptors {
     pub use corelog_io::descriptors::{
-        DescriptorPermit as DescriptorPlace, DescriptorShare, OpenDescriptors, limit_in_force, raise_limit,
+        DescriptorPermit as DescriptorPlace, DescriptorShare, OpenDescriptors, limit_in_force,
+        raise_limit,
     };
 }
 
@@ -112,8 +113,8 @@ pub mod memory_limit {
 
 pub mod mesh {
     pub use corelog_io::mesh::{
-        ForeignReceiver, ForeignSendError, ForeignSender, Inbox, MeshEnd, PendingMeshEnd as MeshSeat, Outbox,
-        foreign_queue as foreign_lane, pending_ends as seats,
+        ForeignReceiver, ForeignSendError, ForeignSender, Inbox, MeshEnd, Outbox,
+        PendingMeshEnd as MeshSeat, foreign_queue as foreign_lane, pending_ends as seats,
     };
 }
 
@@ -192,7 +193,7 @@ pub mod tls {
 }
 
 pub mod turns {
-    pub use corelog_io::fifo_lock::{FifoLockGuard as Turn, FifoLock as Turns};
+    pub use corelog_io::fifo_lock::{FifoLock as Turns, FifoLockGuard as Turn};
 }
 
 pub mod worker_pool {

@@ -7,7 +7,7 @@ pub mod checked_batch {
 }
 
 pub mod durable_end {
-    pub use corelog_partition::durable_end::{DurableProgress as Confirmed, DurableEnd};
+    pub use corelog_partition::durable_end::{DurableEnd, DurableProgress as Confirmed};
 }
 
 pub mod fetch_waiters {
@@ -27,7 +27,9 @@ pub mod high_watermark {
 }
 
 pub mod leader {
-    pub use corelog_partition::leader::{Acks, LeadershipTransfer as HandOver, Leader, Leadership, Progress};
+    pub use corelog_partition::leader::{
+        Acks, Leader, Leadership, LeadershipTransfer as HandOver, Progress,
+    };
 }
 
 pub mod pending_acks {

@@ -1,8 +1,8 @@
 //! The released paths below `corelog::peer`.
 
 pub use corelog_peer::{
-    DiskReport, DiskTrouble, Entry, Flow, HeartbeatAck as Heard, Heartbeat, HeartbeatAnswer, Hello, Identity,
-    Inflow, LeaderReport, MemberProgress, Outflow, PeerEvent, PeerMessage, PeerNetwork,
+    DiskReport, DiskTrouble, Entry, Flow, Heartbeat, HeartbeatAck as Heard, HeartbeatAnswer, Hello,
+    Identity, Inflow, LeaderReport, MemberProgress, Outflow, PeerEvent, PeerMessage, PeerNetwork,
     PeerTransport, Proposal, RaftKind, RaftMessage, Refusal, RefusalCounts, Sender, ShardStream,
     Snapshot, StreamEnd, Tag, TaggedFields, Target, UntilEnd, Verdict,
 };

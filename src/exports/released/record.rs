@@ -2,8 +2,9 @@
 
 pub use corelog_base::record::validate::validate;
 pub use corelog_base::record::{
-    Attributes, Codec, Compression, HeaderError, DecompressionLimits as InflateBounds, InvalidBatch, RecordBatchHeader,
-    RecordValidation, TimestampType, ValidBatch, Validation, ValidationRules,
+    Attributes, Codec, Compression, DecompressionLimits as InflateBounds, HeaderError,
+    InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, Validation,
+    ValidationRules,
 };
 
 pub mod compression {
@@ -26,7 +27,9 @@ pub mod header {
 }
 
 pub mod inflater {
-    pub use corelog_base::record::decompressor::{DecompressError as InflateError, Decompressor as Inflater};
+    pub use corelog_base::record::decompressor::{
+        DecompressError as InflateError, Decompressor as Inflater,
+    };
 }
 
 pub mod kept_records {

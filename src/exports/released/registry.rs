@@ -1,6 +1,6 @@
 //! The released paths below `corelog::registry`.
 
 pub use corelog_registry::{
-    ApiError, CallError, Client, Definition, Described, MetricValue as Figure, MetricKind as FigureKind, Method, Reader,
-    Registry, RegistryError, RegistryServer, path_segment,
+    ApiError, CallError, Client, Definition, Described, Method, MetricKind as FigureKind,
+    MetricValue as Figure, Reader, Registry, RegistryError, RegistryServer, path_segment,
 };

@@ -1,7 +1,9 @@
 //! The released paths below `corelog::replication`.
 
 pub mod divergence {
-    pub use corelog_partition::replication::divergence::{Verdict, contains, truncation_offset as cut_at, judge};
+    pub use corelog_partition::replication::divergence::{
+        Verdict, contains, judge, truncation_offset as cut_at,
+    };
 }
 
 pub mod gapless {

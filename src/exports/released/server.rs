@@ -49,5 +49,8 @@ pub mod response_order {
 }
 
 pub mod roster {
-    pub use corelog_server::roster::{Entry, ConnectionActivity as Presence, OpenConnections as Roster, Sending, SweepLimits, Swept};
+    pub use corelog_server::roster::{
+        ConnectionActivity as Presence, Entry, OpenConnections as Roster, Sending, SweepLimits,
+        Swept,
+    };
 }

@@ -32,8 +32,8 @@ pub mod lifecycle {
 
     pub mod opening {
         pub use corelog_shard::lifecycle::opening::{
-            OpenError, PartitionToOpen, RecoveredPartition, replay_journal, sync_opened,
-            log_lost_replicas as tell_of_losses,
+            OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas as tell_of_losses,
+            replay_journal, sync_opened,
         };
     }
 

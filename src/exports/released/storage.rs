@@ -279,9 +279,9 @@ pub mod recovery {
 
     pub mod recover {
         pub use corelog_storage::recovery::recover::{
-            ActiveSegmentInfo, LogTruncation as Cut, TruncationReason as CutReason, DamagedSegment, FoundLog, Recovered, RecoveryError,
-            RecoveryRules, SealedSegmentInfo, recover, recover_only_replica,
-            recover_only_tiered_replica,
+            ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation as Cut, Recovered,
+            RecoveryError, RecoveryRules, SealedSegmentInfo, TruncationReason as CutReason,
+            recover, recover_only_replica, recover_only_tiered_replica,
         };
     }
 

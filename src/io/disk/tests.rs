@@ -108,7 +108,10 @@ fn every_range_reads_back_what_was_written() {
             }
         }
         for past_end in [written.len() as u64, 12389, 16384, 1 << 30] {
-            let read = file.read(FilePosition(past_end), 100).await.expect("a read");
+            let read = file
+                .read(FilePosition(past_end), 100)
+                .await
+                .expect("a read");
             assert!(read.is_empty(), "read {} bytes at {past_end}", read.len());
         }
     });

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use super::watchdog::Progress;
 use super::scheduler::Scheduler;
+use super::watchdog::Progress;
 use crate::ring::{Ring, Wait};
 
 /// While tasks are runnable, the ring is polled after the first pass through the queue that ends this long after the previous poll.

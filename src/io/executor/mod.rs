@@ -7,7 +7,6 @@ mod abort;
 mod event_loop;
 mod mailbox;
 mod outside_work;
-mod watchdog;
 mod runtime;
 mod scheduler;
 #[cfg(test)]
@@ -15,6 +14,7 @@ mod stress_tests;
 mod task;
 mod thread;
 mod time;
+mod watchdog;
 
 pub(crate) use outside_work::on_blocking_thread;
 pub use runtime::block_on;

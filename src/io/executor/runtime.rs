@@ -8,7 +8,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 
 use super::scheduler::{Priority, Scheduled, Scheduler};
 use super::thread::{Core, ExecutorError};
-use super::{event_loop, outside_work, watchdog, time};
+use super::{event_loop, outside_work, time, watchdog};
 use crate::ring::{Features, Ring};
 use crate::threads::worker_pool::WorkerPool;
 use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;

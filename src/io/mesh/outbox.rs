@@ -99,7 +99,10 @@ impl<T: Send + 'static> Outbox<T> {
     pub(super) fn new(queues: Vec<Option<TargetQueue<T>>>) -> Self {
         Self(Rc::new_cyclic(|this| {
             let pushed = Signal::new();
-            let flusher = spawn_local(flush_after_each_iteration(pushed.clone(), Weak::clone(this)));
+            let flusher = spawn_local(flush_after_each_iteration(
+                pushed.clone(),
+                Weak::clone(this),
+            ));
             TargetQueues {
                 queues,
                 pushed,
@@ -189,11 +192,16 @@ impl<T: Send + 'static> TargetQueues<T> {
 }
 
 /// The first push of an event-loop iteration wakes this task, so it runs after the tasks that were runnable at that time.
-async fn flush_after_each_iteration<T: Send + 'static>(pushed: Signal, queues: Weak<TargetQueues<T>>) {
+async fn flush_after_each_iteration<T: Send + 'static>(
+    pushed: Signal,
+    queues: Weak<TargetQueues<T>>,
+) {
     loop {
         pushed.wait().await;
         loop {
-            let Some(queues) = queues.upgrade() else { return };
+            let Some(queues) = queues.upgrade() else {
+                return;
+            };
             if queues.flush() {
                 break;
             }

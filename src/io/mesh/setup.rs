@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 
 use super::foreign::foreign_queue;
 use super::inbox::{Inbox, Receiving};
-use super::outbox::{TargetQueue, Outbox, Sending};
+use super::outbox::{Outbox, Sending, TargetQueue};
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedQueue};
 
@@ -28,7 +28,10 @@ fn queue<T: Send>() -> (Sending<T>, Receiving<T>) {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
         let queue = SimulatedQueue::new(MESH_QUEUE_BATCHES_MAX);
-        return (Sending::Simulated(queue.clone()), Receiving::Simulated(queue));
+        return (
+            Sending::Simulated(queue.clone()),
+            Receiving::Simulated(queue),
+        );
     }
     let (sender, receiver) = foreign_queue(MESH_QUEUE_BATCHES_MAX);
     (Sending::Real(sender), Receiving::Real(receiver))

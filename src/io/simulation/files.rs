@@ -11,7 +11,7 @@ use rand::RngExt;
 use super::context::{Here, here, world, world_if_any};
 use super::disk::{Disk, Inode, Stat};
 use super::disks::DiskId;
-use super::node::{ProcessState, Node};
+use super::node::{Node, ProcessState};
 use super::world::State;
 use crate::clock::Clock;
 

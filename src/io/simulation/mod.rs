@@ -16,15 +16,15 @@ mod alone;
 mod blocking;
 mod context;
 mod device;
+mod direct_files;
 mod disk;
 mod disks;
 mod faults;
 mod files;
-mod queue;
 mod mapping;
 mod network;
 mod node;
-mod direct_files;
+mod queue;
 mod schedule;
 mod socket;
 mod task;
@@ -42,9 +42,9 @@ pub(crate) use files::{
     SimulatedFile, SimulatedOpen, clock, create_dir, create_dir_all, hard_link, list, random_u64,
     read, remove_dir, remove_dir_all, remove_file, rename, space, stat,
 };
-pub(crate) use queue::SimulatedQueue;
 pub(crate) use mapping::SimulatedMapping;
 pub(crate) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
+pub(crate) use queue::SimulatedQueue;
 pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};
 pub(crate) use socket::SimulatedStream;
 pub(crate) use task::{SimulatedTask, spawn};
@@ -52,10 +52,10 @@ pub(crate) use task::{SimulatedTask, spawn};
 #[doc(hidden)]
 pub use alone::{TestDisk, run_alone};
 pub(crate) use context::boot_count;
+pub use direct_files::Files;
 pub use disk::PowerLoss;
 pub use disks::{DiskId, DiskSnapshot, OneDisk};
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
-pub use direct_files::Files;
 pub use world::{DiskCopy, Outcome, Running, World, trace_line};
 pub(crate) use world::{count_reached, truncation_interval};

@@ -205,7 +205,10 @@ impl Shared {
     pub(super) fn close_sockets(&self, node: NodeId, incarnation: u32) {
         let state = &mut *self.state.borrow_mut();
         let is_selected = |here: Here| here.node == node && here.incarnation == incarnation;
-        state.network.listeners.retain(|_, it| !is_selected(it.here));
+        state
+            .network
+            .listeners
+            .retain(|_, it| !is_selected(it.here));
         let ends: Vec<(ConnectionId, usize)> = state
             .network
             .connections

@@ -21,7 +21,7 @@ use super::disk::PowerLoss;
 use super::disks::{DiskId, Disks};
 use super::faults::{DiskFaults, NetworkFaults};
 use super::network::Network;
-use super::node::{ProcessState, Node, NodeId};
+use super::node::{Node, NodeId, ProcessState};
 use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
 use crate::clock::Clock;
@@ -523,7 +523,8 @@ impl Shared {
             Err(payload) => {
                 let message = PANIC.take();
                 if state.runs(here) {
-                    let message = message.unwrap_or_else(|| message_of(payload.as_ref()).to_owned());
+                    let message =
+                        message.unwrap_or_else(|| message_of(payload.as_ref()).to_owned());
                     state.fail(format!("panic on node {}: {message}", here.node.0));
                 }
                 None
@@ -540,8 +541,11 @@ impl Shared {
                 let index = state.nodes.iter().position(|node| is_dying(&node));
                 index.map(|index| (NodeId(index as u16), state.nodes[index].incarnation))
             };
-            let Some((node, incarnation)) = dying else { return };
-            let is_selected = move |here: Here| here.node == node && here.incarnation == incarnation;
+            let Some((node, incarnation)) = dying else {
+                return;
+            };
+            let is_selected =
+                move |here: Here| here.node == node && here.incarnation == incarnation;
             self.finish_calls_of_dead(is_selected);
             self.finish_device_calls_of_dead(is_selected);
             self.drop_tasks(is_selected);

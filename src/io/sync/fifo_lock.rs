@@ -131,7 +131,10 @@ mod tests {
             sleep(A_MOMENT).await;
             let closes = lock.clone();
             let last = spawn_local(async move { closes.close().await });
-            assert!(refused.await, "a waiter is refused before the current holder releases the lock");
+            assert!(
+                refused.await,
+                "a waiter is refused before the current holder releases the lock"
+            );
             drop(held);
             drop(last.await);
             assert!(lock.take().await.is_none());

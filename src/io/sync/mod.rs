@@ -2,6 +2,6 @@
 
 pub mod answer;
 pub mod event;
-pub mod oneshot;
-pub mod slots;
 pub mod fifo_lock;
+pub mod oneshot;
+pub mod semaphore;

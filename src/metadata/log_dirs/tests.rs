@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
-    ClusterId, IsrChange, LogEnd, PartitionRequest, Registration, RequestedChange, decode_records, encode_records,
-    layout_version_of,
+    ClusterId, IsrChange, LogEnd, PartitionRequest, Registration, RequestedChange, decode_records,
+    encode_records, layout_version_of,
 };
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, TopicId};
 
@@ -92,7 +92,9 @@ impl Cluster {
             leader_epoch: self.state().leader_epoch,
             wish,
         };
-        let after = partition_request.grant(self.state(), self.0.nodes()).unwrap();
+        let after = partition_request
+            .grant(self.state(), self.0.nodes())
+            .unwrap();
         self.apply(MetadataRecord::setting(FIRST, &after));
     }
 

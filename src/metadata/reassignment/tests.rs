@@ -200,7 +200,10 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
     };
     let state = granted(NodeId(1), &state, RequestedChange::Stand(empty)).unwrap();
     assert_eq!(state.leader, None);
-    assert_eq!(granted(NodeId(1), &state, RequestedChange::ElectUnclean), None);
+    assert_eq!(
+        granted(NodeId(1), &state, RequestedChange::ElectUnclean),
+        None
+    );
 
     let cancelled = moved(&state, &[4], 1);
     assert!(

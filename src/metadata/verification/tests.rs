@@ -1,7 +1,7 @@
 use crate::{
     ClusterId, ClusterLevel, Ending, IsrChange, LogEnd, Loss, MetadataImage, MetadataRecord,
-    NodeRecord, Partition, PartitionRequest, Registration, RequestedChange, decode_records, encode_records,
-    layout_version_of,
+    NodeRecord, Partition, PartitionRequest, Registration, RequestedChange, decode_records,
+    encode_records, layout_version_of,
 };
 use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition,
@@ -113,7 +113,10 @@ impl Cluster {
             leaving: Vec::new(),
             min_in_sync_count,
         };
-        self.ask(self.state().leader.unwrap().0, RequestedChange::ChangeIsr(change))
+        self.ask(
+            self.state().leader.unwrap().0,
+            RequestedChange::ChangeIsr(change),
+        )
     }
 
     #[track_caller]

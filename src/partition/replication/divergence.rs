@@ -67,7 +67,11 @@ pub fn judge(
 
 /// The offset to which a follower truncates its `log` when the leader reports `common` as the end of their common prefix. `epochs` are the
 /// follower's epochs. `None` if the follower must discard its whole log.
-pub fn truncation_offset(epochs: &LeaderEpochs, log: Range<Offset>, common: LogEnd) -> Option<Offset> {
+pub fn truncation_offset(
+    epochs: &LeaderEpochs,
+    log: Range<Offset>,
+    common: LogEnd,
+) -> Option<Offset> {
     let own = epochs.end_offset_for(common.epoch, log.end).end_offset;
     Some(own.min(common.offset)).filter(|it| log.contains(it))
 }

@@ -35,7 +35,12 @@ impl Gapless {
                 || header.base_offset < made.next && header.record_count > 0;
             if goes_back && at > last_at {
                 // The previous batch may be the corrupt one, with an offset that jumped ahead. Leave it out too.
-                return Self::of(&read.clone().into_range(read.start(), last_at), from, end, epochs);
+                return Self::of(
+                    &read.clone().into_range(read.start(), last_at),
+                    from,
+                    end,
+                    epochs,
+                );
             }
             let is_of_its_epoch = epochs
                 .epoch_of(header.base_offset)

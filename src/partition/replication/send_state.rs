@@ -166,7 +166,14 @@ mod tests {
         state.begin_catch_up(PriorityClass::Throttled);
         state.on_run_sent(Offset(9), WINDOW_BYTES_MAX, Offset(20));
         state.end_catch_up();
-        let open = || [PriorityClass::Live, PriorityClass::Backlog, PriorityClass::Throttled].map(|priority| window.is_open(priority));
+        let open = || {
+            [
+                PriorityClass::Live,
+                PriorityClass::Backlog,
+                PriorityClass::Throttled,
+            ]
+            .map(|priority| window.is_open(priority))
+        };
         assert_eq!(open(), [true, true, false]);
         state.on_acknowledged(Offset(9)).unwrap();
         assert_eq!(open(), [true; 3]);

@@ -160,8 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn catch_up_leaves_credit_for_live_batches_and_releases_its_own_when_acknowledged_or_ended()
-     {
+    fn catch_up_leaves_credit_for_live_batches_and_releases_its_own_when_acknowledged_or_ended() {
         let window = Rc::new(Window::default());
         window.grant(usize::MAX);
         let mut sent = InFlight::new(&window);

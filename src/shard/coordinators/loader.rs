@@ -15,7 +15,7 @@ use corelog_base::record::records::{Record, RecordReader};
 use corelog_coordinator::bad_record::BadRecord;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
+use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_storage::log::ReadPlan;
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::byte_run::ByteRun;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use crate::hosted::token::AppendToken;
 use corelog_partition::checked_batch::CheckedBatch;
-use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::Extent;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 /// The origin of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -129,7 +129,13 @@ impl PartitionTable {
         self.replace(id, open_reason, PartitionError::NotLeader, Loss::Everything);
     }
 
-    fn replace(&self, id: TopicPartition, open_reason: OpenReason, why: PartitionError, loss: Loss) {
+    fn replace(
+        &self,
+        id: TopicPartition,
+        open_reason: OpenReason,
+        why: PartitionError,
+        loss: Loss,
+    ) {
         self.open.borrow_mut().remove(&id);
         let pending = Pending {
             open_reason,
@@ -141,7 +147,10 @@ impl PartitionTable {
 
     pub fn pending(&self) -> Vec<(TopicPartition, OpenReason)> {
         let pending = self.pending.borrow();
-        pending.iter().map(|(id, it)| (*id, it.open_reason)).collect()
+        pending
+            .iter()
+            .map(|(id, it)| (*id, it.open_reason))
+            .collect()
     }
 
     /// The loss to report to the controller for a pending partition.

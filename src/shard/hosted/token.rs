@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use crate::command::{AppendReply, PartitionError};
 use crate::context::ShardContext;
-use crate::growth_budget::Growth;
 use crate::reply_group::ReplySlot;
 use crate::unanswered_batches::BatchCost;
 use corelog_base::metrics::{Gauge, Stage};
 use corelog_base::model::Offset;
 use corelog_base::model::api_key::PRODUCE;
 use corelog_io::clock::Monotonic;
+use corelog_io::semaphore::Permit;
 use corelog_partition::leader::Acks;
 use corelog_partition::transaction_guard::TransactionalAppend;
 
@@ -30,7 +30,7 @@ pub struct AppendToken {
     /// When the wait for followers times out.
     deadline: Monotonic,
     /// The memory that recompression has added to the batch. The token holds the reservation until the batch is appended.
-    growth: Option<Growth>,
+    growth: Option<Permit>,
     cost: BatchCost,
     receipt: Option<AppendReceipt>,
     transaction: TransactionalAppend,
@@ -75,11 +75,11 @@ impl AppendToken {
         !self.is_of_broker() && self.slot.is_abandoned()
     }
 
-    pub fn with_growth(self, growth: Option<Growth>) -> Self {
+    pub fn with_growth(self, growth: Option<Permit>) -> Self {
         Self { growth, ..self }
     }
 
-    pub fn take_growth(&mut self) -> Option<Growth> {
+    pub fn take_growth(&mut self) -> Option<Permit> {
         self.growth.take()
     }
 

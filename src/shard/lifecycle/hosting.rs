@@ -11,11 +11,13 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
 use crate::lifecycle::open_batch::{Opened, open_all};
-use crate::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas};
+use crate::lifecycle::opening::{
+    OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas,
+};
 use crate::lifecycle::roles::Roles;
 use crate::upkeep::strays::{Strays, log_stray_directories};
 use corelog_base::model::TopicPartition;
-use corelog_io::fifo_lock::{FifoLockGuard, FifoLock};
+use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
 use corelog_storage::log::LogId;

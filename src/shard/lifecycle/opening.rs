@@ -137,8 +137,7 @@ impl OpenError {
 
     /// Whether the disk can no longer be trusted.
     pub fn is_disk_failure(&self) -> bool {
-        self.file_error()
-            .is_some_and(FileError::is_disk_failure)
+        self.file_error().is_some_and(FileError::is_disk_failure)
     }
 }
 
@@ -223,7 +222,9 @@ impl PartitionToOpen {
         let state = self.state();
         let start = match self.open_reason {
             OpenReason::Truncation { start, .. } => start.max(state.log_start),
-            OpenReason::Creation | OpenReason::Start | OpenReason::UnfinishedCreation => state.log_start,
+            OpenReason::Creation | OpenReason::Start | OpenReason::UnfinishedCreation => {
+                state.log_start
+            }
         };
         (state.is_replicated() && state.has_log_start() && start < recovered.log_start_offset)
             .then_some(start)

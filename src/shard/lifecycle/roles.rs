@@ -4,13 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::partition_queue::PartitionQueue;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::lifecycle::opening::{flush_message_count, log_settings};
+use crate::partition_queue::PartitionQueue;
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::eviction;
 use crate::upkeep::retention::Retention;
@@ -319,7 +319,11 @@ mod tests {
         }
         add_silent_replica(&shard, &partition, &[1, 2]).await;
         let state = state_of(&shard, &partition);
-        let state = granted(partition.id(), state, RequestedChange::RaiseStart(Offset(2)));
+        let state = granted(
+            partition.id(),
+            state,
+            RequestedChange::RaiseStart(Offset(2)),
+        );
         let state = state.reassigned(&[TestShard::NODE], 1, &Nodes::example());
         let state = state.unwrap();
         let completion = RequestedChange::CompleteReassignment {

@@ -344,7 +344,8 @@ mod tests {
     }
 
     #[test]
-    fn a_truncation_in_a_sealed_segment_rolls_back_segments_cache_epochs_producers_and_checkpoint() {
+    fn a_truncation_in_a_sealed_segment_rolls_back_segments_cache_epochs_producers_and_checkpoint()
+    {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             for sequence in 0..5 {

@@ -65,7 +65,9 @@ impl Count {
     pub fn is_to_be_read(&self) -> bool {
         match self.bounds {
             ReadBounds::Whole { .. } => self.is_enough(),
-            ReadBounds::Share { share_bytes } => self.is_enough() && !self.exceeds_share(share_bytes),
+            ReadBounds::Share { share_bytes } => {
+                self.is_enough() && !self.exceeds_share(share_bytes)
+            }
             ReadBounds::Granted { .. } => true,
         }
     }

@@ -19,7 +19,7 @@ use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
-use corelog_io::slots::Slots;
+use corelog_io::semaphore::Semaphore;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 
@@ -43,7 +43,7 @@ pub struct Lookups {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     /// Limits concurrent timestamp lookups. Each decompresses batches, and holds a codec window and its largest record in memory.
-    slots: Slots,
+    slots: Semaphore,
     objects: Rc<RemoteObjects>,
     remote: RemoteLookups,
 }
@@ -54,7 +54,7 @@ impl Lookups {
         table: &Rc<PartitionTable>,
         objects: &Rc<RemoteObjects>,
     ) -> Rc<Self> {
-        let slots = Slots::new(SLOW_CHECKS_PER_SHARD_MAX);
+        let slots = Semaphore::new(SLOW_CHECKS_PER_SHARD_MAX);
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),

@@ -13,9 +13,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::read::count::{Count, counted_bytes};
 use crate::read::empty_batches::{hide, skip_to};
-use crate::read::position::{
-    await_new_leaders, check_position, verify_rejections, needs_recheck,
-};
+use crate::read::position::{await_new_leaders, check_position, needs_recheck, verify_rejections};
 use crate::read::remote_cursors::{RemoteCursors, Supply};
 use crate::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
 use corelog_base::metrics::{Counter, Stage};

@@ -13,7 +13,6 @@ use crate::hosted::replies::Replies;
 use crate::long_poll::DataWaiter;
 use crate::read::empty_batches::{hide, skip_to};
 use crate::read::reply::{done, nothing};
-use crate::remote::download_budget::DownloadBudget;
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Batches, Scan, Window};
 use corelog_base::metrics::Counter;
@@ -21,6 +20,7 @@ use corelog_base::model::{IsolationLevel, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
 use corelog_io::executor::{self, Task};
+use corelog_io::semaphore::Semaphore;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 use corelog_storage::log::LogId;
 use corelog_storage::reading::batch_selection::{Selection, Wanted, select};
@@ -60,7 +60,9 @@ pub struct RemoteCursors {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     objects: Rc<RemoteObjects>,
-    budget: DownloadBudget,
+    /// The bytes that readers hold from the start of a download until they have passed them on. The cache may evict those bytes, but their
+    /// reader keeps them, so every download serves at least one read.
+    budget: Semaphore,
     cursors: RefCell<BTreeMap<Position, RunningCursor>>,
     /// An upper bound of the cursors that were used recently. They share the budget.
     active_count: Cell<usize>,
@@ -95,7 +97,7 @@ impl RemoteCursors {
             context: context.clone(),
             replies: replies.clone(),
             objects: objects.clone(),
-            budget: DownloadBudget::new(context.cache_loans().download_bytes),
+            budget: Semaphore::with_soft_limit(context.cache_loans().download_bytes),
             cursors: RefCell::default(),
             active_count: Cell::new(0),
             is_sweeping: Cell::new(false),
@@ -272,7 +274,7 @@ impl RemoteCursors {
     /// Half of the budget is for the scans' windows, and the rest for the ready batches and for new cursors.
     fn window_of(&self, cursor: &Cursor) -> Window {
         let active_count = self.active_count.get().min(self.cursors.borrow().len());
-        let share_bytes = self.budget.limit_bytes() / 2 / active_count.max(1);
+        let share_bytes = self.budget.limit() / 2 / active_count.max(1);
         Window::new(cursor.asked_bytes, cursor.taken_bytes.get(), share_bytes)
     }
 
@@ -320,7 +322,7 @@ impl RemoteCursors {
 
     #[cfg(test)]
     pub fn held_bytes(&self) -> usize {
-        self.budget.used_bytes()
+        self.budget.used()
     }
 }
 

@@ -5,14 +5,13 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::remote::download_budget::DownloadBudget;
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Scan, Window};
 use corelog_base::model::{IsolationLevel, Offset, TimestampMs, TopicPartition};
 use corelog_base::record::records::{RecordReader, RecordsError};
 use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 use corelog_io::executor;
-use corelog_io::slots::Slots;
+use corelog_io::semaphore::Semaphore;
 use corelog_storage::reading::reader::TimestampedOffset;
 use corelog_storage::reading::record_steps::decompress_next;
 use corelog_tiering::{Manifest, SegmentEntry};
@@ -28,9 +27,9 @@ type Found = Result<Option<TimestampedOffset>, PartitionError>;
 pub struct RemoteLookups {
     context: Rc<ShardContext>,
     objects: Rc<RemoteObjects>,
-    budget: DownloadBudget,
+    budget: Semaphore,
     /// Shared with local lookups, and held only while a batch is decompressed.
-    slots: Slots,
+    slots: Semaphore,
 }
 
 /// What a pass over a segment's records looks for.
@@ -43,11 +42,11 @@ enum Goal {
 }
 
 impl RemoteLookups {
-    pub fn new(context: &Rc<ShardContext>, objects: &Rc<RemoteObjects>, slots: Slots) -> Self {
+    pub fn new(context: &Rc<ShardContext>, objects: &Rc<RemoteObjects>, slots: Semaphore) -> Self {
         Self {
             context: context.clone(),
             objects: objects.clone(),
-            budget: DownloadBudget::new(context.cache_loans().download_bytes / BUDGET_PART),
+            budget: Semaphore::with_soft_limit(context.cache_loans().download_bytes / BUDGET_PART),
             slots,
         }
     }
@@ -203,7 +202,7 @@ impl RemoteLookups {
         );
         let (mut found, mut taken_bytes) = (None, 0);
         while scan.offset() < end {
-            let window = Window::new(FIRST_READ_BYTES, taken_bytes, self.budget.limit_bytes() / 4);
+            let window = Window::new(FIRST_READ_BYTES, taken_bytes, self.budget.limit() / 4);
             let Some(batches) = scan.next(window, end).await? else {
                 continue;
             };
@@ -234,8 +233,10 @@ impl RemoteLookups {
         goal: (Goal, TimestampMs),
         start: Offset,
     ) -> Option<TimestampedOffset> {
-        let _slot = self.slots.take().await;
-        if let Ok(found) = search_records(batch, goal, start, self.context.decompression_limits()).await {
+        let _slot = self.slots.acquire(1).await;
+        if let Ok(found) =
+            search_records(batch, goal, start, self.context.decompression_limits()).await
+        {
             return found;
         }
         let (bounds, _reservation) = self.context.reserve_large_decompression_limits().await?;

@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::download_budget::{DownloadBudget, Permit};
 use super::objects::RemoteObjects;
 use crate::context::ShardContext;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::{FilePosition, TopicPartition};
 use corelog_io::executor;
+use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_storage::cache::{Block, RemoteSegmentKey};
 use corelog_tiering::{Key, SegmentEntry, Store, StoreError};
 use corelog_writer::Background;
@@ -25,7 +25,7 @@ impl Extent {
     /// The cached block that contains the start of `wanted`, or else a new download. That ends early where a cached block begins.
     pub fn containing(
         objects: &RemoteObjects,
-        budget: &DownloadBudget,
+        budget: &Semaphore,
         (partition, segment): (TopicPartition, &SegmentEntry),
         wanted: Range<FilePosition>,
     ) -> Result<Rc<Self>, StoreError> {

@@ -6,7 +6,6 @@
 //! Runs on: the shard's core.
 //! After a crash: nothing to recover.
 
-pub(super) mod download_budget;
 pub(super) mod evidence;
 mod extent;
 mod failure_log;

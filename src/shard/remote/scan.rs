@@ -6,13 +6,13 @@ use std::rc::Rc;
 
 use futures_lite::future::poll_once;
 
-use super::download_budget::{DownloadBudget, Permit};
 use super::extent::Extent;
 use super::objects::RemoteObjects;
 use crate::command::PartitionError;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, IsolationLevel, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_storage::reading::batch_selection::{Selection, Wanted, select, select_in_order};
 use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::offset_order::OffsetOrder;
@@ -81,7 +81,7 @@ impl Batches {
 
 pub struct Scan {
     objects: Rc<RemoteObjects>,
-    budget: DownloadBudget,
+    budget: Semaphore,
     partition: TopicPartition,
     isolation: IsolationLevel,
     /// All batches below it were returned.
@@ -108,7 +108,7 @@ struct OpenSegment {
 impl Scan {
     pub fn new(
         objects: &Rc<RemoteObjects>,
-        budget: &DownloadBudget,
+        budget: &Semaphore,
         partition: TopicPartition,
         offset: Offset,
         isolation: IsolationLevel,
@@ -353,13 +353,13 @@ impl Scan {
         let size_bytes = missing_bytes(&self.open[0]);
         let spare = self.spare.as_mut();
         let permit = spare.and_then(|spare| spare.split_off(size_bytes));
-        let _permit = match permit.or_else(|| self.budget.try_take(size_bytes)) {
+        let _permit = match permit.or_else(|| self.budget.try_acquire(size_bytes)) {
             Some(permit) => permit,
             None => {
                 self.spare = None;
                 self.release_extents();
                 let size_bytes = missing_bytes(&self.open[0]);
-                let mut whole = self.budget.take(size_bytes.max(EXTENT_BYTES_MIN)).await;
+                let mut whole = self.budget.acquire(size_bytes.max(EXTENT_BYTES_MIN)).await;
                 let permit = whole.split_off(size_bytes);
                 self.spare = Some(whole);
                 permit.expect("the permit is large enough")
@@ -381,7 +381,7 @@ impl Scan {
                 if size_bytes > room_bytes {
                     return;
                 }
-                let permit = self.budget.try_take(size_bytes);
+                let permit = self.budget.try_acquire(size_bytes);
                 if permit.is_none() || self.extend(last_index, size_bytes).is_err() {
                     return;
                 }

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::{WantedReset, remote_log};
 use crate::hosted::table::PartitionTable;
+use crate::partition_queue::PartitionQueue;
 use crate::remote::evidence::find_data;
 use crate::remote::recovery::Recovery;
 use crate::replication::decided_transactions;

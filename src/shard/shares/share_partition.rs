@@ -22,8 +22,8 @@ use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_coordinator::group::GroupId;
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
-use corelog_io::planted::Planted;
 use corelog_io::fifo_lock::FifoLock;
+use corelog_io::planted::Planted;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 use corelog_partition::share_window::{Lock, ShareWindow};
 

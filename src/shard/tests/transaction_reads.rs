@@ -108,7 +108,10 @@ fn a_follower_derives_the_transactions_from_the_batches_that_it_receives() {
             chunks: Vec::new(),
             makes_way: false,
         };
-        log.shard.parts.intake.append_replicated(&log.partition, run);
+        log.shard
+            .parts
+            .intake
+            .append_replicated(&log.partition, run);
         log.shard.pass(1).await;
         for (high_watermark, stable, committed) in [(3, 1, &[][..]), (4, 2, &[]), (6, 5, &[2])] {
             let _none = log

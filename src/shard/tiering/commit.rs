@@ -49,7 +49,7 @@ pub async fn commit(
             .await?;
     }
     let load = async || {
-        let slot = access.manifests.take().await;
+        let slot = access.manifests.acquire(1).await;
         Ok((slot, trimmed(attempt, &topic).await?))
     };
     let (slot, (mut manifest, mut garbage)) = attempt.persist(load).await?;

@@ -10,7 +10,7 @@ use corelog_base::metrics::Gauge;
 use corelog_base::model::{NodeId, TopicId};
 use corelog_controller::ControllerCommand;
 use corelog_io::executor::{self, Task};
-use corelog_io::slots::Slots;
+use corelog_io::semaphore::Semaphore;
 use corelog_metadata::RemoteRequest;
 use corelog_tiering::{Key, StoreError};
 
@@ -29,7 +29,7 @@ type Deletion = (TopicId, u64);
 
 pub struct TopicDeletions {
     access: Rc<StoreAccess>,
-    slots: Slots,
+    slots: Semaphore,
     /// A task is cancelled when the metadata forgets its deletion.
     tasks: RefCell<BTreeMap<Deletion, Task<()>>>,
 }
@@ -38,7 +38,7 @@ impl TopicDeletions {
     pub fn new(access: &Rc<StoreAccess>) -> Self {
         Self {
             access: access.clone(),
-            slots: Slots::new(TOPICS_MAX),
+            slots: Semaphore::new(TOPICS_MAX),
             tasks: RefCell::default(),
         }
     }
@@ -75,7 +75,12 @@ fn rank(topic: TopicId, me: NodeId, serving: &[NodeId]) -> u32 {
     ((place + topic.0.as_u128() as u32 as usize) % serving.len()) as u32
 }
 
-async fn run(access: Rc<StoreAccess>, slots: Slots, (topic, below_sequence): Deletion, rank: u32) {
+async fn run(
+    access: Rc<StoreAccess>,
+    slots: Semaphore,
+    (topic, below_sequence): Deletion,
+    rank: u32,
+) {
     let interval = access.config().sweep_interval;
     for wait in [
         interval.min(TAKEOVER_MAX) * rank,
@@ -83,7 +88,7 @@ async fn run(access: Rc<StoreAccess>, slots: Slots, (topic, below_sequence): Del
     ] {
         executor::sleep(wait).await;
         for failure_count in 1.. {
-            let slot = slots.take().await;
+            let slot = slots.acquire(1).await;
             let Err(error) = delete_objects(&access, (topic, below_sequence)).await else {
                 break;
             };

@@ -25,7 +25,7 @@ impl Garbage {
         if self.objects.is_empty() && self.dropped == Dropped::default() {
             return;
         }
-        let Some(slot) = access.garbage_lists.try_take() else {
+        let Some(slot) = access.garbage_lists.try_acquire(1) else {
             return log.request_sweep();
         };
         // The task must not keep a deleted partition's memory.

@@ -15,7 +15,7 @@ use crate::upkeep::eviction::{Evictor, evictable_end};
 use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_io::slots::Slots;
+use corelog_io::semaphore::Semaphore;
 use corelog_metadata::health::detailed::StoreFault;
 use corelog_storage::log::LogId;
 use corelog_storage::retention::{DueSegments, RetentionRules};
@@ -33,7 +33,7 @@ const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 pub struct LocalRetention {
     access: Rc<StoreAccess>,
-    searches: Slots,
+    searches: Semaphore,
     context: Rc<ShardContext>,
     evictor: Rc<Evictor>,
     /// The logs for which a task is running.
@@ -44,7 +44,7 @@ impl LocalRetention {
     pub fn new(access: &Rc<StoreAccess>, evictor: &Rc<Evictor>) -> Rc<Self> {
         Rc::new(Self {
             access: access.clone(),
-            searches: Slots::new(SEARCHES_MAX),
+            searches: Semaphore::new(SEARCHES_MAX),
             context: access.context.clone(),
             evictor: evictor.clone(),
             running: RefCell::default(),
@@ -91,7 +91,7 @@ impl LocalRetention {
         if Planted::EvictedBeforeCommit.is_here() || self.due_end(partition).is_none() {
             return (self.due_end(partition), Ok(()));
         }
-        let _slot = self.searches.take().await;
+        let _slot = self.searches.acquire(1).await;
         if let Err(error) = self.access.verify_identity().await {
             return (None, Err(error));
         }

@@ -9,7 +9,7 @@ use crate::tiering::upload_pace::UploadPace;
 use corelog_base::config::RemoteLogConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
-use corelog_io::slots::Slots;
+use corelog_io::semaphore::Semaphore;
 use corelog_io::{executor, random};
 use corelog_tiering::identity::is_own_store;
 use corelog_tiering::{Failure, Key, Store, StoreError};
@@ -33,9 +33,9 @@ const IDENTITY_RETRY_WAITS_MS: [u64; 3] = [50, 250, 1_000];
 pub struct StoreAccess {
     pub context: Rc<ShardContext>,
     pub store: Store,
-    pub uploads: Slots,
-    pub manifests: Slots,
-    pub garbage_lists: Slots,
+    pub uploads: Semaphore,
+    pub manifests: Semaphore,
+    pub garbage_lists: Semaphore,
     pace: RefCell<UploadPace>,
 }
 
@@ -45,9 +45,9 @@ impl StoreAccess {
         Rc::new(Self {
             context: context.clone(),
             store,
-            uploads: Slots::new((read_count / 2).clamp(2, UPLOADS_MAX)),
-            manifests: Slots::new(MANIFESTS_MAX),
-            garbage_lists: Slots::new(GARBAGE_LISTS_MAX),
+            uploads: Semaphore::new((read_count / 2).clamp(2, UPLOADS_MAX)),
+            manifests: Semaphore::new(MANIFESTS_MAX),
+            garbage_lists: Semaphore::new(GARBAGE_LISTS_MAX),
             pace: RefCell::new(UploadPace::new(context.clock().monotonic())),
         })
     }

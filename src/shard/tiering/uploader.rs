@@ -184,7 +184,7 @@ impl Uploader {
             if !(segment.base_offset()..segment.next_offset()).contains(&next) {
                 return Err(UploadError::Stale);
             }
-            let slot = self.access.uploads.take().await;
+            let slot = self.access.uploads.acquire(1).await;
             attempt.check()?;
             // The segments after a failed one could not be committed.
             if attempt.has_failed_upload() {
@@ -244,7 +244,7 @@ impl Uploader {
 
     /// Loads the manifest, and raises the log start offset past the remote segments that are due.
     async fn expire(&self, attempt: &Attempt) -> Result<(), UploadError> {
-        let slot = self.access.manifests.take().await;
+        let slot = self.access.manifests.acquire(1).await;
         attempt.check()?;
         let loader = ManifestLoader::new(&self.access, self.log.location);
         let (Some(manifest), Some(pointer)) =

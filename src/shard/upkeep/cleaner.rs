@@ -306,7 +306,10 @@ impl Cleaner {
             .checkpoint()
             .await
             .map_err(|_| CleaningError::Ended)?;
-        let (budgets, large_bounds) = (self.context.budgets(), self.context.large_decompression_limits());
+        let (budgets, large_bounds) = (
+            self.context.budgets(),
+            self.context.large_decompression_limits(),
+        );
         let buffer_bytes = self
             .context
             .of_all_shards(self.context.memory().cleaner_key_bytes)

@@ -135,7 +135,10 @@ mod tests {
             .set_len(3 * REMOVAL_STEP_BYTES)
             .unwrap();
         std::fs::hard_link(&kept, &deleted).unwrap();
-        assert_eq!(truncate_step(&deleted).unwrap(), Step::Last { freed_bytes: 0 });
+        assert_eq!(
+            truncate_step(&deleted).unwrap(),
+            Step::Last { freed_bytes: 0 }
+        );
         assert_eq!(size(&kept), 3 * REMOVAL_STEP_BYTES);
     }
 }

@@ -7,7 +7,6 @@ use bytes::Bytes;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::growth_budget::{Growth, GrowthBudget};
 use crate::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::hosted::partition::HostedPartition;
 use corelog_base::config::{self, CompressionType, TopicConfig};
@@ -17,11 +16,11 @@ use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::record::recompress::{Recompression, RecompressionPlan};
 use corelog_base::record::validate::{Validation, validate_within};
 use corelog_base::record::{
-    Compression, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation, TimestampType,
-    ValidBatch, ValidationRules,
+    Compression, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation,
+    TimestampType, ValidBatch, ValidationRules,
 };
 use corelog_io::executor;
-use corelog_io::slots::{Slot, Slots};
+use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 
@@ -44,16 +43,17 @@ const OWN_BATCHES: ValidationRules = ValidationRules {
 
 pub struct Checker {
     context: Rc<ShardContext>,
-    slots: Slots,
-    growth: GrowthBudget,
+    slots: Semaphore,
+    /// The bytes that recompression adds to batches until they are written. The request budget covers only the size that was received.
+    growth: Semaphore,
 }
 
 impl Checker {
     pub fn new(context: &Rc<ShardContext>) -> Self {
         Self {
             context: context.clone(),
-            slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
-            growth: GrowthBudget::new(context.decompression_limits().window_bytes_max),
+            slots: Semaphore::new(SLOW_CHECKS_PER_SHARD_MAX),
+            growth: Semaphore::new(context.decompression_limits().window_bytes_max),
         }
     }
 
@@ -135,7 +135,7 @@ impl Checker {
         partition: &HostedPartition,
         records: Bytes,
         source: BatchSource,
-    ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
+    ) -> Result<(CheckedBatch, Option<Permit>), PartitionError> {
         if source == BatchSource::Marker {
             self.check_accepts_batches(partition, source)?;
             return Ok((
@@ -160,8 +160,9 @@ impl Checker {
             validated
         {
             // The slot first, so that no task holds the broker's only large window while it waits for a slot.
-            let slot = self.slots.take().await;
-            if let Some((bounds, _reservation)) = self.context.reserve_large_decompression_limits().await
+            let slot = self.slots.acquire(1).await;
+            if let Some((bounds, _reservation)) =
+                self.context.reserve_large_decompression_limits().await
             {
                 validated = validate(bounds, Some(slot)).await;
             }
@@ -185,13 +186,13 @@ impl Checker {
         partition: &HostedPartition,
         records: &[u8],
         plan: RecompressionPlan,
-    ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
+    ) -> Result<(CheckedBatch, Option<Permit>), PartitionError> {
         // Memory first, so that no task holds a slot while it waits for memory.
-        let growth = self.growth.reserve(plan.growth_bytes_max()).await;
+        let growth = self.growth.acquire(plan.growth_bytes_max()).await;
         let _slot = if plan.is_one_step() {
             None
         } else {
-            Some(self.slots.take().await)
+            Some(self.slots.acquire(1).await)
         };
         executor::yield_if_needed().await;
         self.check_accepts_batches(partition, BatchSource::Producer)?;
@@ -219,7 +220,7 @@ impl Checker {
         source: BatchSource,
         rules: ValidationRules,
         bounds: DecompressionLimits,
-        mut slot: Option<Slot>,
+        mut slot: Option<Permit>,
     ) -> Result<(ValidBatch, Option<usize>), PartitionError> {
         let epoch = partition.leader_epoch()?;
         loop {
@@ -242,7 +243,7 @@ impl Checker {
                 }
                 step_bytes = CHECK_STEP_BYTES;
                 if slot.is_none() {
-                    slot = self.slots.try_take();
+                    slot = self.slots.try_acquire(1);
                 }
                 if slot.is_none() {
                     break;
@@ -250,7 +251,7 @@ impl Checker {
             }
             // Free the validation's memory during the wait for a slot. The validation then starts again.
             drop(validation);
-            slot = Some(self.slots.take().await);
+            slot = Some(self.slots.acquire(1).await);
         }
     }
 }

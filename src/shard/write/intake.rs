@@ -12,7 +12,6 @@ use crate::call::{Call, ReplyTo};
 use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
 use crate::context::ShardContext;
 use crate::continuing_producers::{ContinuingProducers, Start, Target};
-use crate::growth_budget::Growth;
 use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
@@ -27,12 +26,13 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
+use corelog_io::semaphore::Permit;
 use corelog_partition::checked_batch::CheckedBatch;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{Outcome, ProducerRefusal};
-use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_storage::log::Admission;
 use corelog_storage::producers::producer_state::ProducerBatch;
+use corelog_storage::replicated_run::ReplicatedRun;
 use corelog_writer::{AppendPriority, Appended, WaitingAppend, WaitingAppends, WriteError};
 
 #[cfg(test)]
@@ -199,7 +199,10 @@ impl Intake {
         partition.writer().set_paced(run.makes_way);
         partition.parked().push_replicated(run);
         // A follower may use the disk reserve. So if all disks are equally full, the leader rejects writes first.
-        if let Err(why) = self.checker.check_accepts_batches(partition, BatchSource::Broker) {
+        if let Err(why) = self
+            .checker
+            .check_accepts_batches(partition, BatchSource::Broker)
+        {
             return self.replies.refuse_parked(partition, &why);
         }
         self.append_parked_runs(partition);
@@ -539,7 +542,7 @@ impl WaitingAppends for ParkedAppends {
 }
 
 /// Releases `growth` once the log is locally durable up to `end`. Waiting for a stalled follower would block recompression for other topics.
-fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Offset) {
+fn release_when_written(growth: Permit, partition: Rc<HostedPartition>, end: Offset) {
     executor::spawn_local(async move {
         let is_written =
             |partition: &HostedPartition| partition.replica().log().durable().offset >= end;

@@ -197,7 +197,9 @@ impl BatchFilter<'_> {
         }
         let mut records = RecordReader::new(batch, self.bounds).map_err(io::Error::other)?;
         loop {
-            decompress_next(&mut records).await.map_err(io::Error::other)?;
+            decompress_next(&mut records)
+                .await
+                .map_err(io::Error::other)?;
             let next = records.next_encoded().map_err(io::Error::other)?;
             let Some((record, encoded)) = next else {
                 break;

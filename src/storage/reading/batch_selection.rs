@@ -331,7 +331,9 @@ mod tests {
     fn a_partial_batch_at_the_end_of_the_run_asks_for_more_bytes() {
         let run = run_of(&[(0, 5), (5, 5)]);
         let ends = sizes(&run);
-        let short = run.clone().into_range(FilePosition(0), FilePosition(ends[1] + 70));
+        let short = run
+            .clone()
+            .into_range(FilePosition(0), FilePosition(ends[1] + 70));
         let selection = select_all(&short, wanted(5, 1 << 20, 100), run.end());
         assert_eq!(
             selection,

@@ -138,13 +138,21 @@ impl OpenFiles {
                     drop(reservation);
                     return Ok(self.in_use(file));
                 }
-                Err(error) => reservation = self.wait_after_open_error(error, reservation, deadline).await?,
+                Err(error) => {
+                    reservation = self
+                        .wait_after_open_error(error, reservation, deadline)
+                        .await?
+                }
             }
         }
     }
 
     /// Opens a file without caching it. The file counts against the limit while it is open.
-    pub async fn open_uncached(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
+    pub async fn open_uncached(
+        &self,
+        path: &Path,
+        mode: OpenMode,
+    ) -> Result<SegmentFile, DiskError> {
         let deadline = self.clock.monotonic() + Duration::from_millis(OPEN_FILE_WAIT_MS);
         let mut reservation = self.reserve(path, deadline).await?;
         loop {
@@ -154,7 +162,11 @@ impl OpenFiles {
                     drop(reservation);
                     return Ok(self.in_use(file));
                 }
-                Err(error) => reservation = self.wait_after_open_error(error, reservation, deadline).await?,
+                Err(error) => {
+                    reservation = self
+                        .wait_after_open_error(error, reservation, deadline)
+                        .await?
+                }
             }
         }
     }

@@ -9,7 +9,8 @@ use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
 pub use super::recovered::{
-    ActiveSegmentInfo, LogTruncation, TruncationReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
+    ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation, Recovered, SealedSegmentInfo,
+    TruncationReason,
 };
 use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
@@ -406,7 +407,11 @@ impl Recovery<'_> {
 
     /// Truncates the files to the log end. The truncation is durable before anything new is appended. Otherwise a power loss could bring
     /// back an old batch that happens to continue a new batch.
-    fn truncate_to_log_end(&mut self, replay: &Replay, has_data_after: bool) -> Result<(), FileError> {
+    fn truncate_to_log_end(
+        &mut self,
+        replay: &Replay,
+        has_data_after: bool,
+    ) -> Result<(), FileError> {
         let ScanEnd {
             position,
             next_offset: log_end_offset,

@@ -19,7 +19,7 @@ use corelog_storage::index::offset_index::{IndexDamage, SegmentEnd};
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
 use corelog_storage::producers::producer_snapshot;
 use corelog_storage::recovery::Distrust;
-use corelog_storage::recovery::recover::{TruncationReason, Recovered, RecoveryError, recover};
+use corelog_storage::recovery::recover::{Recovered, RecoveryError, TruncationReason, recover};
 use corelog_storage::recovery::scan::BadBatch;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crash::Crash;
@@ -267,7 +267,10 @@ fn damage_below_the_recovery_point_truncates_the_log_there() {
         (&path, 0, second)
     );
     assert!(
-        matches!(first.reason, TruncationReason::BadBatch(BadBatch::Crc { .. })),
+        matches!(
+            first.reason,
+            TruncationReason::BadBatch(BadBatch::Crc { .. })
+        ),
         "{first:?}"
     );
     assert!(matches!(

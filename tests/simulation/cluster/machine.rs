@@ -136,7 +136,9 @@ impl Machine {
             {
                 self.is_old_release = false;
             }
-            Some(Started::Refused(why)) if !self.allowed_exit_errors.iter().any(|it| why.contains(it)) => {
+            Some(Started::Refused(why))
+                if !self.allowed_exit_errors.iter().any(|it| why.contains(it)) =>
+            {
                 world.fail(format!("a node ends by itself: {}: {why}", self.host.0))
             }
             Some(Started::Refused(_) | Started::Died) | None => {}

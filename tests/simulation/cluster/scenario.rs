@@ -199,7 +199,8 @@ impl Scenario {
                     [self.stage.rng.random_range(0..2)],
                 0.1,
             ));
-            self.stage.machines[at].allowed_exit_errors = &["Input/output error", "an earlier write failed"];
+            self.stage.machines[at].allowed_exit_errors =
+                &["Input/output error", "an earlier write failed"];
         }
         self.stage
             .world

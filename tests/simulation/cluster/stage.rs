@@ -16,8 +16,8 @@ use super::watcher::Watcher;
 use crate::broker::{self, PEER_PORT};
 use crate::counts::Counts;
 use crate::disk_set::DiskSet;
-use crate::scenario::Report;
 use crate::killed_steps::KilledSteps;
+use crate::scenario::Report;
 
 const DISK_BYTES: u64 = 1 << 30;
 const STORE_DELAY_MAX: Duration = Duration::from_millis(10);

@@ -128,21 +128,23 @@ async fn step(load: &Load) -> Option<i16> {
     let mut connection = load.any_broker();
     Some(match up_to(9) {
         0 => {
-            connection.ask(
-                7,
-                &CreateTopicsRequest::default().with_topics(vec![new_topic("side")]),
-            )
-            .await?
-            .topics[0]
+            connection
+                .ask(
+                    7,
+                    &CreateTopicsRequest::default().with_topics(vec![new_topic("side")]),
+                )
+                .await?
+                .topics[0]
                 .error_code
         }
         1 => {
-            connection.ask(
-                5,
-                &DeleteTopicsRequest::default().with_topic_names(vec![topic_name("side")]),
-            )
-            .await?
-            .responses[0]
+            connection
+                .ask(
+                    5,
+                    &DeleteTopicsRequest::default().with_topic_names(vec![topic_name("side")]),
+                )
+                .await?
+                .responses[0]
                 .error_code
         }
         2 => {
@@ -157,21 +159,23 @@ async fn step(load: &Load) -> Option<i16> {
                 .with_resource_type(2)
                 .with_resource_name(text(Topic::ALL[up_to(2) as usize].name()))
                 .with_configs(vec![setting]);
-            connection.ask(
-                1,
-                &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
-            )
-            .await?
-            .responses[0]
+            connection
+                .ask(
+                    1,
+                    &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
+                )
+                .await?
+                .responses[0]
                 .error_code
         }
         3..6 => {
-            connection.ask(
-                2,
-                &ElectLeadersRequest::default().with_topic_partitions(None),
-            )
-            .await?
-            .error_code
+            connection
+                .ask(
+                    2,
+                    &ElectLeadersRequest::default().with_topic_partitions(None),
+                )
+                .await?
+                .error_code
         }
         _ => delete_records(load).await?,
     })

@@ -16,7 +16,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 };
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
-use super::load::{Load, Topic, Connection, Work, think};
+use super::load::{Connection, Load, Topic, Work, think};
 use crate::admin::topic_name;
 
 const LATEST: i64 = -1;
@@ -112,7 +112,11 @@ impl Consumer {
             load.on_done(self.topic, Work::ListLatest);
             load.next_poll().await;
             // A broker that saw the voters exit cannot tell if they restart behind a network partition.
-            let deserted_at = load.deserted_at.borrow().get(&self.connection.broker).copied();
+            let deserted_at = load
+                .deserted_at
+                .borrow()
+                .get(&self.connection.broker)
+                .copied();
             assert!(
                 latest >= committed_end || deserted_at >= Some(asked_at),
                 "the latest offset is stale: broker {} ends {:?} at {latest}, after {committed_end} was committed",

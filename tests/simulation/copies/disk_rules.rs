@@ -66,7 +66,9 @@ pub fn full_disks_do_not_lead(
             full.push((node, [0.97, 0.995][stage.rng.random_range(0..2)]));
         }
     }
-    stage.world.trace_line(format_args!("disks fill up: {full:?}"));
+    stage
+        .world
+        .trace_line(format_args!("disks fill up: {full:?}"));
     let is_full = |node: NodeId| full.iter().any(|(other, _)| *other == node);
     let (start, fencing_count) = (stage.world.now(), load.fencing_count.get());
     let mut leaders = Topic::ALL.map(|topic| load.state(topic).leader);

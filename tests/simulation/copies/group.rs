@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::load::{Load, Topic, Connection, think};
+use super::load::{Connection, Load, Topic, think};
 use crate::admin::{text, topic_name};
 
 pub struct Member {
@@ -80,12 +80,18 @@ impl Member {
             .with_protocols(vec![
                 JoinGroupRequestProtocol::default().with_name(text("named")),
             ]);
-        let joined = connection.ask(3, &join).await.filter(|it| it.error_code == 0)?;
+        let joined = connection
+            .ask(3, &join)
+            .await
+            .filter(|it| it.error_code == 0)?;
         let sync = SyncGroupRequest::default()
             .with_group_id(self.group.clone())
             .with_member_id(joined.member_id.clone())
             .with_generation_id(joined.generation_id);
-        connection.ask(2, &sync).await.filter(|it| it.error_code == 0)?;
+        connection
+            .ask(2, &sync)
+            .await
+            .filter(|it| it.error_code == 0)?;
         self.load.counts.borrow_mut().assignments += 1;
         self.membership = Some((joined.member_id, joined.generation_id, era));
         Some(())

@@ -211,8 +211,12 @@ impl Load {
             .iter()
             .find(|it| it.name.as_ref().is_some_and(|it| it.as_str() == name))?
             .partitions[0];
-        (partition.leader_id.0 >= 0)
-            .then(|| (Connection::to(partition.leader_id.0), partition.leader_epoch))
+        (partition.leader_id.0 >= 0).then(|| {
+            (
+                Connection::to(partition.leader_id.0),
+                partition.leader_epoch,
+            )
+        })
     }
 }
 

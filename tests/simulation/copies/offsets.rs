@@ -17,7 +17,7 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
-use super::load::{Load, Topic, Connection, think};
+use super::load::{Connection, Load, Topic, think};
 use crate::admin::{text, topic_name};
 
 /// The offset that OffsetFetch returns if nothing is committed.
@@ -119,7 +119,11 @@ pub async fn change_and_reread(load: Rc<Load>) {
     }
 }
 
-async fn change_until_failure(load: &Load, connection: &mut Connection, place: Place) -> Option<Watched> {
+async fn change_until_failure(
+    load: &Load,
+    connection: &mut Connection,
+    place: Place,
+) -> Option<Watched> {
     let (mut before, era) = (NO_OFFSET, load.era.get());
     for offset in 0..20 {
         let (code, after) = match up_to(3) {
@@ -141,9 +145,16 @@ async fn change_until_failure(load: &Load, connection: &mut Connection, place: P
     None
 }
 
-async fn reread(load: &Load, connection: &mut Connection, watched: &mut Vec<Watched>) -> Option<()> {
+async fn reread(
+    load: &Load,
+    connection: &mut Connection,
+    watched: &mut Vec<Watched>,
+) -> Option<()> {
     let later_write = Place::new("later", Topic::Kept.name());
-    later_write.commit(connection, 0).await.filter(|code| *code == 0)?;
+    later_write
+        .commit(connection, 0)
+        .await
+        .filter(|code| *code == 0)?;
     watched.retain(|group| group.era == load.era.get());
     for group in watched {
         let found = group.place.fetch(connection).await?;

@@ -14,7 +14,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 
-use super::load::{Load, Topic, Connection, Work, think};
+use super::load::{Connection, Load, Topic, Work, think};
 
 const VERSION: i16 = 13;
 

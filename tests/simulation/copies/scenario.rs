@@ -25,9 +25,9 @@ use super::producer::Producer;
 use super::{move_rules, mover, offsets};
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::counts::Counts;
+use crate::killed_steps;
 use crate::ledger::Place;
 use crate::scenario::Report;
-use crate::killed_steps;
 
 mod backup_drill;
 mod caching;
@@ -151,7 +151,9 @@ pub fn run(
         stage.add_disks();
     }
     stage.start_all();
-    let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_healthy());
+    let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| {
+        it.is_healthy()
+    });
     let Some(view) = formed.and(stage.views().next()) else {
         return stage.report(None, &Counts::default());
     };
@@ -365,7 +367,9 @@ impl Scenario {
             stage.machines[at].host,
             stage.rng.random_range(0..kind_count),
         );
-        stage.world.trace_line(format_args!("strike {kind} at node {at}"));
+        stage
+            .world
+            .trace_line(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
             4..6 => {

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::load::thread_group::TopicLedger;
 use crate::load::producer::ledger::{Acked, InDoubt, Ledger, StreamLedger};
 use crate::load::producer::offset_sums::OffsetSums;
 use crate::load::record::ProducerNumber;
+use crate::load::thread_group::TopicLedger;
 
 /// A part as JSON is smaller than this.
 pub const PART_BYTES_MAX: usize = 64 * 1024 * 1024;

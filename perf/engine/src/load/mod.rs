@@ -3,7 +3,6 @@
 pub mod audit;
 pub mod committer;
 pub mod consumer;
-pub mod thread_group;
 pub mod keys;
 pub mod ledger_part;
 pub mod live;
@@ -14,4 +13,5 @@ pub mod range_set;
 pub mod record;
 pub mod schedule;
 pub mod size_mix;
+pub mod thread_group;
 pub mod timeline;

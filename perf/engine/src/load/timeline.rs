@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use crate::load::thread_group::Sample;
 use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
+use crate::load::thread_group::Sample;
 
 /// One second of a step. The last entry may be shorter.
 #[derive(Clone, Debug, Serialize)]

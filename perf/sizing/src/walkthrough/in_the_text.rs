@@ -3,7 +3,7 @@
 use corelog_perf_engine::input::quantity::Percent;
 
 use super::inputs::{
-    CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, DAY_S, MESSAGE_BYTES, MESSAGES_PER_S, RETENTION_DAYS,
+    CONSUMER_BYTES_PER_S, DAY_S, MESSAGE_BYTES, MESSAGES_PER_S, REPLICATION_FACTOR, RETENTION_DAYS,
     ROUNDED_DAY_S, SEGMENT_BYTES, TOPIC_BYTES_PER_S, limit,
 };
 use crate::constraint::{BrokerCounts, Constraint};
@@ -112,7 +112,10 @@ pub fn lines(
         .remark("the result if only one day is counted"),
         Line::new(
             "disk writes",
-            format!("{} x {REPLICATION_FACTOR} replicas", bytes_per_s(ingest as f64)),
+            format!(
+                "{} x {REPLICATION_FACTOR} replicas",
+                bytes_per_s(ingest as f64)
+            ),
             writes,
             "bytes_per_s",
         ),

@@ -77,7 +77,11 @@ impl Walkthrough {
 /// The reference estimate's own arithmetic, at any ingest.
 pub fn assumed_counts(ingest_bytes_per_s: u64, headroom: Percent) -> BrokerCounts {
     let load = demand(DAY_S).at_ingest(ingest_bytes_per_s);
-    BrokerCounts::even(&[writes(&load, DISK_BYTES_PER_S)], REPLICATION_FACTOR, headroom)
+    BrokerCounts::even(
+        &[writes(&load, DISK_BYTES_PER_S)],
+        REPLICATION_FACTOR,
+        headroom,
+    )
 }
 
 impl Part {

@@ -1,6 +1,6 @@
 //! The reference estimate with tiered storage.
 
-use super::inputs::{CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, DAY_S, demand, limit};
+use super::inputs::{CONSUMER_BYTES_PER_S, DAY_S, REPLICATION_FACTOR, demand, limit};
 use crate::bucket::Bucket;
 use crate::constraint::Constraint;
 use crate::demand::Demand;
@@ -20,8 +20,9 @@ pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> 
         tiering: Some(tiering.clone()),
         ..untiered.with_partitions(ingest / CONSUMER_BYTES_PER_S)
     };
-    let of_each =
-        |one_replica_bytes: u128| one_replica_bytes as f64 * REPLICATION_FACTOR as f64 / brokers as f64;
+    let of_each = |one_replica_bytes: u128| {
+        one_replica_bytes as f64 * REPLICATION_FACTOR as f64 / brokers as f64
+    };
     let rate = writes.broker_has as u64;
     let rebuild = Rebuild::of(
         of_each(load.unsealed_bytes()),

@@ -5,9 +5,6 @@
 
 mod backlog;
 mod brokers;
-mod supervise;
-mod step_history;
-mod remote_workers;
 mod device_writes;
 mod disks;
 mod error;
@@ -17,11 +14,14 @@ mod idle;
 mod meter;
 mod proof;
 mod reads;
+mod remote_workers;
 mod replay;
 mod scanning;
 mod search;
 mod seconds;
 mod step;
+mod step_history;
+mod supervise;
 mod topics;
 
 pub use self::idle::{idle, metered};
@@ -35,9 +35,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::brokers::Brokers;
-use self::remote_workers::Workers;
 use self::disks::Disks;
 use self::proof::Loss;
+use self::remote_workers::Workers;
 use self::scanning::Scanning;
 use self::step::StepPlan;
 use self::topics::ProducedTopic;

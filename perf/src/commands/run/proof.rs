@@ -84,9 +84,16 @@ impl Loss {
 
 impl Run<'_> {
     /// Runs the audit. After a lost worker, it still audits the other producers, but cannot pass.
-    pub(super) fn prove(&mut self, produced_topics: &[ProducedTopic], loss: Option<&Loss>) -> AuditReport {
+    pub(super) fn prove(
+        &mut self,
+        produced_topics: &[ProducedTopic],
+        loss: Option<&Loss>,
+    ) -> AuditReport {
         let records_acked: u64 = produced_topics.iter().map(ProducedTopic::acked_count).sum();
-        let advanced: i64 = produced_topics.iter().map(ProducedTopic::offsets_advanced).sum();
+        let advanced: i64 = produced_topics
+            .iter()
+            .map(ProducedTopic::offsets_advanced)
+            .sum();
         if self.arguments.audit == AuditArg::Full {
             self.scanning.describe_again(&self.cluster, &self.topics);
         }
@@ -105,7 +112,11 @@ impl Run<'_> {
             }
             // Markers and aborted records take offsets too, so the count alone can hide a loss.
             AuditArg::Watermark => {
-                match produced_topics.iter().map(ProducedTopic::truncated_count).sum::<u64>() {
+                match produced_topics
+                    .iter()
+                    .map(ProducedTopic::truncated_count)
+                    .sum::<u64>()
+                {
                     0 => report.outcome = AuditOutcome::Passed,
                     count => {
                         report.outcome = AuditOutcome::Failed;
@@ -184,12 +195,15 @@ impl Run<'_> {
         let (reader_count, fetch) = (self.readers(), self.plan.fetch);
         let results: Vec<_> = thread::scope(|scope| {
             let mut readers = Vec::new();
-            let plans = produced_topics.iter().enumerate().flat_map(|(topic, produced)| {
-                let ranges = produced.ranges();
-                plans(&produced.topic, reader_count, &ranges, fetch)
-                    .into_iter()
-                    .map(move |plan| (&produced.ledgers[..], history(topic), plan))
-            });
+            let plans = produced_topics
+                .iter()
+                .enumerate()
+                .flat_map(|(topic, produced)| {
+                    let ranges = produced.ranges();
+                    plans(&produced.topic, reader_count, &ranges, fetch)
+                        .into_iter()
+                        .map(move |plan| (&produced.ledgers[..], history(topic), plan))
+                });
             for (number, (ledgers, history, plan)) in plans.enumerate() {
                 let live = Arc::clone(&live);
                 let body = move || verify(plan, id, history, ledgers, lost, clock, &live);

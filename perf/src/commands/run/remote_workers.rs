@@ -2,9 +2,11 @@
 
 use super::error::RunError;
 use crate::commands::worker::{ClockOffset, Ended, Link, LinkControl, WorkerError};
-use crate::load::thread_group::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder, LoadResult};
 use crate::load::load_stage::LoadStage;
 use crate::load::record::ProducerNumber;
+use crate::load::thread_group::{
+    LoadEvent, LoadOrder, LoadResult, ThreadGroup, ThreadGroupControl,
+};
 use crate::probe::clock::Clock;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencyHistogram;
@@ -149,9 +151,15 @@ impl Workers {
     }
 
     /// Connects all producers of the load, in this process or on the workers.
-    pub fn prepare(&mut self, order: LoadOrder, clock: Clock) -> Result<Vec<PreparedLoad<'_>>, RunError> {
+    pub fn prepare(
+        &mut self,
+        order: LoadOrder,
+        clock: Clock,
+    ) -> Result<Vec<PreparedLoad<'_>>, RunError> {
         if !self.are_remote() {
-            return Ok(vec![PreparedLoad::Local(Box::new(ThreadGroup::gather(order, clock)?))]);
+            return Ok(vec![PreparedLoad::Local(Box::new(ThreadGroup::gather(
+                order, clock,
+            )?))]);
         }
         let orders = order.deal(self.0.len());
         for (remote, order) in self.0.iter_mut().zip(orders) {
@@ -179,7 +187,10 @@ impl Workers {
     /// Adds a step's results to the worker's statistics.
     pub fn took(&mut self, worker: usize, result: &ThreadGroupResult) {
         let remote = &mut self.0[worker];
-        let used = result.worker_cpu.as_ref().and_then(|worker_cpu| worker_cpu.process.as_ref());
+        let used = result
+            .worker_cpu
+            .as_ref()
+            .and_then(|worker_cpu| worker_cpu.process.as_ref());
         remote.cpu_s += used.map_or(0.0, |used| used.cpu_s);
         remote.payload_bytes += result.load.measured.acked_bytes();
         remote.lag.merge(&result.load.lag);

@@ -18,7 +18,11 @@ pub struct SampleMerger(Vec<ReportedSamples>);
 
 impl SampleMerger {
     pub fn new(thread_group_count: usize) -> Self {
-        Self((0..thread_group_count).map(|_| ReportedSamples::default()).collect())
+        Self(
+            (0..thread_group_count)
+                .map(|_| ReportedSamples::default())
+                .collect(),
+        )
     }
 
     pub fn reported(&mut self, thread_group: usize, sample: Sample) {
@@ -32,8 +36,11 @@ impl SampleMerger {
 
     /// The next complete second.
     pub fn next(&mut self) -> Option<Sample> {
-        let is_missing = |reported: &ReportedSamples| reported.waiting.is_empty() && !reported.has_ended;
-        if self.0.iter().any(is_missing) || self.0.iter().all(|reported| reported.waiting.is_empty()) {
+        let is_missing =
+            |reported: &ReportedSamples| reported.waiting.is_empty() && !reported.has_ended;
+        if self.0.iter().any(is_missing)
+            || self.0.iter().all(|reported| reported.waiting.is_empty())
+        {
             return None;
         }
         let mut all: Option<Sample> = None;

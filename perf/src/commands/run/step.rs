@@ -5,22 +5,22 @@ use std::time::Duration;
 
 use super::Run;
 use super::backlog::{BacklogWatch, LOAD_MAX};
-use super::supervise::StepRun;
-use super::step_history::StepHistory;
-use super::remote_workers::{ThreadGroupResult, Workers};
 use super::error::RunError;
 use super::generator::{advised, judge};
 use super::groups;
+use super::remote_workers::{ThreadGroupResult, Workers};
+use super::step_history::StepHistory;
+use super::supervise::StepRun;
 use crate::commands::worker::WorkerError;
 use crate::input::quantity::Rate;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReadPlan, plans};
-use crate::load::thread_group::{LoadOrder, LoadResult, ProducerOrder, TopicLedger};
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::ledger::Ledger;
 use crate::load::producer::{Window, plain_batch_bytes_max};
 use crate::load::record::ProducerNumber;
 use crate::load::schedule::Schedule;
+use crate::load::thread_group::{LoadOrder, LoadResult, ProducerOrder, TopicLedger};
 use crate::load::timeline::Timeline;
 use crate::output::progress::Extent;
 use crate::probe::histogram::LatencyHistogram;
@@ -284,7 +284,9 @@ impl Run<'_> {
         };
         let workers = self.worker_steps(load, &group_results);
         let is_lost = |(worker, result): (usize, &Option<ThreadGroupResult>)| {
-            result.is_none().then(|| self.remote_workers.producers(worker))
+            result
+                .is_none()
+                .then(|| self.remote_workers.producers(worker))
         };
         let lost_producers = group_results.iter().enumerate().filter_map(is_lost);
         let lost_producers = lost_producers.flatten().copied().collect();
@@ -433,9 +435,16 @@ impl Run<'_> {
     }
 
     /// Each worker's report for the step. Empty if this process generated the load.
-    fn worker_steps(&self, load: Loop, group_results: &[Option<ThreadGroupResult>]) -> Vec<WorkerStepReport> {
+    fn worker_steps(
+        &self,
+        load: Loop,
+        group_results: &[Option<ThreadGroupResult>],
+    ) -> Vec<WorkerStepReport> {
         let report = |(worker, result): (usize, &Option<ThreadGroupResult>)| {
-            let ThreadGroupResult { load: of, worker_cpu } = result.as_ref()?;
+            let ThreadGroupResult {
+                load: of,
+                worker_cpu,
+            } = result.as_ref()?;
             let worker_cpu = worker_cpu.as_ref()?;
             let (before, after) = (of.measured.before, of.measured.after);
             let seconds = of.measured.seconds().max(1e-9);
@@ -460,7 +469,11 @@ impl Run<'_> {
                 machine: worker_cpu.machine,
             })
         };
-        group_results.iter().enumerate().filter_map(report).collect()
+        group_results
+            .iter()
+            .enumerate()
+            .filter_map(report)
+            .collect()
     }
 }
 

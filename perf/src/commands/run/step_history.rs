@@ -1,9 +1,9 @@
 //! The history of a load step: per second, and per stage of its backlog.
 
 use super::backlog::BacklogWatch;
-use crate::load::thread_group::Sample;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
+use crate::load::thread_group::Sample;
 use crate::load::timeline::Timeline;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::{BacklogReport, StageReport};

@@ -6,14 +6,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::Run;
-use super::step_history::StepHistory;
-use super::remote_workers::{ThreadGroupResult, PreparedLoad, LoadControl};
 use super::meter::Meter;
+use super::remote_workers::{LoadControl, PreparedLoad, ThreadGroupResult};
 use super::seconds::SampleMerger;
+use super::step_history::StepHistory;
 use crate::commands::worker::WorkerError;
-use crate::load::thread_group::LoadEvent;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
+use crate::load::thread_group::LoadEvent;
 use crate::output::progress::Extent;
 
 /// How long consumers may take to reach the last record.
@@ -209,7 +209,9 @@ impl Watch {
                 self.totals[thread_group] = sample.totals;
                 self.seconds.reported(thread_group, *sample);
             }
-            ThreadGroupMessage::News(LoadEvent::Count(totals)) => self.totals[thread_group] = totals,
+            ThreadGroupMessage::News(LoadEvent::Count(totals)) => {
+                self.totals[thread_group] = totals
+            }
             ThreadGroupMessage::News(LoadEvent::CatchingUp(totals)) => {
                 self.totals[thread_group] = totals;
                 self.seconds.ended(thread_group);

@@ -168,7 +168,10 @@ impl Run<'_> {
 
     /// Waits for the high watermark: records acknowledged with acks=1 become visible only after the followers have them.
     pub(super) fn await_followers(&self, produced_topics: &mut [ProducedTopic]) {
-        for it in produced_topics.iter_mut().filter(|it| it.topic.brokers.len() > 1) {
+        for it in produced_topics
+            .iter_mut()
+            .filter(|it| it.topic.brokers.len() > 1)
+        {
             let mut moved = Instant::now();
             while (it.offsets_advanced() < it.acked_count() as i64 || it.truncated_count() > 0)
                 && moved.elapsed() < FOLLOWERS_AWAITED

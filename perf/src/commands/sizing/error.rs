@@ -54,7 +54,10 @@ pub enum SizeError {
     #[error(
         "--replication-factor {replication_factor} must not exceed --brokers {brokers}: each replica needs its own broker"
     )]
-    ReplicationFactorAboveBrokers { replication_factor: u64, brokers: u64 },
+    ReplicationFactorAboveBrokers {
+        replication_factor: u64,
+        brokers: u64,
+    },
     #[error(transparent)]
     Measured(#[from] MeasuredError),
     #[error(transparent)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, value_parser};
 use corelog_sizing::defaults::{
-    CACHED_S, CONSUMER_BYTES_PER_S, REPLICATION_FACTOR, MESSAGE_BYTES, RACKS, REQUEST_BYTES, RETENTION_S,
-    SEGMENT_BYTES,
+    CACHED_S, CONSUMER_BYTES_PER_S, MESSAGE_BYTES, RACKS, REPLICATION_FACTOR, REQUEST_BYTES,
+    RETENTION_S, SEGMENT_BYTES,
 };
 use corelog_sizing::demand::{
     Demand, INGEST_BYTES_PER_S_MAX, LostBroker, WritePath, partitions_for,

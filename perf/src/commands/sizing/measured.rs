@@ -208,7 +208,9 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured 
             "{what}, {} per request",
             notation::bytes(request_bytes as f64)
         );
-        median_with_zeros(units, &what, unit, |it| it.replica_cost(request_bytes).map(of))
+        median_with_zeros(units, &what, unit, |it| {
+            it.replica_cost(request_bytes).map(of)
+        })
     };
     let mut measured = Measured {
         send_ns_per_gb: replica_median("leader CPU per follower", 1e9, &|it| it.send_cpu_s_per_gb),

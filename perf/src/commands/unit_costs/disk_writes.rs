@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
+use super::measurement::{self, Measurement, Measures, Shape, run_arguments};
 use super::quiet::Quiet;
-use super::measurement::{self, Measures, Shape, Measurement, run_arguments};
 use super::write_factor::WriteFactor;
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::replication_runs::ReplicationRuns;
 use super::cost::{Check, Costs, Load, Segment};
 use super::disk_writes::{DiskWrites, WriteFactors};
 use super::error::UnitCostsError;
 use super::fit::{Fit, Point, fit};
 use super::flags::UnitCostsArgs;
+use super::measurement::{self, Measurement, Measures, Shape};
 use super::partitions::Partitions;
 use super::quiet::Quiet;
+use super::replication_runs::ReplicationRuns;
 use super::report::{
     Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
     SCHEMA_VERSION, UnitCostsReport,
 };
-use super::measurement::{self, Measures, Shape, Measurement};
 use super::tls::{self, TlsCost};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
@@ -328,7 +328,11 @@ fn fit_over(
     })
 }
 
-fn at_large_batches(costs: &Costs, produced: &Measurement, consumed: &Measurement) -> AtLargeBatches {
+fn at_large_batches(
+    costs: &Costs,
+    produced: &Measurement,
+    consumed: &Measurement,
+) -> AtLargeBatches {
     let lead = produced.broker_cores - costs.idle_cores;
     let both = consumed.broker_cores - costs.idle_cores;
     let lead_cpu_s_per_gb = lead / produced.load().produced_gb_per_s;

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::print::{replication_verdicts, cost_rows, text, verdict};
+use super::print::{cost_rows, replication_verdicts, text, verdict};
 use super::report::UnitCostsReport;
 use crate::output::columns::Columns;
 use crate::output::page::bars::{Prediction, predicted_against_measured};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
+use super::measurement::{self, Measurement, Measures, Shape, run_arguments};
 use super::report::{IdleWindow, PartitionCosts};
-use super::measurement::{self, Measures, Shape, Measurement, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;

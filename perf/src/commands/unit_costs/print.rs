@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use super::replica_cost::ReplicaCost;
 use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
+use super::replica_cost::ReplicaCost;
 use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::input::quantity::Bytes;
 use crate::output::columns::{Column, Columns};

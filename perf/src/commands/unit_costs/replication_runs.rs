@@ -2,13 +2,13 @@
 //! c_follow. To split that sum, one broker leads all partitions, first alone and then with two followers. Those brokers are busier than
 //! usual at that rate and so pay less per byte, which is why only the proportion is used.
 
-use super::replica_cost::ReplicaCost;
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
+use super::measurement::{self, Measurement, Shape};
 use super::quiet::Quiet;
+use super::replica_cost::ReplicaCost;
 use super::report::ReplicationCosts;
-use super::measurement::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::security;
@@ -154,13 +154,24 @@ impl<'a> ReplicationRuns<'a> {
         Ok((used, self.measurements.last().expect("it has run").clone()))
     }
 
-    fn run_led_by_one(&mut self, shape: &Shape, replication_factor: u16) -> Result<Used, UnitCostsError> {
+    fn run_led_by_one(
+        &mut self,
+        shape: &Shape,
+        replication_factor: u16,
+    ) -> Result<Used, UnitCostsError> {
         self.quiet.wait()?;
         let topic = format!("corelog-perf-copies-{:08x}", rand::random::<u32>());
-        self.cluster
-            .create_topic_on(&topic, shape.partitions, &self.brokers[..replication_factor.into()])?;
+        self.cluster.create_topic_on(
+            &topic,
+            shape.partitions,
+            &self.brokers[..replication_factor.into()],
+        )?;
         let used = self.run(&Shape {
-            name: format!("{}, one leader, {} followers", shape.name, replication_factor - 1),
+            name: format!(
+                "{}, one leader, {} followers",
+                shape.name,
+                replication_factor - 1
+            ),
             topic: Some(topic.clone()),
             rate_bytes_per_s: shape
                 .rate_bytes_per_s

@@ -3,10 +3,10 @@
 
 use serde::Serialize;
 
-use super::replica_cost::ReplicaCost;
 use super::cost::{ByteCheck, Check, Costs};
 use super::fit::Fit;
 use super::measurement::Measurement;
+use super::replica_cost::ReplicaCost;
 use super::tls::TlsCost;
 use super::write_factor::WriteFactor;
 use crate::results::report::WorkloadReport;

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
+use super::measurement::{self, Measurement, Shape};
 use super::quiet::Quiet;
-use super::measurement::{self, Shape, Measurement};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;

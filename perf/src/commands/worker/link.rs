@@ -14,9 +14,9 @@ use super::wire::{
     FRAME_BYTES_MAX, FrameWriter, GREETING_BYTES_MAX, Heartbeat, SILENCE_MAX, WireError, split,
 };
 use crate::kafka::client::connection::security;
-use crate::load::thread_group::{LoadEvent, LoadOrder};
 use crate::load::ledger_part::LedgerParts;
 use crate::load::load_stage::LoadStage;
+use crate::load::thread_group::{LoadEvent, LoadOrder};
 use crate::probe::clock::Clock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,9 +8,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
-use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult};
 use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
+use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult};
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};
 

@@ -15,9 +15,9 @@ use super::wire::{
     FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, Heartbeat, WireError, split,
 };
 use crate::kafka::client::connection::security;
-use crate::load::thread_group::{ThreadGroup, ThreadGroupControl, LoadEvent, LoadOrder};
 use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
+use crate::load::thread_group::{LoadEvent, LoadOrder, ThreadGroup, ThreadGroupControl};
 use crate::output::plural::counted;
 use crate::probe::clock::Clock;
 use crate::results::report::provenance::Machine;
@@ -214,7 +214,13 @@ impl Session {
 }
 
 /// Runs the load, and sends its progress and then its results. Write errors are ignored, because the session detects a lost coordinator.
-fn work(thread_group: ThreadGroup, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: &AtomicBool) {
+fn work(
+    thread_group: ThreadGroup,
+    start_ns: u64,
+    writer: &FrameWriter,
+    name: &str,
+    has_ended: &AtomicBool,
+) {
     let mut totals = Totals::default();
     let (mut opened, mut closed) = (OwnCpu::read(), OwnCpu::read());
     let mut news = |news: LoadEvent| {

@@ -17,7 +17,6 @@ use crate::kafka::client::fake_broker::{Appended, FakeBroker, Reaction};
 use crate::kafka::compression::Compression;
 use crate::kafka::null_broker::NullBroker;
 use crate::load::audit::{Anomaly, AuditFindings, PartitionAudit};
-use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult, ProducerOrder};
 use crate::load::keys::KeyDistributor;
 use crate::load::keys::KeyPlan;
 use crate::load::payload::PayloadPool;
@@ -27,6 +26,7 @@ use crate::load::producer::frame::Acks;
 use crate::load::producer::ledger::Ledger;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
+use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult, ProducerOrder};
 use crate::probe::clock::Clock;
 
 const RUN: RunId = RunId(11);

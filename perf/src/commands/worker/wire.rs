@@ -133,7 +133,9 @@ impl Heartbeat {
         thread::Builder::new()
             .name("heartbeat".to_owned())
             .spawn(body)?;
-        Ok(Self { _keep_alive: keep_alive })
+        Ok(Self {
+            _keep_alive: keep_alive,
+        })
     }
 }
 

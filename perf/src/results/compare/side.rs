@@ -307,16 +307,8 @@ impl Side {
         self.add(&phase, Metric::P999, Some(latency.p999_ms));
         self.add(&phase, Metric::Max, Some(latency.max_ms));
         let end_to_end = step.end_to_end_latency.as_ref();
-        self.add(
-            &phase,
-            Metric::EndToEndP50,
-            end_to_end.map(|it| it.p50_ms),
-        );
-        self.add(
-            &phase,
-            Metric::EndToEndP99,
-            end_to_end.map(|it| it.p99_ms),
-        );
+        self.add(&phase, Metric::EndToEndP50, end_to_end.map(|it| it.p50_ms));
+        self.add(&phase, Metric::EndToEndP99, end_to_end.map(|it| it.p99_ms));
     }
 
     fn add(&mut self, phase: &Phase, metric: Metric, value: Option<f64>) {

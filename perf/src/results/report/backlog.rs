@@ -64,7 +64,9 @@ pub fn write(out: &mut String, step: &StepReport, columns: Columns) -> std::fmt:
             number(stage_report.acked_mb_per_s),
             number(stage_report.consumed_mb_per_s),
         ];
-        let latency = stage_report.publish_latency.filter(|_| step.load == Loop::Open);
+        let latency = stage_report
+            .publish_latency
+            .filter(|_| step.load == Loop::Open);
         row.extend(QUANTILES.iter().map(|(_, quantile)| {
             latency.map_or_else(|| "-".to_owned(), |it| number(quantile(&it)))
         }));

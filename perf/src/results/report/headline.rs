@@ -384,10 +384,8 @@ mod tests {
             ],
             ..Headline::default()
         };
-        let rows: Vec<(Option<&str>, Option<String>)> = headline
-            .rows()
-            .map(|row| (row.phase, row.metric))
-            .collect();
+        let rows: Vec<(Option<&str>, Option<String>)> =
+            headline.rows().map(|row| (row.phase, row.metric)).collect();
         let metric = |text: &str| Some(text.to_owned());
         assert_eq!(
             rows,

@@ -162,7 +162,14 @@ pub fn write(out: &mut String, search: &SearchReport, columns: Columns) -> std::
         ]);
     }
     let numeric = Column::Number;
-    let laid_out = [Column::Name, numeric, numeric, numeric, numeric, Column::Prose];
+    let laid_out = [
+        Column::Name,
+        numeric,
+        numeric,
+        numeric,
+        numeric,
+        Column::Prose,
+    ];
     writeln!(out, "{}", columns.table(&laid_out, rows))
 }
 

@@ -19,7 +19,7 @@ use corelog_client::groups::ListedGroup;
 use corelog_client::lag::{self, Ends, GroupLag};
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
-use corelog_client::share::{self, AnyGroup, SharePartitionStats, ShareGroupLag, Totals};
+use corelog_client::share::{self, AnyGroup, ShareGroupLag, SharePartitionStats, Totals};
 
 /// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;

@@ -77,12 +77,18 @@ fn all_errors_are_reported_at_once_with_their_lines() {
         ]
     );
     let message = error.to_string();
-    assert!(message.starts_with("6 configs are invalid:\n  "), "{message}");
+    assert!(
+        message.starts_with("6 configs are invalid:\n  "),
+        "{message}"
+    );
     assert!(
         message.contains(": line 6: log.segment.bytes=1: must be at least"),
         "{message}"
     );
-    assert!(message.contains("did you mean num.partitions?"), "{message}");
+    assert!(
+        message.contains("did you mean num.partitions?"),
+        "{message}"
+    );
 }
 
 #[test]

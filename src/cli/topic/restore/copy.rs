@@ -50,7 +50,9 @@ pub(super) fn copy_topic(
         Ok(())
     });
     if copied.as_ref().is_err_and(StoreError::is_lost) {
-        print_notice("the source has a missing or damaged object; --allow-missing restores what is left");
+        print_notice(
+            "the source has a missing or damaged object; --allow-missing restores what is left",
+        );
     }
     copied?;
     let manifests = map_all(plans, async |plan| {

@@ -31,7 +31,10 @@ fn start(directory: DirectoryId) -> Quorum {
         seat,
         may_vote: true,
     };
-    let members = [member(LEADER, QuorumRole::Voter), member(LEARNER, QuorumRole::Observer)];
+    let members = [
+        member(LEADER, QuorumRole::Voter),
+        member(LEARNER, QuorumRole::Observer),
+    ];
     let snapshot = founded(
         &MetadataImage::new(ClusterId::from_bits(1)),
         corelog_metadata::ClusterLevel::NEWEST,

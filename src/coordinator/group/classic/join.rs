@@ -2,6 +2,7 @@
 
 use super::{Membership, refused_join};
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::embedded_protocol::subscribed_topics;
 use crate::group::id::MemberId;
 use crate::group::member::{Member, Protocols, millis};
@@ -9,7 +10,6 @@ use crate::group::pending_writes::{Awaited, Takeover};
 use crate::group::request::JoinRequest;
 use crate::group::state::GroupState;
 use crate::group::timers::{Alarm, TimerKey};
-use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
 use corelog_base::model::limits::PENDING_MEMBER_IDS_PER_GROUP_MAX;
 
@@ -90,7 +90,13 @@ impl<T> Membership<T> {
     }
 
     /// Assigns a member id with which the client must join again. A client that times out and retries is then not added twice (KIP-394).
-    fn require_member_id(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
+    fn require_member_id(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        request: &JoinRequest,
+        id: MemberId,
+        token: T,
+    ) {
         if self.pending_member_ids.len() >= PENDING_MEMBER_IDS_PER_GROUP_MAX {
             return context.refuse_join(token, GroupError::GroupFull, MemberId::new(""));
         }
@@ -102,7 +108,13 @@ impl<T> Membership<T> {
         context.refuse_join(token, GroupError::MemberIdRequired, id);
     }
 
-    fn add(&mut self, context: &mut CallContext<'_, T>, request: &JoinRequest, id: MemberId, token: T) {
+    fn add(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        request: &JoinRequest,
+        id: MemberId,
+        token: T,
+    ) {
         if self.members.is_empty() {
             self.protocol_type = Some(request.protocol_type.as_str().into());
         }
@@ -167,7 +179,13 @@ impl<T> Membership<T> {
     }
 
     /// Updates the member from `request` and parks the request. Fails an earlier pending JoinGroup, which the client has abandoned.
-    fn renew(&mut self, context: &mut CallContext<'_, T>, id: &MemberId, request: &JoinRequest, token: T) {
+    fn renew(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        id: &MemberId,
+        request: &JoinRequest,
+        token: T,
+    ) {
         let waited = self.members.update(id, |member| {
             member.protocols = Protocols::new(&request.protocols);
             member.session_timeout_ms = request.session_timeout_ms;
@@ -226,7 +244,10 @@ impl<T> Membership<T> {
         &self,
         protocols: &Protocols,
     ) -> Option<std::collections::BTreeSet<corelog_base::model::TopicName>> {
-        let protocol = self.protocol.as_deref().filter(|_| self.is_consumer_type())?;
+        let protocol = self
+            .protocol
+            .as_deref()
+            .filter(|_| self.is_consumer_type())?;
         subscribed_topics(&protocols.metadata(protocol))
     }
 

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::answer::{DescribedGroup, DescribedMember, GroupAnswer, GroupError, JoinedMember};
+use super::call_context::CallContext;
 use super::embedded_protocol::{CONSUMER, subscribed_topics};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::member::{Member, Protocols, millis};
@@ -25,7 +26,6 @@ use super::record::{GroupValue, MemberValue, encode_group_key};
 use super::request::GroupRequest;
 use super::state::GroupState;
 use super::timers::{Alarm, TimerKey};
-use super::call_context::CallContext;
 use super::write::GroupRecord;
 use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;
@@ -210,7 +210,9 @@ impl<T> Membership<T> {
 
     /// Whether the group is `Empty` and no client has been assigned a member id to join with.
     pub fn is_deserted(&self) -> bool {
-        self.members.is_empty() && self.pending_member_ids.is_empty() && self.state == GroupState::Empty
+        self.members.is_empty()
+            && self.pending_member_ids.is_empty()
+            && self.state == GroupState::Empty
     }
 
     /// Whether the group has only ever been used to store offsets (a simple consumer group in Kafka).
@@ -381,7 +383,9 @@ impl<T> Membership<T> {
 
     fn set_alarm(&mut self, context: &mut CallContext<'_, T>, after: std::time::Duration) {
         let key = || TimerKey::Rebalance(self.group.clone());
-        context.timers.set(&mut self.alarm, context.now + after, key);
+        context
+            .timers
+            .set(&mut self.alarm, context.now + after, key);
     }
 
     fn cancel_alarm(&mut self, context: &mut CallContext<'_, T>) {
@@ -404,7 +408,10 @@ impl<T> Membership<T> {
         if self.members.is_empty() {
             return self.protocol_type.as_ref().map(|_| BTreeSet::new());
         }
-        let protocol = self.protocol.as_deref().filter(|_| self.is_consumer_type())?;
+        let protocol = self
+            .protocol
+            .as_deref()
+            .filter(|_| self.is_consumer_type())?;
         let mut topics = BTreeSet::new();
         for member in self.members.iter() {
             topics.extend(subscribed_topics(&member.protocols.metadata(protocol))?);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::Membership;
 use crate::group::answer::{GroupAnswer, GroupError, Joined};
+use crate::group::call_context::CallContext;
 use crate::group::id::{Generation, MemberId};
 use crate::group::state::GroupState;
-use crate::group::call_context::CallContext;
 
 /// The wait of a previously empty group for more members. It lasts `group.initial.rebalance.delay.ms`, and is extended by the same delay
 /// while new members keep joining, up to the rebalance timeout.

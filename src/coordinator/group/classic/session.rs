@@ -2,11 +2,11 @@
 
 use super::{Membership, refused_join};
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::id::MemberId;
 use crate::group::request::{HeartbeatRequest, LeavingMember};
 use crate::group::state::GroupState;
 use crate::group::timers::TimerKey;
-use crate::group::call_context::CallContext;
 
 impl<T> Membership<T> {
     pub fn heartbeat(
@@ -73,7 +73,9 @@ impl<T> Membership<T> {
             self.forget_member(context, id);
             self.complete_if_all_joined(context);
         } else if let Some(member) = self.members.session_mut(id) {
-            let has_ended = context.timers.take_if_due(&mut member.session, context.now, key());
+            let has_ended = context
+                .timers
+                .take_if_due(&mut member.session, context.now, key());
             if !has_ended || (member.is_waiting() && !member.is_new) {
                 return;
             }
@@ -85,7 +87,9 @@ impl<T> Membership<T> {
     /// Whether the group's rebalance timer, which `Timers::pop` has just returned, is really due.
     pub fn take_due_alarm(&mut self, context: &mut CallContext<'_, T>) -> bool {
         let key = TimerKey::Rebalance(self.group.clone());
-        context.timers.take_if_due(&mut self.alarm, context.now, key)
+        context
+            .timers
+            .take_if_due(&mut self.alarm, context.now, key)
     }
 
     /// Removes a member or a pending member id. The member's pending requests fail with UNKNOWN_MEMBER_ID.

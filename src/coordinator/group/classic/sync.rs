@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::Membership;
 use crate::group::answer::{GroupAnswer, GroupError, Synced};
+use crate::group::call_context::CallContext;
 use crate::group::id::{Generation, MemberId};
 use crate::group::pending_writes::Awaited;
 use crate::group::request::SyncRequest;
 use crate::group::state::GroupState;
-use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
 
 impl<T> Membership<T> {

@@ -9,9 +9,9 @@ use std::mem;
 
 use super::entry::Entry;
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::id::GroupId;
 use crate::group::pending_writes::Awaited;
-use crate::group::call_context::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 /// Changes share a write up to this size, far below the log's limit for a batch.
@@ -163,13 +163,18 @@ impl<T> ChangeQueue<T> {
     /// The changes stay, because the log has the records.
     pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         self.has_timed_out = true;
-        context.effects
+        context
+            .effects
             .answers
             .extend(self.fail_responses(why.error()));
     }
 
     /// Returns the entries that restore the replicated state, in the order in which to apply them.
-    pub fn on_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) -> Vec<Entry> {
+    pub fn on_refused(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        why: WriteRefused,
+    ) -> Vec<Entry> {
         let mut error = why.error();
         if why == WriteRefused::TooLarge {
             // Clients give up on that error, so only the cause gets it.

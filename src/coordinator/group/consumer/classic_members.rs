@@ -8,13 +8,13 @@ use super::entry::{ClassicProfile, Current, Profile, Progress};
 use super::reconcile::Report;
 use super::sessions::Timeout;
 use crate::group::answer::{GroupError, JoinRefused, Joined, Synced};
+use crate::group::call_context::CallContext;
 use crate::group::check::GROUP_NAME_BYTES_MAX;
 use crate::group::embedded_protocol::{CONSUMER, Subscription, encode_assignment};
 use crate::group::id::{Generation, InstanceId, MemberId};
 use crate::group::member::Protocols;
 use crate::group::request::{HeartbeatRequest, JoinRequest, SyncRequest};
 use crate::group::rules::ConsumerRules;
-use crate::group::call_context::CallContext;
 use corelog_base::config::MigrationPolicy;
 
 /// A member id that the coordinator made is a client id or an instance id, with a suffix.

@@ -8,10 +8,10 @@ use super::entry::{Current, Entry, Holding, Profile, Progress};
 use super::reconcile::Report;
 use super::sessions::Timeout;
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::consumer_messages::{ConsumerHeartbeat, ConsumerHeartbeatRequest};
 use crate::group::id::MemberEpoch;
 use crate::group::rules::ConsumerRules;
-use crate::group::call_context::CallContext;
 
 impl<T> ConsumerGroup<T> {
     pub(super) fn heartbeat(

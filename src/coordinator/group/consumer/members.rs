@@ -4,11 +4,11 @@ use super::ConsumerGroup;
 use super::entry::{Current, Entry, Holding, Profile, Progress, TargetEpoch};
 use super::sessions::Timeout;
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::id::{InstanceId, MemberEpoch, MemberId};
 use crate::group::member::millis;
 use crate::group::request::LeavingMember;
 use crate::group::rules::ConsumerRules;
-use crate::group::call_context::CallContext;
 
 /// Members of one consumer group, whatever `group.consumer.max.size` says. One more: GROUP_MAX_SIZE_REACHED.
 const CONSUMER_GROUP_MEMBERS_MAX: usize = 10_000;
@@ -49,7 +49,12 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// A static member continues under a new member id, with its partitions and without a new group epoch.
-    pub(super) fn replace(&mut self, context: &mut CallContext<'_, T>, old: &MemberId, new: &MemberId) {
+    pub(super) fn replace(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        old: &MemberId,
+        new: &MemberId,
+    ) {
         let (profile, target) = (
             self.roster.profile(old).cloned(),
             self.roster.target(old).cloned(),
@@ -141,7 +146,12 @@ impl<T> ConsumerGroup<T> {
     }
 
     /// Restarts the session of a member, if it exists.
-    pub(super) fn touch(&mut self, context: &mut CallContext<'_, T>, rules: &ConsumerRules, id: &MemberId) {
+    pub(super) fn touch(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        rules: &ConsumerRules,
+        id: &MemberId,
+    ) {
         if let Some(profile) = self.roster.profile(id) {
             let timeout = match &profile.classic {
                 Some(classic) => millis(classic.session_timeout_ms),
@@ -152,10 +162,15 @@ impl<T> ConsumerGroup<T> {
         }
     }
 
-    pub(super) fn start_rebalance_timeout(&mut self, context: &mut CallContext<'_, T>, id: &MemberId) {
+    pub(super) fn start_rebalance_timeout(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        id: &MemberId,
+    ) {
         if let Some(profile) = self.roster.profile(id) {
             let due = context.now + millis(profile.rebalance_timeout_ms);
-            self.sessions.set(context.timers, id, Timeout::Rebalance, due);
+            self.sessions
+                .set(context.timers, id, Timeout::Rebalance, due);
         }
     }
 

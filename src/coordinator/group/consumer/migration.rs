@@ -9,12 +9,12 @@ use super::entry::{
 };
 use super::members::member_count_max;
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::classic::Membership;
 use crate::group::consumer_messages::ConsumerHeartbeatRequest;
 use crate::group::embedded_protocol::{Assignment, CONSUMER, Subscription, encode_assignment};
 use crate::group::id::{Generation, InstanceId, MemberEpoch};
 use crate::group::record::{GroupValue, MemberValue, encode_entry, encode_group_key};
-use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 
 const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);
@@ -136,7 +136,10 @@ impl<T> ConsumerGroup<T> {
 
     /// The classic group with the same members, and its record. The record names no leader, so whichever coordinator loads it begins a
     /// rebalance. `None` if the members have no protocol in common. The next attempt is due after `DOWNGRADE_RETRY`.
-    pub fn downgraded(&mut self, context: &CallContext<'_, T>) -> Option<(Membership<T>, GroupRecord)> {
+    pub fn downgraded(
+        &mut self,
+        context: &CallContext<'_, T>,
+    ) -> Option<(Membership<T>, GroupRecord)> {
         self.next_downgrade = context.now + DOWNGRADE_RETRY;
         let topics = context.cluster().topics();
         let (_, first) = self.roster.members().next()?;

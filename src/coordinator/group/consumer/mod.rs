@@ -31,13 +31,13 @@ pub use sessions::Timeout;
 use std::collections::BTreeSet;
 
 use super::answer::{GroupAnswer, GroupError};
+use super::call_context::CallContext;
 use super::consumer_messages::ConsumerHeartbeatRequest;
 use super::id::{GroupId, MemberId};
 use super::member::Protocols;
 use super::record::encode_entry;
 use super::request::GroupRequest;
 use super::state::GroupState;
-use super::call_context::CallContext;
 use super::write::WriteRefused;
 use change_queue::ChangeQueue;
 use corelog_base::model::{TimestampMs, TopicName};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::ConsumerGroup;
 use super::entry::{Current, Entry, Holding, Progress};
 use super::roster::Roster;
+use crate::group::call_context::CallContext;
 use crate::group::consumer_messages::Partitions;
 use crate::group::id::{MemberEpoch, MemberId};
-use crate::group::call_context::CallContext;
 use corelog_base::model::TopicPartition;
 use corelog_io::planted::Planted;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use super::ConsumerGroup;
 use super::entry::{Entry, ResolvedRegex};
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::consumer_messages::{Caller, TopicNames};
 use crate::group::id::GroupId;
 use crate::group::job::Job;
-use crate::group::call_context::CallContext;
 use corelog_base::model::TopicName;
 use corelog_io::clock::Monotonic;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::ConsumerGroup;
 use super::assign_job::{AssignJob, Assigned};
 use super::entry::{Entry, GroupEpoch, TargetEpoch};
+use crate::group::call_context::CallContext;
 use crate::group::job::{Job, JobId};
 use crate::group::rules::ConsumerRules;
-use crate::group::call_context::CallContext;
 use corelog_io::clock::Monotonic;
 
 /// Any change to the metadata makes a group compare its topics. A large group does so at most this often.
@@ -51,7 +51,11 @@ impl TargetSchedule {
 
 impl<T> ConsumerGroup<T> {
     /// A small group has its new target on return. A large one gets it in `on_assigned`.
-    pub(super) fn renew_target_if_due(&mut self, context: &mut CallContext<'_, T>, rules: &ConsumerRules) {
+    pub(super) fn renew_target_if_due(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        rules: &ConsumerRules,
+    ) {
         if self.awaits_first_match(context.now) {
             return;
         }
@@ -70,7 +74,13 @@ impl<T> ConsumerGroup<T> {
             return;
         }
         let assignor = self.roster.assignor(&rules.assignors);
-        let job = AssignJob::new(context.next_job_id(), &self.id, &self.roster, assignor, topics);
+        let job = AssignJob::new(
+            context.next_job_id(),
+            &self.id,
+            &self.roster,
+            assignor,
+            topics,
+        );
         if job.is_small() {
             return self.store_target(context, job.run());
         }

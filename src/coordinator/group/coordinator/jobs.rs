@@ -31,7 +31,9 @@ impl<T> Coordinator<T> {
             wall,
             &mut effects,
             |group, context| {
-                group.on_consumer(context, |consumer, context| consumer.on_assigned(context, result));
+                group.on_consumer(context, |consumer, context| {
+                    consumer.on_assigned(context, result)
+                });
             },
         );
         effects

@@ -5,13 +5,13 @@
 
 use super::Group;
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::classic::Membership;
 use crate::group::consumer::ConsumerGroup;
 use crate::group::id::MemberEpoch;
 use crate::group::pending_writes::Awaited;
 use crate::group::protocol::Protocol;
 use crate::group::request::GroupRequest;
-use crate::group::call_context::CallContext;
 use crate::group::write::{GroupRecord, WriteRefused};
 
 #[derive(Debug)]
@@ -39,7 +39,10 @@ impl<T> Conversion<T> {
 
     pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         self.has_timed_out = true;
-        context.effects.answers.extend(self.fail_parked(why.error()));
+        context
+            .effects
+            .answers
+            .extend(self.fail_parked(why.error()));
     }
 }
 
@@ -70,7 +73,11 @@ impl<T> Group<T> {
                     return Err(GroupError::UnknownMember);
                 }
                 let classic = Box::new(Membership::new(self.id.clone()));
-                self.convert(context, Protocol::Classic(classic), self.protocol_tombstones());
+                self.convert(
+                    context,
+                    Protocol::Classic(classic),
+                    self.protocol_tombstones(),
+                );
             }
             _ => {}
         }
@@ -89,7 +96,12 @@ impl<T> Group<T> {
         }
     }
 
-    fn convert(&mut self, context: &mut CallContext<'_, T>, next: Protocol<T>, records: Vec<GroupRecord>) {
+    fn convert(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        next: Protocol<T>,
+        records: Vec<GroupRecord>,
+    ) {
         self.protocol.suspend(context);
         if records.is_empty() {
             self.protocol = next;
@@ -117,7 +129,11 @@ impl<T> Group<T> {
         }
     }
 
-    pub(super) fn on_conversion_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
+    pub(super) fn on_conversion_refused(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        why: WriteRefused,
+    ) {
         let mut conversion = self.end_conversion(context);
         if why == WriteRefused::TooLarge
             && self.protocol.is_classic()
@@ -132,7 +148,10 @@ impl<T> Group<T> {
             WriteRefused::TooLarge => GroupError::CoordinatorNotAvailable,
             WriteRefused::Unavailable | WriteRefused::NotCoordinator => why.error(),
         };
-        context.effects.answers.extend(conversion.fail_parked(error));
+        context
+            .effects
+            .answers
+            .extend(conversion.fail_parked(error));
         self.protocol.resume(context);
     }
 

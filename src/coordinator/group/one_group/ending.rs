@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::Group;
 use crate::group::answer::{GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::group_offsets::StoredOffset;
 use crate::group::pending_writes::Awaited;
 use crate::group::protocol::Protocol;
 use crate::group::record::encode_group_key;
 use crate::group::rules::GroupRules;
 use crate::group::state::GroupState;
-use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::TimestampMs;
 

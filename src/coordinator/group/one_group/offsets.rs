@@ -2,6 +2,7 @@
 
 use super::Group;
 use crate::group::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
+use crate::group::call_context::CallContext;
 use crate::group::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use crate::group::open_transactions::OpenTransactions;
 use crate::group::pending_writes::{Awaited, CommittingOffset};
@@ -11,7 +12,6 @@ use crate::group::request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, OffsetToCommit,
 };
 use crate::group::share::ShareGroup;
-use crate::group::call_context::CallContext;
 use crate::group::write::GroupRecord;
 use corelog_base::model::{
     PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TransactionOutcome,
@@ -72,7 +72,12 @@ impl<T> Group<T> {
             .end_pending(topic, partition, producer, outcome);
     }
 
-    pub(super) fn commit(&mut self, context: &mut CallContext<'_, T>, request: CommitRequest, token: T) {
+    pub(super) fn commit(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        request: CommitRequest,
+        token: T,
+    ) {
         let producer = request
             .transaction
             .as_ref()
@@ -214,7 +219,11 @@ impl<T> Group<T> {
     }
 
     /// Deletes the offsets of topics that no longer exist.
-    pub fn forget_deleted_topics(&mut self, context: &mut CallContext<'_, T>, topic_ids: TopicIds<'_>) {
+    pub fn forget_deleted_topics(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        topic_ids: TopicIds<'_>,
+    ) {
         let gone = self.offsets.of_deleted_topics(topic_ids);
         if !gone.is_empty() && !self.is_deleting {
             self.write_offset_tombstones(context, gone, None);

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::Group;
 use crate::group::answer::GroupAnswer;
+use crate::group::call_context::CallContext;
 use crate::group::consumer::ConsumerGroup;
 use crate::group::pending_writes::Awaited;
 use crate::group::timers::TimerKey;
-use crate::group::call_context::CallContext;
 use crate::group::write::WriteRefused;
 
 /// The delay before retrying a group metadata write that the log refused.
@@ -26,8 +26,12 @@ impl<T> Group<T> {
                 answer,
             } => {
                 for offset in offsets {
-                    self.offsets
-                        .on_write_committed(&offset.topic, offset.partition, offset.stored, producer);
+                    self.offsets.on_write_committed(
+                        &offset.topic,
+                        offset.partition,
+                        offset.stored,
+                        producer,
+                    );
                 }
                 if let Some((token, results)) = answer {
                     context.answer(token, GroupAnswer::Commit(results));
@@ -47,9 +51,9 @@ impl<T> Group<T> {
                 }
             }
             Awaited::Metadata => {}
-            Awaited::Share { change, token } => {
-                self.on_share(context, |share, context| share.on_committed(context, *change, token))
-            }
+            Awaited::Share { change, token } => self.on_share(context, |share, context| {
+                share.on_committed(context, *change, token)
+            }),
             Awaited::ConsumerChanges => self.on_consumer(context, ConsumerGroup::on_committed),
             Awaited::Conversion => {
                 self.on_conversion_committed(context);
@@ -98,7 +102,9 @@ impl<T> Group<T> {
                 Awaited::Metadata
             }
             Awaited::ConsumerChanges => {
-                self.on_consumer(context, |consumer, context| consumer.on_timed_out(context, why));
+                self.on_consumer(context, |consumer, context| {
+                    consumer.on_timed_out(context, why)
+                });
                 awaited
             }
             Awaited::Conversion => {
@@ -149,7 +155,9 @@ impl<T> Group<T> {
             Awaited::Metadata | Awaited::OffsetDeletion { .. } => {}
             Awaited::GroupDeletion { .. } => self.is_deleting = false,
             Awaited::ConsumerChanges => {
-                self.on_consumer(context, |consumer, context| consumer.on_refused(context, why));
+                self.on_consumer(context, |consumer, context| {
+                    consumer.on_refused(context, why)
+                });
             }
             Awaited::Share { change, .. } => {
                 self.on_share(context, |share, context| share.on_refused(context, &change))
@@ -160,7 +168,10 @@ impl<T> Group<T> {
 
     pub fn on_rewrite_alarm(&mut self, context: &mut CallContext<'_, T>) {
         let key = self.rewrite_key();
-        if !context.timers.take_if_due(&mut self.rewrite, context.now, key) {
+        if !context
+            .timers
+            .take_if_due(&mut self.rewrite, context.now, key)
+        {
             return;
         }
         if self.is_deleting || self.conversion.is_some() {
@@ -173,7 +184,8 @@ impl<T> Group<T> {
 
     fn rewrite_later(&mut self, context: &mut CallContext<'_, T>) {
         let key = self.rewrite_key();
-        context.timers
+        context
+            .timers
             .set(&mut self.rewrite, context.now + REWRITE_BACKOFF, || key);
     }
 

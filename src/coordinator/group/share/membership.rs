@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::assignment::Assignment;
 use super::{Plan, ShareEntry, ShareGroup, ShareProfile, Then};
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::consumer_messages::{
     ConsumerHeartbeat, DescribedConsumer, DescribedConsumerGroup, Partitions,
 };
 use crate::group::id::{MemberEpoch, MemberId};
 use crate::group::share_messages::{ShareAnswer, ShareHeartbeatRequest};
 use crate::group::timers::TimerKey;
-use crate::group::call_context::CallContext;
 use corelog_base::config::Assignor;
 
 /// After the log has refused the removal of a member.
@@ -131,7 +131,10 @@ impl ShareGroup {
         assignment.of(id)
     }
 
-    pub(super) fn describe<T>(&mut self, context: &mut CallContext<'_, T>) -> DescribedConsumerGroup {
+    pub(super) fn describe<T>(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+    ) -> DescribedConsumerGroup {
         let ids: Vec<_> = self.members.keys().cloned().collect();
         let epoch = self.epoch.unwrap_or(MemberEpoch::FIRST);
         let members = ids.into_iter().map(|id| {
@@ -182,11 +185,11 @@ impl ShareGroup {
 
     pub fn on_session_alarm<T>(&mut self, context: &mut CallContext<'_, T>, id: MemberId) {
         let key = TimerKey::ShareSession(self.id.clone(), id.clone());
-        if self
-            .members
-            .get_mut(&id)
-            .is_some_and(|member| context.timers.take_if_due(&mut member.session, context.now, key))
-        {
+        if self.members.get_mut(&id).is_some_and(|member| {
+            context
+                .timers
+                .take_if_due(&mut member.session, context.now, key)
+        }) {
             let entries = self.member_entries(id, None);
             self.write(context, entries, Then::Nothing, None);
         }
@@ -196,10 +199,16 @@ impl ShareGroup {
         self.set_session(context, id, REMOVAL_BACKOFF);
     }
 
-    fn set_session<T>(&mut self, context: &mut CallContext<'_, T>, id: &MemberId, timeout: Duration) {
+    fn set_session<T>(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        id: &MemberId,
+        timeout: Duration,
+    ) {
         if let Some(member) = self.members.get_mut(id) {
             let key = || TimerKey::ShareSession(self.id.clone(), id.clone());
-            context.timers
+            context
+                .timers
                 .set(&mut member.session, context.now + timeout, key);
         }
     }

@@ -16,6 +16,7 @@ mod states;
 use std::collections::BTreeMap;
 
 use super::answer::{GroupAnswer, GroupError};
+use super::call_context::CallContext;
 use super::consumer::subscription_bytes;
 use super::id::{GroupId, MemberEpoch, MemberId};
 use super::pending_writes::Awaited;
@@ -24,7 +25,6 @@ use super::request::GroupRequest;
 use super::share_messages::{ShareAnswer, ShareRequest};
 use super::state::GroupState;
 use super::timers::Alarm;
-use super::call_context::CallContext;
 use super::write::GroupRecord;
 use assignment::Assignment;
 use corelog_base::model::TopicName;
@@ -150,7 +150,12 @@ impl ShareGroup {
         }
     }
 
-    pub fn execute<T>(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
+    pub fn execute<T>(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        request: GroupRequest,
+        token: T,
+    ) {
         let request = match request {
             GroupRequest::Share(_, request) => *request,
             GroupRequest::Join(_) => {
@@ -160,7 +165,9 @@ impl ShareGroup {
         };
         let plan = match request {
             ShareRequest::Heartbeat(request) => self.heartbeat(context, request),
-            ShareRequest::Describe => Ok(Plan::Answer(ShareAnswer::Describe(self.describe(context)))),
+            ShareRequest::Describe => {
+                Ok(Plan::Answer(ShareAnswer::Describe(self.describe(context))))
+            }
             ShareRequest::Offsets => {
                 Ok(Plan::Answer(ShareAnswer::Offsets(self.offsets().collect())))
             }
@@ -230,7 +237,9 @@ impl ShareGroup {
             self.apply(entry);
         }
         let answer = match change.then {
-            Then::Assign(member) => self.assign(context, &member, true).map(ShareAnswer::Heartbeat),
+            Then::Assign(member) => self
+                .assign(context, &member, true)
+                .map(ShareAnswer::Heartbeat),
             Then::Answer(answer) => Ok(answer),
             Then::Nothing => return,
         };

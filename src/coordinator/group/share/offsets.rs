@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::states::{STATE_BYTES, run_count};
 use super::{PartitionState, Plan, ShareEntry, ShareGroup, Then};
 use crate::group::answer::GroupError;
+use crate::group::call_context::CallContext;
 use crate::group::share_messages::{ShareAnswer, ShareOffset};
 use crate::group::state::GroupState;
-use crate::group::call_context::CallContext;
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
@@ -73,7 +73,12 @@ impl ShareGroup {
             (StateAction::Load(leader_epoch), _)
                 if latest.is_none_or(|state| state.leader_epoch <= leader_epoch) =>
             {
-                if context.cluster().topics().name_of(partition.topic).is_none() {
+                if context
+                    .cluster()
+                    .topics()
+                    .name_of(partition.topic)
+                    .is_none()
+                {
                     // The topic is deleted, or this broker has not seen it yet.
                     return Err(GroupError::CoordinatorLoading);
                 }

@@ -10,7 +10,9 @@ use crate::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, JoinRequest, MemberId,
 };
 use corelog_base::model::PartitionIndex;
-use corelog_base::model::limits::{PENDING_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
+use corelog_base::model::limits::{
+    GROUP_BYTES_PER_PARTITION_MAX, PENDING_MEMBER_IDS_PER_GROUP_MAX,
+};
 
 #[test]
 fn a_group_accepts_at_most_group_max_size_members() {

@@ -17,8 +17,8 @@ use crate::log_dirs::{LogDirIndex, ReplicaMove};
 use crate::upkeep::remover::Remover;
 use crate::upkeep::slow_removal;
 use corelog_base::model::{Offset, TopicPartition};
-use corelog_io::reached::Reached;
 use corelog_io::fifo_lock::FifoLock;
+use corelog_io::reached::Reached;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::future_directory::FutureDirectory;
 

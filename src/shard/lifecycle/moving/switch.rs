@@ -18,8 +18,8 @@ use crate::lifecycle::roles::Roles;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::{single_start, slow_removal};
 use corelog_base::metrics::Deletion;
-use corelog_io::planted::Planted;
 use corelog_io::fifo_lock::FifoLockGuard;
+use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{PartitionRequest, RequestedChange};
 use corelog_storage::directory::partition_directory::PartitionDirectory;
@@ -101,7 +101,11 @@ impl Switcher {
         partition.switch().is_suspended()
     }
 
-    async fn close_and_reopen(&self, copy: &mut ReplicaCopy, lock: &FifoLockGuard) -> Result<(), MoveError> {
+    async fn close_and_reopen(
+        &self,
+        copy: &mut ReplicaCopy,
+        lock: &FifoLockGuard,
+    ) -> Result<(), MoveError> {
         let partition = copy.partition.clone();
         let id = partition.id();
         let open_reason = OpenReason::Truncation {

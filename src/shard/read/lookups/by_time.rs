@@ -131,14 +131,15 @@ impl Lookups {
         from: Offset,
     ) -> Result<FoundByTime, LookUpError> {
         // Limit concurrent lookups: each holds a codec window and its largest record in memory while it yields to other tasks.
-        let _slot = self.slots.take().await;
+        let _slot = self.slots.acquire(1).await;
         let bounds = self.context.decompression_limits();
         let found = self
             .first_within(bounds, partition, timestamp, from)
             .await?;
         // A batch that was passed over may only have needed a larger window.
         if !found.misleading.is_empty()
-            && let Some((bounds, _reservation)) = self.context.reserve_large_decompression_limits().await
+            && let Some((bounds, _reservation)) =
+                self.context.reserve_large_decompression_limits().await
         {
             return self.first_within(bounds, partition, timestamp, from).await;
         }
@@ -190,7 +191,7 @@ impl Lookups {
             if misleading.len() > MISLEADING_BATCHES_MAX {
                 break;
             }
-            let slot = self.slots.take().await;
+            let slot = self.slots.acquire(1).await;
             let large = self.context.reserve_large_decompression_limits().await;
             let bounds = large
                 .as_ref()

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures_lite::future;
 use rustc_hash::FxHashMap;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
+use crate::partition_queue::PartitionQueue;
 use crate::placement;
 use crate::replication::follower::held_acks::HeldAcks;
 use crate::replication::follower::inbox::Inbox;
@@ -156,7 +156,9 @@ impl ReplicaFetcher {
         let served_count = self.context.disk().served_count();
         self.reports.borrow_mut().on_connected(served_count);
         self.on_heartbeat();
-        let LeaderShard { node, broker_epoch, .. } = self.leader;
+        let LeaderShard {
+            node, broker_epoch, ..
+        } = self.leader;
         let disconnects = self.context.cluster().disconnects();
         disconnects.on_connected(node, broker_epoch);
         let end = flow
@@ -300,7 +302,9 @@ impl ReplicaFetcher {
             let (end, offset) = (replica.log_end(), replica.high_watermark());
             if offset < end.offset {
                 let truncation = Cut::Diverged(LogEnd { offset, ..end });
-                self.parts.truncations.on_leader_request(&partition, truncation);
+                self.parts
+                    .truncations
+                    .on_leader_request(&partition, truncation);
                 return None;
             }
         }
@@ -341,7 +345,8 @@ impl ReplicaFetcher {
                             if size_bytes > 0 && subscription.has_uncommitted(high_watermark) {
                                 self.context.disk().on_served();
                             }
-                            subscription.on_leader_high_watermark(high_watermark, &self.parts.replies);
+                            subscription
+                                .on_leader_high_watermark(high_watermark, &self.parts.replies);
                         });
                     }
                 }
@@ -364,7 +369,9 @@ impl ReplicaFetcher {
                 .flatten()
                 .expect("the subscription was just found")
                 .end(&self.parts.replies);
-            self.parts.truncations.on_leader_request(&partition, truncation);
+            self.parts
+                .truncations
+                .on_leader_request(&partition, truncation);
         }
     }
 

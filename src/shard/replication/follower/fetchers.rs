@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
+use crate::partition_queue::PartitionQueue;
 use crate::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::leader::connections::FollowerConnections;

@@ -120,7 +120,9 @@ impl Subscription {
         let damaged_at = partition.health().damage().map(|damage| damage.from);
         let starts_over = may_miss_tombstone_or_marker(&partition, role.epoch(), context);
         if damaged_at.is_none() && !starts_over {
-            partition.replication().set_last_subscribed_epoch(role.epoch());
+            partition
+                .replication()
+                .set_last_subscribed_epoch(role.epoch());
         }
         Self {
             state: ReceiveState::new(ticket, end),

@@ -5,13 +5,13 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::truncator::{NotTruncated, Truncator};
+use crate::partition_queue::PartitionQueue;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::event::Signal;
 use corelog_io::executor;
@@ -89,8 +89,11 @@ impl Truncations {
             match truncation {
                 Cut::Diverged(common) => {
                     let end = replica.log_end();
-                    let to =
-                        divergence::truncation_offset(log.epochs(), log.local_start()..end.offset, common);
+                    let to = divergence::truncation_offset(
+                        log.epochs(),
+                        log.local_start()..end.offset,
+                        common,
+                    );
                     // After a crash the high watermark lags, so it does not show all committed records.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.id());
@@ -230,8 +233,8 @@ impl Truncations {
                 self.added.wait().await;
             }
             let lock = Rc::new(self.hosting.lock().await);
-            let orders =
-                std::iter::from_fn(|| self.waiting.borrow_mut().pop_front()).take(TRUNCATIONS_AT_ONCE_MAX);
+            let orders = std::iter::from_fn(|| self.waiting.borrow_mut().pop_front())
+                .take(TRUNCATIONS_AT_ONCE_MAX);
             let tasks: Vec<_> = orders
                 .map(|it| executor::spawn_local(self.clone().execute(it, lock.clone())))
                 .collect();

@@ -15,7 +15,10 @@ pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) 
 
 /// Returns the request that completes the reassignment, if the removing replicas are no longer needed. A new leader first waits until the
 /// target replicas in the ISR have the log that it inherited, and a leader that is damaged or cannot write keeps all replicas.
-pub(super) fn completion(partition: &HostedPartition, state: &Partition) -> Option<RequestedChange> {
+pub(super) fn completion(
+    partition: &HostedPartition,
+    state: &Partition,
+) -> Option<RequestedChange> {
     if !state.is_reassigning() {
         return None;
     }

@@ -128,7 +128,8 @@ impl IsrReview {
                         self.context.clock().monotonic(),
                     ),
                     Some(_) if state.has_unverified_leader() => {
-                        self.unverified.requested_change(&partition, state, &self.context)
+                        self.unverified
+                            .requested_change(&partition, state, &self.context)
                     }
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,

@@ -110,7 +110,8 @@ impl LeadershipTransfers {
                         .await,
                 );
             }
-            let _late = executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_remaining_partitions()).await;
+            let _late =
+                executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_remaining_partitions()).await;
         };
         let _late = executor::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, all_done).await;
     }
@@ -167,7 +168,12 @@ impl LeadershipTransfers {
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) -> Option<RequestedChange> {
-        let has_begun = partition.replica().leader().ok()?.leadership_transfer().is_some();
+        let has_begun = partition
+            .replica()
+            .leader()
+            .ok()?
+            .leadership_transfer()
+            .is_some();
         if self.is_shutting_down.get() {
             self.begin(partition, state.successor);
         } else if let Some(successor) = state.successor {
@@ -188,11 +194,19 @@ impl LeadershipTransfers {
         let leadership_transfer = leader.leadership_transfer()?;
         let (to, is_shutting_down) = (leadership_transfer.to?, self.is_shutting_down.get());
         let has_drained = partition.is_drained()
-            || self.context.clock().monotonic().since(leadership_transfer.since) >= DRAIN_MAX;
+            || self
+                .context
+                .clock()
+                .monotonic()
+                .since(leadership_transfer.since)
+                >= DRAIN_MAX;
         let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
             _ if !self.is_time(partition) => return None,
-            _ if is_shutting_down => leader.followers().most_advanced(to).map_or(to, |(node, _)| node),
+            _ if is_shutting_down => leader
+                .followers()
+                .most_advanced(to)
+                .map_or(to, |(node, _)| node),
             _ => self.context.me(),
         };
         Some(RequestedChange::HandOver(successor))
@@ -227,9 +241,12 @@ impl LeadershipTransfers {
         let followers = replica.leader().ok()?.followers();
         let mut candidates = state.isr.clone();
         candidates.retain(|&node| {
-            let is_foremost = followers.most_advanced(node).is_some_and(|(most_advanced, durable)| {
-                most_advanced == node && durable >= replica.high_watermark()
-            });
+            let is_foremost =
+                followers
+                    .most_advanced(node)
+                    .is_some_and(|(most_advanced, durable)| {
+                        most_advanced == node && durable >= replica.high_watermark()
+                    });
             is_foremost && self.has_room(partition, node)
         });
         if candidates.is_empty() || candidates[0] == state.replicas[0] {
@@ -409,7 +426,11 @@ mod tests {
                 {
                     executor::sleep(time).await;
                     let requested_change = successor.map(NodeId).map(RequestedChange::HandOver);
-                    assert_eq!(transfers.requested_change(&partition, state), requested_change, "{name}");
+                    assert_eq!(
+                        transfers.requested_change(&partition, state),
+                        requested_change,
+                        "{name}"
+                    );
                 }
             }
         });

@@ -82,7 +82,9 @@ impl UnverifiedLeaders {
             is_logged: false,
         });
         let waited = now.since(wait.since);
-        if waited >= timeout.min(REPLICA_REPORT_TIMEOUT) && !std::mem::replace(&mut wait.is_logged, true) {
+        if waited >= timeout.min(REPLICA_REPORT_TIMEOUT)
+            && !std::mem::replace(&mut wait.is_logged, true)
+        {
             let awaited = Vec::from_iter(state.awaited_replicas().iter().map(|node| node.0));
             tracing::warn!(
                 topic = %partition.topic(), partition = %partition.id().partition, ?awaited, timeout_ms = timeout.as_millis() as u64,

@@ -8,11 +8,11 @@ use std::rc::Rc;
 use futures_lite::future;
 use rustc_hash::FxHashSet;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log_with;
 use crate::hosted::table::PartitionTable;
+use crate::partition_queue::PartitionQueue;
 use crate::replication::backlog::{self, Unreadable};
 use crate::replication::leader::subscription::{Run, Subscription};
 use crate::replication::leader::subscriptions::Subscriptions;
@@ -150,13 +150,19 @@ impl CatchUp {
         let partition = self.table.get(id).ok_or(Unreadable::Retry)?;
         match self.repairs.check(&self.context, &partition).await? {
             Checked::InPart => self.backlog.enqueue(id),
-            Checked::Wholly(ticket, truncation) => self.subscriptions.send_truncation(ticket, truncation),
+            Checked::Wholly(ticket, truncation) => {
+                self.subscriptions.send_truncation(ticket, truncation)
+            }
         }
         Ok(())
     }
 
     /// Sends one run, and returns the subscription to the send task. Does nothing if the subscription has ended or has left `priority`.
-    async fn send_run(&self, id: TopicPartition, priority: PriorityClass) -> Result<(), Unreadable> {
+    async fn send_run(
+        &self,
+        id: TopicPartition,
+        priority: PriorityClass,
+    ) -> Result<(), Unreadable> {
         let begun = self.subscriptions.with(id, |subscription, sender| {
             if subscription.priority() != priority {
                 return None;
@@ -185,7 +191,8 @@ impl CatchUp {
         let run = match in_memory {
             Some(run) => run,
             None if from < base => {
-                self.subscriptions.send_truncation(ticket, Cut::StartOver(base));
+                self.subscriptions
+                    .send_truncation(ticket, Cut::StartOver(base));
                 return Ok(());
             }
             None => {

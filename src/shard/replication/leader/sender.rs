@@ -38,7 +38,9 @@ impl Sender {
     pub fn run_bytes(&self, priority: PriorityClass) -> usize {
         match priority {
             PriorityClass::Live => RUN_BYTES_MAX,
-            PriorityClass::Backlog | PriorityClass::Throttled => RUN_BYTES_MAX.min(self.window.share_bytes(priority) / 2),
+            PriorityClass::Backlog | PriorityClass::Throttled => {
+                RUN_BYTES_MAX.min(self.window.share_bytes(priority) / 2)
+            }
         }
     }
 
@@ -53,7 +55,8 @@ impl Sender {
         run: Option<ByteRun>,
         high_watermark: Offset,
     ) {
-        self.outbox.push_batches(ticket, priority, run, high_watermark);
+        self.outbox
+            .push_batches(ticket, priority, run, high_watermark);
     }
 
     pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {

@@ -13,12 +13,12 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::partition_queue::PartitionQueue;
 use crate::context::ShardContext;
 use crate::hosted::local_starts::FollowerStart;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
+use crate::partition_queue::PartitionQueue;
 use crate::replication::backlog;
 use crate::replication::leader::known_commits::KnownCommits;
 use crate::replication::leader::sender::Sender;

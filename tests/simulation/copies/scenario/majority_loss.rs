@@ -82,7 +82,9 @@ impl Scenario {
         let stage = &mut self.stage;
         lost.shuffle(&mut stage.rng);
         lost.truncate(lost.len().div_ceil(2));
-        stage.world.trace_line(format_args!("voters {lost:?} are lost"));
+        stage
+            .world
+            .trace_line(format_args!("voters {lost:?} are lost"));
         for at in lost.iter().copied() {
             let host = stage.machines[at].host;
             match stage.rng.random_range(0..4) {

@@ -216,7 +216,10 @@ impl Scenario {
             .trace_line(format_args!("node {at} gets an old snapshot of its disk"));
         self.harmed.borrow_mut().insert(at);
         self.stage.machines[at].swap_disk(&self.stage.world, &snapshot);
-        let allowed_exit_errors = std::mem::replace(&mut self.stage.machines[at].allowed_exit_errors, &["outdated copy"]);
+        let allowed_exit_errors = std::mem::replace(
+            &mut self.stage.machines[at].allowed_exit_errors,
+            &["outdated copy"],
+        );
         self.stage.watcher.forget(directory);
         self.load.journals.borrow_mut().forget();
         self.stage.pause(3_000)?;

@@ -32,7 +32,9 @@ impl Scenario {
         self.configure("self.healing.enable", "true")?;
         let brokers = self.stage.first_broker..self.stage.machines.len();
         let lost = self.stage.rng.random_range(brokers.clone());
-        self.stage.world.trace_line(format_args!("node {lost} is lost"));
+        self.stage
+            .world
+            .trace_line(format_args!("node {lost} is lost"));
         self.stage.kill(lost);
         if self.stage.rng.random_bool(0.5) {
             // The active controller, a source or a target restarts during the repair.

@@ -15,7 +15,7 @@ use super::lasting_faults::{REACTION_MS, has_enough_without, is_in_shared_isr};
 use super::{DISK_ERRORS, Scenario};
 use crate::broker::DATA;
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
-use crate::copies::load::{Load, Topic, Connection, Work, think};
+use crate::copies::load::{Connection, Load, Topic, Work, think};
 use crate::disk_moves;
 use crate::disk_set::{self, DiskSet};
 
@@ -93,7 +93,13 @@ impl Scenario {
         ));
         self.stage.world.kill_in(host, word, after);
         let requested = self.spawn(move |_| async move {
-            disk_moves::request(&mut Connection::to(at as i32).client, topic.name(), 0, target).await;
+            disk_moves::request(
+                &mut Connection::to(at as i32).client,
+                topic.name(),
+                0,
+                target,
+            )
+            .await;
         });
         self.move_steps.push(requested);
         self.aim(|stage| !stage.world.is_alive(host))?;
@@ -137,7 +143,12 @@ impl Scenario {
         );
         if self.stage.rng.random_bool(0.5) {
             let requested = self.spawn(move |_| async move {
-                disk_moves::move_anywhere(&mut Connection::to(node.0).client, Topic::Kept.name(), 0).await;
+                disk_moves::move_anywhere(
+                    &mut Connection::to(node.0).client,
+                    Topic::Kept.name(),
+                    0,
+                )
+                .await;
             });
             self.move_steps.push(requested);
             self.stage.pause(300)?;
@@ -355,7 +366,9 @@ impl Scenario {
         self.settle_stalls()?;
         // A copy that a fault has left behind stays until the next start.
         for at in self.stage.first_broker..self.stage.machines.len() {
-            if self.ever_harmed.contains(&at) || self.stage.machines[at].allowed_exit_errors == DISK_ERRORS {
+            if self.ever_harmed.contains(&at)
+                || self.stage.machines[at].allowed_exit_errors == DISK_ERRORS
+            {
                 self.stage.kill(at);
             }
         }
@@ -371,7 +384,8 @@ impl Scenario {
         let wanted = targets.clone();
         let requested = self.spawn(|_| async move {
             for ((at, topic), target) in wanted {
-                while !disk_moves::request(&mut Connection::to(at as i32).client, &topic, 0, target).await
+                while !disk_moves::request(&mut Connection::to(at as i32).client, &topic, 0, target)
+                    .await
                 {
                     think(200).await;
                 }

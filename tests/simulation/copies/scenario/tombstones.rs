@@ -27,7 +27,7 @@ use rand::RngExt;
 use super::{Scenario, side_topic};
 use crate::admin::{text, topic_name};
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
-use crate::copies::load::{Load, Connection, think};
+use crate::copies::load::{Connection, Load, think};
 use crate::copies::mover;
 use crate::copies::transactions::coordinator::Coordinator;
 use crate::disk_set::replica_path;

@@ -26,7 +26,7 @@ use kafka_protocol::messages::{
 use super::ledger::{Delivery, LOCK_DURATION, Ledger};
 use crate::admin::{text, topic_name};
 use crate::copies::history::BatchId;
-use crate::copies::load::{Load, Topic, Connection, think};
+use crate::copies::load::{Connection, Load, Topic, think};
 use crate::copies::transactions::ledger::{Log, Value};
 use crate::copies::transactions::reader::Reader;
 

@@ -6,7 +6,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::FindCoordinatorRequest;
 use kafka_protocol::protocol::{Request, StrBytes};
 
-use crate::copies::load::{Load, Connection, think};
+use crate::copies::load::{Connection, Load, think};
 
 pub struct Coordinator {
     key: StrBytes,

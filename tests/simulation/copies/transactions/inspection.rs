@@ -10,7 +10,7 @@ use super::ledger::{Log, Value};
 use super::reader::Reader;
 use super::transformer::Group;
 use crate::admin::text;
-use crate::copies::load::{Load, Connection, think};
+use crate::copies::load::{Connection, Load, think};
 
 /// Well above the longest transaction timeout that a producer asks for.
 const ENDS_WITHIN: Duration = Duration::from_secs(25);

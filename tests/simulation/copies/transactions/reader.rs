@@ -14,7 +14,7 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
 
 use super::ledger::{Log, Value};
 use crate::admin::topic_name;
-use crate::copies::load::{Load, Connection, think};
+use crate::copies::load::{Connection, Load, think};
 
 const READ_COMMITTED: i8 = 1;
 const LATEST: i64 = -1;

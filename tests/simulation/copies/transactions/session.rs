@@ -25,7 +25,7 @@ use kafka_protocol::messages::{
 use super::coordinator::Coordinator;
 use super::ledger::{Log, TransactionNumber, Value};
 use crate::admin::{text, topic_name};
-use crate::copies::load::{Load, Connection};
+use crate::copies::load::{Connection, Load};
 
 /// After this many attempts a producer gives up on a batch, without knowing its outcome.
 const PRODUCE_ATTEMPTS_MAX: usize = 12;
@@ -250,7 +250,8 @@ impl Session {
     ) -> Vec<Option<ProduceResponse>> {
         if !self.leaders.contains_key(&log) {
             let found = self.load.find_leader(log.name()).await;
-            self.leaders.extend(found.map(|(connection, _)| (log, connection)));
+            self.leaders
+                .extend(found.map(|(connection, _)| (log, connection)));
         }
         let version = if self.is_v2() { 12 } else { 10 + up_to(1) };
         match self.leaders.get_mut(&log) {

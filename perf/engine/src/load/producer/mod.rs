@@ -527,10 +527,7 @@ impl Producer {
         let mut unanswered = Vec::new();
         for path in std::mem::take(&mut self.paths) {
             if let Path::Up { link, .. } = path {
-                Live::subtract(
-                    &self.live.requests_in_flight,
-                    link.in_flight_count() as u64,
-                );
+                Live::subtract(&self.live.requests_in_flight, link.in_flight_count() as u64);
                 unanswered.extend(link.abandon());
             }
         }

@@ -57,7 +57,11 @@ impl LoadOrder {
     /// Distributes the producers and consumers round-robin over this many thread groups.
     pub fn deal(self, thread_group_count: usize) -> Vec<Self> {
         fn part<T: Clone>(all: &[T], thread_group: usize, thread_group_count: usize) -> Vec<T> {
-            all.iter().skip(thread_group).step_by(thread_group_count).cloned().collect()
+            all.iter()
+                .skip(thread_group)
+                .step_by(thread_group_count)
+                .cloned()
+                .collect()
         }
         (0..thread_group_count)
             .map(|thread_group| Self {

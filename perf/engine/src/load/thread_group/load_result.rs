@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::load::audit::Scan;
-use crate::load::consumer::group::{ReceivedOffsets, MemberResult};
+use crate::load::consumer::group::{MemberResult, ReceivedOffsets};
 use crate::load::consumer::{PassesResult, TailResult};
 use crate::load::live::Totals;
 use crate::load::producer::ProducerResult;

@@ -206,7 +206,14 @@ impl ThreadGroup {
 
         let elapsed_ns = || clock.now_ns().saturating_sub(start_ns);
         let is_done = || producers.iter().all(JoinHandle::is_finished);
-        let measured = watch(&order.window, start_ns, &live, elapsed_ns, is_done, on_event);
+        let measured = watch(
+            &order.window,
+            start_ns,
+            &live,
+            elapsed_ns,
+            is_done,
+            on_event,
+        );
         replays_done.store(true, Relaxed);
         let produced = join(producers);
         let replayed = join(replays);

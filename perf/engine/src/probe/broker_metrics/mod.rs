@@ -261,7 +261,10 @@ mod tests {
         let scraped = url.scrape(&Security::default()).expect("a page");
         assert_eq!((scraped.cpu_s, scraped.start_s), (1.5, Some(7.0)));
         assert_eq!(scraped.disk_written_bytes, Some(42));
-        assert_eq!((scraped.rss_bytes, scraped.network_sent_bytes), (None, None));
+        assert_eq!(
+            (scraped.rss_bytes, scraped.network_sent_bytes),
+            (None, None)
+        );
     }
 
     #[test]

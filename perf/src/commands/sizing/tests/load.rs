@@ -184,7 +184,10 @@ fn too_few_brokers_are_reported() {
 #[test]
 fn a_broker_whose_disk_is_saturated_by_new_writes_is_never_rebuilt() {
     let rebuild = plain(&with(&["--brokers", "6"])).rebuild;
-    assert_eq!((rebuild.broker_bytes, rebuild.seconds), (302.4e12, 604_800.0));
+    assert_eq!(
+        (rebuild.broker_bytes, rebuild.seconds),
+        (302.4e12, 604_800.0)
+    );
     assert_eq!(rebuild.seconds_beside_new_writes, None);
     assert!(!rebuild.longer_than_retention);
     let slow = plain(&with(&[

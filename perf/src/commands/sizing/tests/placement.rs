@@ -138,7 +138,8 @@ impl Input {
         }
         let rate = self.ingest_mb_per_s / layout.len() as f64;
         let sends_per_byte = f64::from(self.replication_factor - 1) + self.readers;
-        let cpu_s_per_gb = led * (self.lead_cpu_s_per_gb + sends_per_byte * 0.5) + (held - led) * 1.2;
+        let cpu_s_per_gb =
+            led * (self.lead_cpu_s_per_gb + sends_per_byte * 0.5) + (held - led) * 1.2;
         [
             rate * (held + led * self.cold_readers) / self.disk_mb_per_s,
             held * (rate * self.retention_s + 1_000.0) / self.disk_mb,

@@ -145,7 +145,9 @@ mod tests {
             },
         }];
         let page = html(&report, &histograms);
-        let outage_at = page.find("acks stopped for 3.2 s at 2.5 s").expect("the outage is reported");
+        let outage_at = page
+            .find("acks stopped for 3.2 s at 2.5 s")
+            .expect("the outage is reported");
         assert!(outage_at < page.find("<table").expect("a table"));
         assert!(page.contains("9 failed records (CONNECTION_LOST)"));
         assert!(page.contains("Shaded periods") && !without.contains("Shaded periods"));

@@ -76,7 +76,10 @@ pub struct ActiveMember<'a> {
 
 impl ActiveMember<'_> {
     /// Sends heartbeats and commits until the member must stop reading.
-    pub fn heartbeat_and_commit(&mut self, coordinator: &mut Coordinator) -> Result<End, ClientError> {
+    pub fn heartbeat_and_commit(
+        &mut self,
+        coordinator: &mut Coordinator,
+    ) -> Result<End, ClientError> {
         let settings = self.plan.settings;
         let mut heartbeat_due = Instant::now() + self.member.heartbeat_interval(self.plan);
         let mut describe_due = Instant::now();
@@ -121,7 +124,9 @@ impl ActiveMember<'_> {
     /// Sleeps for one tick. With a commit interval of zero, it wakes as soon as there is an offset to commit.
     fn wait(&self) {
         match self.plan.settings.commit_interval.is_zero() {
-            true => self.member_positions.wait_while(|| self.uncommitted().is_empty(), TICK),
+            true => self
+                .member_positions
+                .wait_while(|| self.uncommitted().is_empty(), TICK),
             false => sleep(TICK),
         }
     }

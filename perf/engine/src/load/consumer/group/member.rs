@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-use super::assignor::Share;
 use super::active_member::{ActiveMember, Commits, End, refusal};
+use super::assignor::Share;
 use super::member_positions::MemberPositions;
 use super::protocol::Membership;
 use super::rotation::Rotation;
-use super::{ReceivedOffsets, MemberPlan, Seen, Shared};
+use super::{MemberPlan, ReceivedOffsets, Seen, Shared};
 use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};

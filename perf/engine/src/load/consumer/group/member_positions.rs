@@ -59,7 +59,9 @@ impl MemberPositions {
     }
 
     pub fn into_received_offsets(self) -> ReceivedOffsets {
-        self.received_offsets.into_inner().expect("no reader panics")
+        self.received_offsets
+            .into_inner()
+            .expect("no reader panics")
     }
 }
 

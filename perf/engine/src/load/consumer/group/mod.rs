@@ -4,20 +4,20 @@
 //! through the group coordinator, and does not know how the records are used. Each member has one thread that joins, commits and sends
 //! heartbeats, and one reader thread per leader of its partitions.
 
-mod assignor;
 mod active_member;
-mod member_positions;
-mod received_offsets;
+mod assignor;
 mod member;
+mod member_positions;
 mod protocol;
+mod received_offsets;
 mod rotation;
 #[cfg(test)]
 mod tests;
 
 pub use assignor::Assignor;
-pub use received_offsets::{Consumption, ReceivedOffsets};
 pub use member::MemberResult;
 pub use protocol::GroupProtocol;
+pub use received_offsets::{Consumption, ReceivedOffsets};
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};

@@ -123,7 +123,9 @@ fn consume(
 
 fn consumption(results: &[MemberResult]) -> Consumption {
     let mut all = ReceivedOffsets::default();
-    results.iter().for_each(|it| all.merge(it.received_offsets.clone()));
+    results
+        .iter()
+        .for_each(|it| all.merge(it.received_offsets.clone()));
     all.consumption("g", &[(0, RECORDS); PARTITIONS])
 }
 

@@ -26,6 +26,7 @@ mod shard_executor;
 mod shard_limit;
 mod shard_queues;
 mod tls_stores;
+mod released_names;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

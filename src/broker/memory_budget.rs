@@ -297,6 +297,7 @@ impl MemoryBudget {
     }
 
     /// Describes the budget in one line, for the log and the preflight check.
+    #[doc(hidden)]
     pub fn summary(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
@@ -454,14 +455,6 @@ fn to_usize(bytes: u64) -> usize {
 fn describe_source(limit: &MemoryLimit) -> String {
     let path: Option<&PathBuf> = limit.source.as_ref();
     path.map_or_else(String::new, |path| format!(" (by {})", path.display()))
-}
-
-/// The names of 0.2.0.
-impl MemoryBudget {
-    #[doc(hidden)]
-    pub fn told(&self) -> String {
-        self.summary()
-    }
 }
 
 #[cfg(test)]

@@ -55,3 +55,4 @@ pub mod topics;
 pub mod transactions;
 pub mod users;
 pub mod wait;
+mod released_names;

@@ -72,16 +72,3 @@ impl Outage {
         std::mem::take(&mut self.is_reported)
     }
 }
-
-/// The names of 0.2.0.
-impl Outage {
-    #[doc(hidden)]
-    pub fn bear(
-        &mut self,
-        cluster: &mut Cluster,
-        error: ClientError,
-        report: impl FnOnce(&ClientError),
-    ) -> Result<(), ClientError> {
-        self.prepare_retry(cluster, error, report)
-    }
-}

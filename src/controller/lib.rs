@@ -33,6 +33,7 @@ mod requests;
 mod state;
 mod view;
 mod witnesses;
+mod released_names;
 
 pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};

@@ -149,6 +149,7 @@ impl Controller {
     }
 
     /// Sets the broker's lifecycle state. `is_lifecycle_state_settled` returns true once the save has succeeded or failed.
+    #[doc(hidden)]
     pub fn set_lifecycle_state(&mut self, life: LifecycleState) {
         if let Stage::Member(membership) = &mut self.stage
             && let Some(epoch) = self.me.epoch
@@ -157,6 +158,7 @@ impl Controller {
         }
     }
 
+    #[doc(hidden)]
     pub fn is_lifecycle_state_settled(&self) -> bool {
         self.quorum().is_none_or(Quorum::is_state_saved)
     }
@@ -579,19 +581,6 @@ impl Controller {
 
     fn quorum(&self) -> Option<&Quorum> {
         self.membership().map(Membership::quorum)
-    }
-}
-
-/// The names of 0.2.0.
-impl Controller {
-    #[doc(hidden)]
-    pub fn set_life(&mut self, life: LifecycleState) {
-        self.set_lifecycle_state(life)
-    }
-
-    #[doc(hidden)]
-    pub fn is_life_settled(&self) -> bool {
-        self.is_lifecycle_state_settled()
     }
 }
 

@@ -48,7 +48,7 @@ pub mod configs {
 pub mod connection {
     pub use corelog_client::connection::{
         ClientOptions, Connection, NonblockingConnection, Sent,
-        SupportedVersions as ServedVersions, Traffic, frame_size,
+        SupportedVersions, SupportedVersions as ServedVersions, Traffic, frame_size,
     };
 }
 
@@ -120,7 +120,7 @@ pub mod log_dirs {
 /// Consumer group membership with the classic protocol and the range assignor: join, receive an assignment, heartbeat, commit, leave.
 pub mod membership {
     pub use corelog_client::membership::{
-        AssignmentStatus as Standing, Membership, REBALANCE_TIMEOUT,
+        AssignmentStatus, AssignmentStatus as Standing, Membership, REBALANCE_TIMEOUT,
     };
 }
 
@@ -183,7 +183,7 @@ pub mod reassignments {
 /// Lists the APIs that the client supports, with the version range and response schema of each.
 pub mod response_shapes {
     pub use corelog_client::response_shapes::{
-        SUPPORTED_APIS as SPOKEN, SupportedApi as SpokenApi, supported_api as spoken,
+        SUPPORTED_APIS, SUPPORTED_APIS as SPOKEN, SupportedApi, SupportedApi as SpokenApi, supported_api, supported_api as spoken,
     };
 }
 

@@ -33,6 +33,7 @@ mod sync;
 mod test_hooks;
 mod threads;
 pub mod tls;
+mod released_names;
 
 pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
 pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};

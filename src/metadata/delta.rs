@@ -42,6 +42,7 @@ impl MetadataDelta {
 
 impl TopicChange {
     /// The partitions whose replica on `node` is new, each with its topic. A replica that was removed and added again is new.
+    #[doc(hidden)]
     pub fn new_replicas(
         &self,
         node: NodeId,
@@ -102,12 +103,4 @@ fn replicas_only_in<'a>(
                 (epoch_in_other(id) != Some(epoch)).then_some((topic, id))
             })
     })
-}
-
-/// The names of 0.2.0.
-impl TopicChange {
-    #[doc(hidden)]
-    pub fn new_copies(&self, node: NodeId) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
-        self.new_replicas(node)
-    }
 }

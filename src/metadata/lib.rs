@@ -41,6 +41,7 @@ mod topic;
 mod topic_table;
 mod update;
 mod verification;
+mod released_names;
 
 pub use acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
 pub use acls::{Acls, PatternAcls};

@@ -128,6 +128,7 @@ impl Partition {
     }
 
     /// Whether the replica on `node` is in the ISR or the ELR, and so has all committed records.
+    #[doc(hidden)]
     pub fn is_eligible(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
@@ -142,6 +143,7 @@ impl Partition {
     }
 
     /// The log end that the replica on `node` has reported for the election, if any.
+    #[doc(hidden)]
     pub fn reported_log_end(&self, node: NodeId) -> Option<LogEnd> {
         Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }
@@ -335,18 +337,5 @@ impl Partition {
         self.elr.retain(|it| *it != node);
         self.last_known.retain(|it| *it != node);
         self.candidates.retain(|it| it.node != node);
-    }
-}
-
-/// The names of 0.2.0.
-impl Partition {
-    #[doc(hidden)]
-    pub fn is_electable(&self, node: NodeId) -> bool {
-        self.is_eligible(node)
-    }
-
-    #[doc(hidden)]
-    pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
-        self.reported_log_end(node)
     }
 }

@@ -113,6 +113,7 @@ pub struct PartitionRecord {
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
+#[rkyv(archived = ArchivedCopiesRecord, resolver = CopiesRecordResolver)] // As released in 0.2.0.
 pub struct ReplicationRecord {
     pub elr: Vec<NodeId>,
     pub last_known: Vec<NodeId>,

@@ -51,6 +51,7 @@ impl DurableEnd {
         self.flush_messages == 1 || self.sync_required_end > synced
     }
 
+    #[doc(hidden)]
     pub fn durable_offset(&self) -> Offset {
         self.durable_offset
     }
@@ -67,14 +68,6 @@ impl DurableEnd {
             up_to: self.durable_offset,
             needs_sync,
         }
-    }
-}
-
-/// The names of 0.2.0.
-impl DurableEnd {
-    #[doc(hidden)]
-    pub fn confirmed(&self) -> Offset {
-        self.durable_offset()
     }
 }
 

@@ -109,11 +109,13 @@ impl<A> Leader<A> {
         &mut self.followers
     }
 
+    #[doc(hidden)]
     pub fn leadership_transfer(&self) -> Option<LeadershipTransfer> {
         self.leadership_transfer
     }
 
     /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
+    #[doc(hidden)]
     pub fn begin_leadership_transfer(&mut self, to: Option<NodeId>, now: Monotonic) {
         self.leadership_transfer
             .get_or_insert(LeadershipTransfer { to, since: now });
@@ -121,6 +123,7 @@ impl<A> Leader<A> {
 
     /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
     /// is acknowledged only when the whole ISR has it.
+    #[doc(hidden)]
     pub fn set_leadership_transfer_paused(&mut self, is_paused: bool) {
         self.is_transfer_paused = is_paused;
     }
@@ -181,23 +184,5 @@ impl<A> Leader<A> {
             "no ack waits below the high watermark {high_watermark}"
         );
         self.followers.assert_invariants();
-    }
-}
-
-/// The names of 0.2.0.
-impl<A> Leader<A> {
-    #[doc(hidden)]
-    pub fn hand_over(&self) -> Option<LeadershipTransfer> {
-        self.leadership_transfer()
-    }
-
-    #[doc(hidden)]
-    pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
-        self.begin_leadership_transfer(to, now)
-    }
-
-    #[doc(hidden)]
-    pub fn set_hand_over_paused(&mut self, is_paused: bool) {
-        self.set_leadership_transfer_paused(is_paused)
     }
 }

@@ -17,3 +17,4 @@ pub mod replica;
 pub mod replication;
 pub mod share_window;
 pub mod transaction_guard;
+mod released_names;

@@ -325,6 +325,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// The high watermark as an exact byte position.
+    #[doc(hidden)]
     pub fn committed_mark(&self) -> LogMark {
         self.committed_mark.mark()
     }
@@ -358,6 +359,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
     /// Returns the waiting fetches that now have enough bytes.
     #[must_use]
+    #[doc(hidden)]
     pub fn on_leader_high_watermark(
         &mut self,
         subscription: u64,
@@ -383,6 +385,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends batches received from the leader. Returns them as the error if the log has no room yet.
+    #[doc(hidden)]
     pub fn append_replicated(
         &mut self,
         run: ReplicatedRun,
@@ -594,28 +597,5 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             Role::Resigned => None,
         };
         committed.map_or(0, |it| self.committed_mark.advance(it))
-    }
-}
-
-/// The names of 0.2.0.
-impl<A, W: WaitsForBytes> Replica<A, W> {
-    #[doc(hidden)]
-    pub fn confirmed_end(&self) -> LogMark {
-        self.committed_mark()
-    }
-
-    #[doc(hidden)]
-    pub fn hear_leader(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
-        self.on_leader_high_watermark(subscription, high_watermark)
-    }
-
-    #[doc(hidden)]
-    pub fn append_copied(
-        &mut self,
-        run: ReplicatedRun,
-        now: TimestampMs,
-        now_ns: u64,
-    ) -> Result<(), ReplicatedRun> {
-        self.append_replicated(run, now, now_ns)
     }
 }

@@ -94,6 +94,7 @@ impl Identity {
 
     /// Whether the data directory is outdated: it has served in a later broker epoch than the one that it stores. The node may then have
     /// lost Raft votes and entries too.
+    #[doc(hidden)]
     pub fn has_outdated_directory(&self, broker: &Registration) -> bool {
         broker.directory == self.directory
             && broker.incarnation != self.incarnation
@@ -168,14 +169,6 @@ impl Hello {
             }
             _ => Ok(me.incarnation),
         }
-    }
-}
-
-/// The names of 0.2.0.
-impl Identity {
-    #[doc(hidden)]
-    pub fn is_older_copy(&self, broker: &Registration) -> bool {
-        self.has_outdated_directory(broker)
     }
 }
 

@@ -26,6 +26,7 @@ mod stream;
 mod tagged_fields;
 pub mod transaction_message;
 mod transport;
+mod released_names;
 
 pub use disk_report::DiskReport;
 pub use disk_trouble::DiskTrouble;

@@ -55,6 +55,7 @@ pub struct Heartbeat {
 
 /// A member's acknowledgement of a heartbeat. Brokers derive their leases from these acknowledgements.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+#[rkyv(archived = ArchivedHeard, resolver = HeardResolver)] // As released in 0.2.0.
 pub struct HeartbeatAck {
     /// The incarnation id of the heartbeat's sender.
     pub incarnation: u128,

@@ -15,6 +15,7 @@ mod registry;
 mod rest;
 mod rules;
 mod state;
+mod released_names;
 
 pub use backup::{
     BackupError, Conflicts, Renaming, RestoreTarget, RestoredSchemas, SchemaBackup, StoredSchemas,

@@ -95,6 +95,7 @@ impl Registry {
         &self.store.worker
     }
 
+    #[doc(hidden)]
     pub fn metric_values(&self) -> Vec<MetricValue> {
         self.metrics.metric_values(&self.store)
     }
@@ -196,13 +197,5 @@ impl Registry {
             drop(self.with_writer(Writer::maintain).await);
             sleep(MAINTENANCE_INTERVAL).await;
         }
-    }
-}
-
-/// The names of 0.2.0.
-impl Registry {
-    #[doc(hidden)]
-    pub fn figures(&self) -> Vec<MetricValue> {
-        self.metric_values()
     }
 }

@@ -20,3 +20,4 @@ pub mod per_ip;
 mod rate;
 pub mod response_order;
 pub mod roster;
+mod released_names;

@@ -38,6 +38,7 @@ impl ConnectionActivity {
     }
 
     /// Awaits a delay that the broker causes, such as a quota. The delay does not count towards the timeout of a partly received request.
+    #[doc(hidden)]
     pub async fn pause_request_timeout<T>(
         &self,
         clock: &Clock,
@@ -230,14 +231,6 @@ impl OpenConnections {
 impl Drop for Entry {
     fn drop(&mut self) {
         self.roster.present.borrow_mut().remove(self.key);
-    }
-}
-
-/// The names of 0.2.0.
-impl ConnectionActivity {
-    #[doc(hidden)]
-    pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
-        self.pause_request_timeout(clock, wait).await
     }
 }
 

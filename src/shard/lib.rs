@@ -56,6 +56,7 @@ mod unanswered_batches;
 pub mod upkeep;
 pub mod verification;
 mod write;
+mod released_names;
 
 pub use corelog_base::model::placement;
 pub use corelog_writer::{disk_guard, log_dir, open_ring, shared_high_watermarks};

@@ -34,3 +34,4 @@ pub mod set_aside;
 pub mod snapshot;
 pub mod transactions;
 pub mod verify;
+mod released_names;

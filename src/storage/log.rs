@@ -355,6 +355,7 @@ impl Log {
     }
 
     /// Appends replicated batches, which already have offsets and epochs and start at the log end. `admission` must have returned `Now`.
+    #[doc(hidden)]
     pub fn append_replicated(
         &mut self,
         run: ReplicatedRun,
@@ -592,18 +593,5 @@ impl Log {
         let evicted = self.sealed.drop_below(to);
         self.assert_invariants();
         evicted
-    }
-}
-
-/// The names of 0.2.0.
-impl Log {
-    #[doc(hidden)]
-    pub fn append_copied(
-        &mut self,
-        run: ReplicatedRun,
-        now: TimestampMs,
-        on_batch: impl FnMut(&RecordBatchHeader, LogMark),
-    ) {
-        self.append_replicated(run, now, on_batch)
     }
 }

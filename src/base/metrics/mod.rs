@@ -16,6 +16,7 @@ mod registry;
 mod sample;
 mod shard;
 mod single_writer;
+mod released_names;
 
 pub use api::ApiMetrics;
 pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage};

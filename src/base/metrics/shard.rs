@@ -213,14 +213,6 @@ impl ShardMetrics {
     }
 }
 
-/// The names of 0.2.0.
-impl ShardMetrics {
-    #[doc(hidden)]
-    pub fn figures(&self) -> &ShardMetricValues {
-        self.values()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -146,6 +146,7 @@ impl<'a> Decompressor<'a> {
     }
 
     /// The decompressed size so far, consumed or not.
+    #[doc(hidden)]
     pub fn decompressed_bytes(&self) -> usize {
         self.decompressed_bytes
     }
@@ -299,13 +300,5 @@ impl<'a> Decompressor<'a> {
             codec: self.codec,
             window_bytes_max: self.bounds.window_bytes_max,
         }
-    }
-}
-
-/// The names of 0.2.0.
-impl<'a> Decompressor<'a> {
-    #[doc(hidden)]
-    pub fn inflated_bytes(&self) -> usize {
-        self.decompressed_bytes()
     }
 }

@@ -25,6 +25,7 @@ mod snappy;
 pub mod validate;
 pub mod varint;
 mod zstd_context;
+mod released_names;
 
 pub use compression::{Codec, Compression};
 pub use decompression_limits::DecompressionLimits;

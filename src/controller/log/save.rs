@@ -34,6 +34,7 @@ pub struct NodeState {
 /// The broker's lifecycle state, which records what it last did to its partitions. The state is overwritten only after the cluster has been
 /// told how the previous incarnation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+#[rkyv(archived = ArchivedLife, resolver = LifeResolver)] // As released in 0.2.0.
 pub enum LifecycleState {
     Unused,
     Running {

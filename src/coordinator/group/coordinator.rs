@@ -463,6 +463,7 @@ impl<T> Coordinator<T> {
     }
 
     /// Reports that the high watermark has passed the records of `write`.
+    #[doc(hidden)]
     pub fn on_committed(
         &mut self,
         write: GroupWriteId,
@@ -555,17 +556,4 @@ impl<T> Coordinator<T> {
 enum Admitted {
     ToGroup(GroupId),
     Answered(GroupAnswer),
-}
-
-/// The names of 0.2.0.
-impl<T> Coordinator<T> {
-    #[doc(hidden)]
-    pub fn on_confirmed(
-        &mut self,
-        write: GroupWriteId,
-        now: Monotonic,
-        wall: TimestampMs,
-    ) -> Effects<T> {
-        self.on_committed(write, now, wall)
-    }
 }

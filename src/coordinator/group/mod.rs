@@ -42,6 +42,7 @@ mod tests;
 mod timers;
 mod topic_regex;
 mod write;
+mod released_names;
 
 pub use answer::{
     Committed, DescribedGroup, DescribedMember, FetchedOffset, GroupAnswer, GroupError,

@@ -40,11 +40,13 @@ impl FileError {
     }
 
     /// Whether the disk can no longer be trusted: a read or write failed, or a failed fsync left the data in an unknown state.
+    #[doc(hidden)]
     pub fn is_disk_failure(&self) -> bool {
         self.shortage().is_none() && (self.is_device_error() || self.operation.starts_with("sync"))
     }
 
     /// Whether the device failed (EIO), or the file system has become read-only (EROFS).
+    #[doc(hidden)]
     pub fn is_device_error(&self) -> bool {
         matches!(self.source.raw_os_error(), Some(libc::EIO | libc::EROFS))
     }
@@ -63,19 +65,6 @@ impl FileError {
 impl From<FileError> for io::Error {
     fn from(error: FileError) -> Self {
         error.source
-    }
-}
-
-/// The names of 0.2.0.
-impl FileError {
-    #[doc(hidden)]
-    pub fn is_of_a_broken_disk(&self) -> bool {
-        self.is_disk_failure()
-    }
-
-    #[doc(hidden)]
-    pub fn is_of_the_device(&self) -> bool {
-        self.is_device_error()
     }
 }
 

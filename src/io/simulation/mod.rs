@@ -32,6 +32,7 @@ mod task;
 mod tests;
 mod trace;
 mod world;
+mod released_names;
 
 pub(crate) use blocking::{on_blocking_thread, pause, run_parallel};
 pub(crate) use context::here;

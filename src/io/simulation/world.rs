@@ -75,6 +75,7 @@ impl State {
         &mut self.nodes[id.index()]
     }
 
+    #[doc(hidden)]
     pub fn trace_line(&mut self, line: fmt::Arguments<'_>) {
         self.trace.trace_line(self.now_ns, line);
     }
@@ -213,6 +214,7 @@ impl World {
     }
 
     /// Starts a new process on the node. Panics if the node already has one.
+    #[doc(hidden)]
     pub fn start_process(&self, node: NodeId) {
         let mut state = self.shared.state.borrow_mut();
         state.trace_line(format_args!("node {} begins", node.0));
@@ -419,6 +421,7 @@ impl World {
         StdRng::seed_from_u64(self.shared.state.borrow_mut().rng.random())
     }
 
+    #[doc(hidden)]
     pub fn trace_line(&self, line: fmt::Arguments<'_>) {
         self.shared.state.borrow_mut().trace_line(line);
     }
@@ -446,11 +449,13 @@ impl World {
     }
 
     /// Fails the run if a task makes more than `most` calls to `io` without a chance to yield.
+    #[doc(hidden)]
     pub fn limit_io_calls(&self, most: u64) {
         self.shared.state.borrow_mut().io_calls_limit = most;
     }
 
     /// The most calls to `io` that any task has made without a chance to yield.
+    #[doc(hidden)]
     pub fn io_calls_max(&self) -> u64 {
         self.shared.state.borrow().io_calls_max
     }
@@ -600,27 +605,4 @@ fn catch_panics_of_worlds() {
             }
         }));
     });
-}
-
-/// The names of 0.2.0.
-impl World {
-    #[doc(hidden)]
-    pub fn begin_life(&self, node: NodeId) {
-        self.start_process(node)
-    }
-
-    #[doc(hidden)]
-    pub fn limit_turn_steps(&self, most: u64) {
-        self.limit_io_calls(most)
-    }
-
-    #[doc(hidden)]
-    pub fn turn_steps_max(&self) -> u64 {
-        self.io_calls_max()
-    }
-
-    #[doc(hidden)]
-    pub fn tell(&self, line: fmt::Arguments<'_>) {
-        self.trace_line(line)
-    }
 }

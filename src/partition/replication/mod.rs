@@ -22,3 +22,4 @@ pub mod reports;
 pub mod run_check;
 pub mod send_state;
 pub mod window;
+mod released_names;

@@ -53,6 +53,7 @@ impl SendState {
         self.next
     }
 
+    #[doc(hidden)]
     pub fn priority(&self) -> PriorityClass {
         self.priority
     }
@@ -117,14 +118,6 @@ impl SendState {
         let is_new = self.probed_round < round;
         self.probed_round = self.probed_round.max(round);
         is_new
-    }
-}
-
-/// The names of 0.2.0.
-impl SendState {
-    #[doc(hidden)]
-    pub fn lane(&self) -> PriorityClass {
-        self.priority()
     }
 }
 

@@ -90,6 +90,7 @@ impl Window {
     }
 
     /// Whether catch-up data is in flight and must yield to clients, by keeping the queues of the network and the follower's disk short.
+    #[doc(hidden)]
     pub fn should_catch_up_yield(&self) -> bool {
         let is_in_flight = |priority: PriorityClass| self.used_bytes[priority as usize].get() > 0;
         (is_in_flight(PriorityClass::Backlog) || is_in_flight(PriorityClass::Throttled))
@@ -144,14 +145,6 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         self.on_acknowledged(Offset(i64::MAX));
-    }
-}
-
-/// The names of 0.2.0.
-impl Window {
-    #[doc(hidden)]
-    pub fn backlog_makes_way(&self) -> bool {
-        self.should_catch_up_yield()
     }
 }
 

@@ -119,6 +119,7 @@ impl OpenError {
     }
 
     /// Whether startup may continue without this partition: the cause is a resource shortage or a foreign directory, not damaged files.
+    #[doc(hidden)]
     pub fn allows_startup(&self) -> bool {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
@@ -136,6 +137,7 @@ impl OpenError {
     }
 
     /// Whether the disk can no longer be trusted.
+    #[doc(hidden)]
     pub fn is_disk_failure(&self) -> bool {
         self.file_error().is_some_and(FileError::is_disk_failure)
     }
@@ -518,17 +520,4 @@ fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, 
             .map_err(FileError::of("read", &path))?;
     }
     Ok(page)
-}
-
-/// The names of 0.2.0.
-impl OpenError {
-    #[doc(hidden)]
-    pub fn is_of_a_broken_disk(&self) -> bool {
-        self.is_disk_failure()
-    }
-
-    #[doc(hidden)]
-    pub fn leaves_the_rest_sound(&self) -> bool {
-        self.allows_startup()
-    }
 }

@@ -94,6 +94,7 @@ impl ByteRun {
     }
 
     /// The part from `start` to `end`; both must lie in the run.
+    #[doc(hidden)]
     pub fn into_range(mut self, start: FilePosition, end: FilePosition) -> Self {
         assert!(
             self.start <= start && start <= end && end <= self.end,
@@ -211,14 +212,6 @@ impl<'a> RunCursor<'a> {
             left -= part.len();
             (!part.is_empty()).then_some(part)
         })
-    }
-}
-
-/// The names of 0.2.0.
-impl ByteRun {
-    #[doc(hidden)]
-    pub fn cut(self, start: FilePosition, end: FilePosition) -> Self {
-        self.into_range(start, end)
     }
 }
 

@@ -148,6 +148,7 @@ impl OpenFiles {
     }
 
     /// Opens a file without caching it. The file counts against the limit while it is open.
+    #[doc(hidden)]
     pub async fn open_uncached(
         &self,
         path: &Path,
@@ -237,6 +238,7 @@ impl OpenFiles {
     }
 
     /// The number of tasks that have timed out waiting for a descriptor since the last call.
+    #[doc(hidden)]
     pub fn take_timeout_count(&self) -> u64 {
         self.waiting.take_timeout_count()
     }
@@ -424,19 +426,6 @@ impl Inner {
                 self.leaving.push(entry.file.watch());
             }
         }
-    }
-}
-
-/// The names of 0.2.0.
-impl OpenFiles {
-    #[doc(hidden)]
-    pub async fn open_apart(&self, path: &Path, mode: OpenMode) -> Result<SegmentFile, DiskError> {
-        self.open_uncached(path, mode).await
-    }
-
-    #[doc(hidden)]
-    pub fn take_given_up(&self) -> u64 {
-        self.take_timeout_count()
     }
 }
 

@@ -29,6 +29,7 @@ impl ReadSteps {
     }
 
     /// Resets the budget for the next slice of the same read.
+    #[doc(hidden)]
     pub fn next_slice(&mut self) {
         self.left = READ_STEPS_PER_SLICE;
     }
@@ -51,13 +52,5 @@ impl ReadSteps {
     #[cfg(test)]
     pub(crate) fn taken(&self) -> u64 {
         self.taken
-    }
-}
-
-/// The names of 0.2.0.
-impl ReadSteps {
-    #[doc(hidden)]
-    pub fn refill(&mut self) {
-        self.next_slice()
     }
 }

@@ -21,7 +21,7 @@ pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {
     let (partition_count, segment_bytes) = match name {
         OFFSETS_TOPIC => (groups.offsets_partition_count, groups.offsets_segment_bytes),
         TRANSACTION_STATE_TOPIC => {
-            // A lost outcome would leave a transaction half committed.
+            // An unclean election could lose a transaction's commit or abort decision, which would leave the transaction half committed.
             settings.push(("unclean.leader.election.enable", "false".to_owned()));
             let min_in_sync_count = transactions.state_min_in_sync_count;
             settings

@@ -26,7 +26,7 @@ impl<T> Default for ByOwner<T> {
 }
 
 impl<T> ByOwner<T> {
-    /// `index` is the item's position in the request.
+    /// Adds `item` to the group of the shard that owns `partition`. `index` is the item's position in the request.
     pub fn push(&mut self, router: &Router, partition: TopicPartition, index: usize, item: T) {
         let owner = router.owner_of(partition);
         match self.groups.iter_mut().find(|(shard, ..)| *shard == owner) {
@@ -42,7 +42,7 @@ impl<T> ByOwner<T> {
         self.groups.len()
     }
 
-    /// For commands without an answer.
+    /// Calls `tell` once per shard with that shard's items. Use this to send commands that have no reply.
     pub(crate) fn tell(self, mut tell: impl FnMut(ShardId, Vec<T>)) {
         for (owner, _, items) in self.groups {
             tell(owner, items);
@@ -82,7 +82,7 @@ impl<R> Asked<R> {
 pub struct Questions<T> {
     by_owner: ByOwner<T>,
     asked_count: usize,
-    /// One entry per partition, in request order. `None` means that the query goes to the owning shard.
+    /// One entry per partition, in request order: the error that rejected it, or `None` if its query goes to the owning shard.
     refusals: Vec<Option<ResponseError>>,
 }
 
@@ -126,7 +126,7 @@ impl<T> Questions<T> {
         });
     }
 
-    /// Like `add`, for the result of [`ApiContext::topic_for`].
+    /// Like `add`, but takes the result of [`ApiContext::topic_for`]. If that is an error, the partition is rejected with it.
     pub fn add_if_allowed(
         &mut self,
         context: &ApiContext,

@@ -19,7 +19,7 @@ pub struct Reply {
     pub error_codes: Vec<i16>,
     /// Close the connection after this reply. That is how a producer with acks=0 learns that a request failed.
     pub closes: bool,
-    /// The response's reservation in the reply budget, if the handler made one. It is released once the response is sent.
+    /// The response's share of the memory limit for unsent responses, if the handler reserved one. It is released once the response is sent.
     pub held: Option<HeldReply>,
 }
 

@@ -7,8 +7,9 @@
 //! for each other. The size of any other response is known only when it is built. If that size depends on the broker's state rather than on
 //! the request, an estimate is reserved until then, and a connection may have only one such request in flight.
 //!
-//! Such a response can be far larger than its estimate. While an oversized response keeps the shard over its limit, no further response of
-//! that kind is built. The data that requests collect from other shards before building their responses has a separate limit of the same size.
+//! A state-dependent response can be far larger than its estimate. While such an oversized response keeps the shard over its limit, no
+//! further state-dependent response is built. The data that requests collect from other shards before building their responses has a
+//! separate limit, equal to the shard's limit for responses.
 //!
 //! A connection may hold at most as many bytes as remain free on the shard. So `n` greedy connections each hold `1 / (n + 1)` of the
 //! shard's budget, and the same amount remains for all others. It takes hundreds of greedy connections to make the others wait.
@@ -41,9 +42,9 @@ pub enum ReplySize {
 #[derive(Clone, Debug)]
 pub struct ShardReplies {
     account: Rc<Account>,
-    /// The bytes reserved by the requests that hold a [`Collection`].
+    /// The bytes reserved for data that requests collect from the shards to build their responses. Each such request holds a [`Collection`].
     collected: Rc<Account>,
-    /// Unsent `OfState` replies that exceed their estimate.
+    /// The number of unsent `OfState` responses that exceed their estimate, `REPLY_GRANT_BYTES_MIN`.
     oversized_count: Rc<Cell<usize>>,
     connection_bytes_max: usize,
     shard_bytes_max: usize,
@@ -94,7 +95,7 @@ impl ShardReplies {
         self.account.bytes.get()
     }
 
-    /// Whether the budget has no room for another grant until some client reads its responses.
+    /// Whether less than `REPLY_GRANT_BYTES_MIN` is free, so that no fetch can reserve memory until some client reads its responses.
     pub fn is_full(&self) -> bool {
         self.used_bytes() > 0 && self.free_bytes() < REPLY_GRANT_BYTES_MIN
     }
@@ -110,7 +111,7 @@ impl ReplyBudget {
         self.own.bytes.get()
     }
 
-    /// Makes the connection's fetches in flight respond with what there is, so that their requests free their memory.
+    /// Makes the connection's waiting fetches respond now with whatever records are available, so that their requests' memory is freed.
     #[doc(hidden)]
     pub fn end_long_polls(&self) {
         self.polls_ended.notify();
@@ -145,8 +146,9 @@ impl ReplyBudget {
         is_shard_lack.then(|| shard.account.released.wait())
     }
 
-    /// Waits until a request may collect up to `bytes` from the shards. One request always may. The connection's earlier requests must be
-    /// completed, and this waits until their replies are sent, so that a slow client holds nothing that others wait for.
+    /// Reserves `bytes` for the data that a request collects from the shards, waiting until they are free. `bytes` is capped at the shard's
+    /// limit, so one request always fits. The connection's earlier requests must already be completed. This first waits until their responses
+    /// are sent, so that a client that reads slowly never holds a reservation that other clients wait for.
     #[doc(hidden)]
     pub async fn collect(&self, bytes: usize) -> Collection {
         while self.used_bytes() > 0 {
@@ -177,7 +179,7 @@ impl ReplyBudget {
     }
 }
 
-/// Counts until it is dropped, which is when the reply is built.
+/// A reservation for the data that a request collects from the shards. It is dropped, and so released, when the response is built.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Collection {
@@ -225,7 +227,7 @@ impl HeldReply {
                 .min(shard.free_bytes().saturating_sub(used) / 2),
         };
         let granted_bytes = asked_bytes.min(own_bytes.max(REPLY_GRANT_BYTES_MIN));
-        // A fetch returns its first batch whole, however few bytes it requested.
+        // Reserve at least `REPLY_GRANT_BYTES_MIN`, because a fetch returns its first batch whole, however few bytes it requested.
         self.count(granted_bytes.max(REPLY_GRANT_BYTES_MIN));
         Some(granted_bytes)
     }
@@ -415,7 +417,7 @@ mod tests {
         assert!(!is_admitted(&budget, ReplySize::OfGrant));
         let mut other = shard.connection().hold(ReplySize::OfGrant);
         other.settle(16 * MIB);
-        // The shard's budget is full, so the long poll must return no records.
+        // The shard's budget is full, so the long-polling fetch is granted no bytes and must respond without records.
         assert_eq!(first.grant(50 * MIB), None);
         drop(other);
         drop(_later);

@@ -39,7 +39,7 @@ impl TestContext {
         Self { controller, client }
     }
 
-    /// The same broker after its controller stopped.
+    /// A clone of this context whose controller has stopped, so that every controller command fails.
     pub fn without_controller(&self) -> Self {
         Self {
             client: ControllerClient::new(|command| Err(ForeignSendError::Closed(command))),
@@ -72,7 +72,7 @@ impl TestContext {
     }
 }
 
-/// A client that may do everything.
+/// The test client is authorized for every operation.
 impl Gate for TestContext {
     fn rights_on(&self, _resource: Resource<'_>) -> Rights {
         Rights::ALL

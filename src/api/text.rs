@@ -1,4 +1,4 @@
-//! Converts names and error messages to the protocol codec's string types.
+//! Converts names and error messages to the string types of the `kafka-protocol` crate.
 
 use std::fmt::Display;
 
@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use corelog_metadata::Topic;
 
-/// Converts `text` to the codec's string type.
+/// Converts `text` to the string type of the `kafka-protocol` crate.
 pub fn text(text: impl Display) -> StrBytes {
     StrBytes::from_string(text.to_string())
 }

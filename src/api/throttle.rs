@@ -19,11 +19,11 @@ use corelog_metadata::ClientQuotas;
 use corelog_metadata::quota::{Budget, Budgets, Direction, Rate, Windows};
 use corelog_shard::runtime::Shard;
 
-/// A connection's first request waits at most this long for the debt of other connections, since its client would time out later.
-/// With a larger debt the connection is closed, and the request has no effect.
+/// A connection's first produce or fetch waits out the throttle time (debt) that other connections of its quota entity have built up, but at
+/// most this long, because its client would time out. With a larger debt the connection is closed, and the request has no effect.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
-/// Fetch responses are sized so that one response to every connection of a budget adds at most this much throttle time in total.
+/// Fetch responses are sized so that one response to every connection that shares a quota adds at most this much throttle time in total.
 /// Otherwise a consumer could be muted until it times out.
 const FETCH_ROUND_MAX: Duration = Duration::from_secs(10);
 
@@ -53,12 +53,13 @@ struct Limits {
 struct Limit {
     rate: Rate,
     budget: Arc<Budget>,
-    /// This connection has been charged, so it waits for its own throttle time instead of the budget's whole debt.
+    /// Whether this connection has already used `budget`. If so, it waits only for the throttle time of its own requests, and no longer for
+    /// the throttle time that all connections of the quota entity have built up.
     is_used: bool,
 }
 
 impl Limit {
-    /// Returns whether the limit was in use before.
+    /// Sets `is_used`, counts this connection in `budget` on first use, and returns the previous value of `is_used`.
     fn mark_used(&mut self) -> bool {
         let was_used = std::mem::replace(&mut self.is_used, true);
         if !was_used {
@@ -89,10 +90,10 @@ impl Throttle {
         Self::new(self.budgets.clone())
     }
 
-    /// Completes when the connection may dispatch `request`, and charges it if it is a produce request.
+    /// Completes when the connection may dispatch `request`. A produce request is also charged to the client's quota.
     ///
-    /// A waiting request holds memory that all clients share. If the shard `is_crowded`, only a fetch waits. Other requests run at
-    /// once, and the connection waits out their throttle time before its next read.
+    /// A throttled request that waits here holds request memory that all clients share. So if that memory is scarce (`is_crowded`), only a
+    /// fetch waits here. Other requests run at once, and the connection waits out their throttle time before it reads its next request.
     pub async fn admit(
         &self,
         shard: &Shard,
@@ -125,13 +126,13 @@ impl Throttle {
             let debt = earlier_debt;
             return Err(QuotaExhausted { direction, debt });
         }
-        // Charged before the wait, so that connections that arrive together are spread out.
+        // Charge the request before waiting, so that each of several connections that arrive together waits longer than the previous one.
         let debt = budget.charge(size_bytes, now);
         self.mute(now, earlier_debt);
         if may_wait {
             self.unmuted(shard, user).await;
         }
-        // If the quota changed during the wait, `look_up` replaced the limit with an unused one, and the old debt no longer applies.
+        // If the quota changed during the wait, `look_up` replaced the `Limit` with one whose `is_used` is false, and `debt` no longer applies.
         let is_unchanged = self.with_limit(direction, |limit| limit.is_used) == Some(true);
         if direction == Direction::Produce && is_unchanged && !debt.is_zero() {
             shard.metrics().count(Counter::ProduceThrottles, 1);

@@ -1,8 +1,8 @@
 //! Parses free-form JSON that another program or a user has written.
 //!
-//! `serde_json::Value` must not parse it, not even as a field of another type. If an object's first key is [`RESERVED_KEY`], `Value` parses
-//! that member's string as JSON with a new limit on nesting, so a small input can overflow the stack. Printing sorts the keys, so the key is
-//! refused in any position.
+//! Never deserialize such input directly into `serde_json::Value`, not even as a field of another type. If an object's first key is
+//! [`RESERVED_KEY`], `Value` parses that member's string as JSON with a fresh recursion limit, so a small input can overflow the stack.
+//! This module rejects the key in any position, because serializing an object sorts its keys and could move it to the front.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 
-/// A value whose printed form `serde_json::Value` can parse.
+/// A JSON value that has no `RESERVED_KEY` at any depth, so that its serialized form is safe to parse as `serde_json::Value`.
 pub struct Checked(pub Value);
 
 pub fn value(bytes: &[u8]) -> Result<Value, serde_json::Error> {
@@ -25,7 +25,7 @@ pub fn object(bytes: &[u8]) -> Result<Map<String, Value>, serde_json::Error> {
     }
 }
 
-/// For `deserialize_with`.
+/// Deserializes an optional JSON field through `Checked`. Use it with `#[serde(deserialize_with = ...)]`.
 pub fn optional<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Value>, D::Error> {
     Ok(Option::deserialize(input)?.map(|Checked(value)| value))
 }

@@ -1,6 +1,7 @@
-//! Refuses one name for several controllers in `controller.quorum.bootstrap.servers`, such as a round-robin DNS name.
+//! Rejects a `controller.quorum.bootstrap.servers` whose only entry resolves to several controllers, such as a round-robin DNS name.
 //!
-//! An empty controller that reaches itself at its only bootstrap server forms a cluster alone. With such a name every controller could.
+//! A controller without metadata that reaches itself at its only bootstrap server forms a new cluster alone. With a shared name, every
+//! controller could do that, and each would form its own cluster.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -19,7 +20,8 @@ pub struct SharedBootstrapName {
     other: IpAddr,
 }
 
-/// Checks the bootstrap server of an empty node whose peer listener is bound at `bound`. Blocks while the name is resolved.
+/// Fails if the only bootstrap server resolves both to this node and to another address. For a node that has no metadata yet and whose peer
+/// listener is bound at `bound`. Blocks while the name is resolved.
 pub(super) fn check(cluster: &ClusterConfig, bound: SocketAddr) -> Result<(), SharedBootstrapName> {
     let [server] = cluster.bootstrap_servers.as_slice() else {
         return Ok(());
@@ -27,7 +29,7 @@ pub(super) fn check(cluster: &ClusterConfig, bound: SocketAddr) -> Result<(), Sh
     if !cluster.roles.may_vote() {
         return Ok(());
     }
-    // The name may begin to resolve later; until then the node waits.
+    // A name that does not resolve passes the check. It may begin to resolve later, and until then the node waits to join.
     let addresses = net::resolve(&server.host, server.port).unwrap_or_default();
     let is_own = |address: &SocketAddr| {
         if bound.ip().is_unspecified() {
@@ -46,7 +48,8 @@ pub(super) fn check(cluster: &ClusterConfig, bound: SocketAddr) -> Result<(), Sh
     }
 }
 
-/// An IPv4 and an IPv6 address usually belong to one machine, so only addresses of one family are compared.
+/// Finds one address of this node and one of another machine among `addresses`. An IPv4 and an IPv6 address usually belong to the same
+/// machine, so both must be of one address family.
 fn own_and_other(
     addresses: &[SocketAddr],
     is_own: impl Fn(&SocketAddr) -> bool,

@@ -1,5 +1,5 @@
 //! Runs the controller on its executor. The executor performs the actions that the controller requests, and feeds it peer events, completed
-//! saves, commands and the time. The controller never waits for a shard. Only its replies do.
+//! writes of the metadata log, commands and the time. The controller never waits for a shard. Only its replies to commands do.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::{Rc, Weak};
@@ -36,7 +36,7 @@ pub struct ControllerExecutor {
     /// `None` once the controller has failed.
     controller: RefCell<Option<Controller>>,
     failure: Cell<Option<ControllerError>>,
-    /// `None` while a save is in progress.
+    /// The metadata log. `None` while a write to it is in progress.
     log: Cell<Option<MetadataLog>>,
     network: RefCell<PeerNetwork>,
     publisher: OnceCell<Rc<MetadataPublisher>>,
@@ -78,7 +78,7 @@ impl ControllerExecutor {
         this
     }
 
-    /// Starts passing metadata images, and the peer connections that are addressed to shards, to the shards.
+    /// Starts forwarding two things to the shards: metadata images, and incoming replication connections from other nodes.
     pub fn attach_shards(
         &self,
         publisher: Rc<MetadataPublisher>,

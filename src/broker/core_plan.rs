@@ -16,7 +16,7 @@ pub struct CorePlan {
     /// The core of each shard. Never empty.
     pub shards: Vec<Core>,
     pub controller: Core,
-    /// The CPU quota, if it is lower than the number of cores that the `cores` config selects.
+    /// The cgroup's CPU quota, if it is lower than the number of cores that the `cores` config selects.
     pub quota: Option<CpuQuota>,
 }
 
@@ -25,7 +25,8 @@ impl CorePlan {
         Self::with_shortage(config).map(|(plan, _)| plan)
     }
 
-    /// Also names the resource because of which `cores=auto` runs fewer shards than the CPUs allow.
+    /// Plans the cores of this process. If too little memory or too few file descriptors make `cores=auto` run fewer shards than the CPUs
+    /// allow, the second result is a message that names that resource.
     #[doc(hidden)]
     pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
         let (available, quota) = (executor::available_cores(), CpuQuota::in_force());
@@ -39,7 +40,7 @@ impl CorePlan {
             return Ok((plan, None));
         };
         let shortage = format!("{resource} is too low for {} shards", plan.shards.len());
-        // As under a quota, the process shares the machine's cores with others.
+        // Do not pin the reduced set of shards: as under a CPU quota, the process probably shares the machine's cores with others.
         let reduced = Self {
             shards: vec![Core::Unpinned; count],
             controller: Core::Unpinned,
@@ -63,9 +64,9 @@ impl CorePlan {
         }
         let quota = quota.filter(|quota| quota.cpus < wanted.len() as f64);
         let mut cores: Vec<Core> = match (&config.cores, &quota) {
-            // A quota reserves no particular core. If shards were pinned, all containers on the host would compete for the first cores.
+            // A cgroup CPU quota reserves no particular core. If shards were pinned, all containers on the host would compete for the first cores.
             (Cores::Auto, Some(quota)) => vec![Core::Unpinned; quota.cpus.ceil() as usize],
-            // The affinity mask could not be read.
+            // No cores are known because the CPU affinity mask could not be read, so run one unpinned shard.
             _ if wanted.is_empty() => vec![Core::Unpinned],
             _ if may_pin => wanted.iter().copied().map(Core::Pinned).collect(),
             _ => vec![Core::Unpinned; wanted.len()],
@@ -94,7 +95,8 @@ impl CorePlan {
     }
 }
 
-/// A pod cannot see whether its cores are exclusive, and by default they are not. So it pins only if `cores.pinned` asks for that.
+/// Whether shards may be pinned to cores. In a Kubernetes pod this requires an explicit `cores.pinned=true`, because a pod cannot see whether
+/// its cores are exclusive, and by default they are not.
 fn may_pin(config: &BrokerConfig, is_in_pod: bool) -> bool {
     config.cores_pinned && (!is_in_pod || config.is_set_at_start("cores.pinned"))
 }

@@ -21,25 +21,27 @@ const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
 /// admin listener with its runtime, process metrics, signals, a log file, and a few descriptors that libraries open briefly.
 const PROCESS_RESERVE: u64 = 32 + EXECUTOR_DESCRIPTORS;
 
-/// The descriptors of one executor: its ring, glommio's three unused rings, and their eventfds.
+/// The file descriptors of one executor: its io_uring, glommio's three unused io_urings, and their eventfds.
 const EXECUTOR_DESCRIPTORS: u64 = 8;
 
 /// The descriptors that one blocking call has open at a time: a segment, an index and a directory.
 const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 
-/// Each shard's allowance for late closes: a refused connection is still being closed, or a reader holds a file longer than its log does.
+/// Each shard's allowance for descriptors that close late: a rejected connection that is still closing, or a segment file that a reader
+/// keeps open after its partition log has released it.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
-/// The ring and the ack buffer of one shard.
+/// One shard's two files in a log directory: its journal (write-ahead log) ring file and its ack buffer.
 const JOURNAL_DESCRIPTORS: u64 = 2;
 
-/// Each shard's descriptors for the sources and targets of two moves between log directories.
+/// Each shard's descriptors for the source and destination files of two replica moves between log directories.
 const MOVE_DESCRIPTORS: u64 = 4;
 
-/// Replication connections per shard, enough for 33 brokers with equal shard counts. More connections use descriptors that other parts leave free.
+/// The replication connections reserved per shard, enough for 33 brokers with equal shard counts. Further connections use descriptors that
+/// other parts of the budget leave free.
 const STREAMS_PER_SHARD: usize = 64;
 
-/// The log cleaner holds two files at a time, and clients must still be able to read and write.
+/// The fewest open segment files per shard. The log cleaner holds two at a time, and clients must still be able to read and write.
 const SEGMENTS_PER_SHARD_MIN: u64 = 8;
 const CONNECTIONS_MIN: u64 = 8;
 const ADMIN_MIN: u64 = 4;
@@ -47,11 +49,11 @@ const ADMIN_MIN: u64 = 4;
 /// The admin listener gets 1/16 of the descriptors that remain after the reserve, up to `ADMIN_CONNECTIONS_MAX`.
 const ADMIN_PART: u64 = 16;
 
-/// The schema registry's listener and runtime, its connections to brokers and the pipes to its child process.
+/// The descriptors reserved for the schema registry: its listener and runtime, its connections to brokers and the pipes to its child process.
 const REGISTRY_RESERVE: u64 = 16;
 const REGISTRY_CONNECTIONS_MAX: u64 = 512;
 
-/// The connections of the schema registry, which come out of the reserve.
+/// The schema registry's connection limit, given the process's open file `limit`. These descriptors come out of the budget's reserve.
 pub(crate) fn registry_connections(limit: u64) -> usize {
     (limit / ADMIN_PART).clamp(CONNECTIONS_MIN, REGISTRY_CONNECTIONS_MAX) as usize
 }
@@ -81,7 +83,7 @@ pub struct TooFewDescriptors {
     pub shard_count: usize,
 }
 
-/// The inputs of a descriptor budget.
+/// The inputs from which a `DescriptorBudget` is computed.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
     pub already_open: u64,
@@ -92,7 +94,8 @@ pub struct Demand {
 
 impl Demand {
     pub(crate) fn of(config: &BrokerConfig, shard_count: usize, already_open: u64) -> Self {
-        // The controller's inbound and outbound peer connections, plus the shards' streams. The reserve covers the few that a single node has.
+        // Count the controller's inbound and outbound peer connections, plus the shards' replication connections. A single node has so few that
+        // the fixed reserve covers them.
         let of_peers = if config.cluster.is_single {
             0
         } else {
@@ -103,7 +106,7 @@ impl Demand {
         } else {
             0
         };
-        // Each further directory has a lock and a journal for each shard.
+        // Each log directory after the first needs one lock file, plus the journal files of every shard.
         let further_count = config.log_dirs().len() as u64 - 1;
         let of_log_dirs = further_count * (1 + shard_count as u64 * JOURNAL_DESCRIPTORS)
             + further_count.min(1) * shard_count as u64 * MOVE_DESCRIPTORS;
@@ -115,7 +118,7 @@ impl Demand {
         }
     }
 
-    /// The lowest limit with which a broker starts.
+    /// The lowest open file limit (RLIMIT_NOFILE) with which a broker starts.
     pub(crate) fn needed(&self) -> u64 {
         self.reserve()
             + ADMIN_MIN
@@ -133,7 +136,8 @@ impl Demand {
     }
 }
 
-/// 0 without /proc. The reserve has room for what a shell hands on.
+/// The number of file descriptors that the process has open, or 0 if /proc is missing. The reserve is large enough to cover those
+/// inherited from a shell in that case.
 pub(crate) fn already_open() -> u64 {
     let count = OpenDescriptors::new().and_then(|open| open.count());
     count.unwrap_or_default()
@@ -191,7 +195,7 @@ impl DescriptorBudget {
         })
     }
 
-    /// Lists the parts for the metrics. Their sum is at most the limit.
+    /// Each use's name and number of descriptors, for the metrics. Their sum is at most the open file limit.
     pub fn parts(&self) -> Vec<BudgetPart> {
         vec![
             ("reserve", self.reserve),
@@ -201,7 +205,7 @@ impl DescriptorBudget {
         ]
     }
 
-    /// Segment files of all shards together.
+    /// The limit on open segment files, for all shards together.
     pub fn segments(&self) -> u64 {
         (self.segments_per_shard * self.shard_count) as u64
     }

@@ -16,7 +16,8 @@ pub struct DirectoryLocks {
 }
 
 impl DirectoryLocks {
-    /// Finds the home directory, and locks it and the other formatted directories. Creates nothing in a directory that may be unmounted.
+    /// Finds the home directory (the one with the metadata log), and locks it and every log directory that is already formatted. Creates nothing
+    /// in an unformatted log directory, because that may be the mount point of an unmounted disk.
     pub fn of_existing(config: &mut BrokerConfig) -> Result<Self, StartError> {
         let mut all = config.log_dirs();
         all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));
@@ -30,7 +31,7 @@ impl DirectoryLocks {
         for path in all.iter().filter(|path| **path != config.log_dir) {
             if log_dirs::is_formatted(path).unwrap_or(false) {
                 match locks.add(path) {
-                    // A directory that cannot be written goes offline later in the start.
+                    // Ignore an I/O error of this directory: if it cannot be written, a later startup step takes it offline.
                     Err(DirLockError::Io { source, .. })
                         if !log_dirs::is_process_shortage(&source) => {}
                     added => added?,
@@ -40,7 +41,8 @@ impl DirectoryLocks {
         Ok(locks)
     }
 
-    /// Also locks the directories that the start has formatted, and ties all locks to the executors' rings.
+    /// Also locks the directories that this startup has formatted. Then registers all locks with each executor's io_uring, so that the locks
+    /// outlast any write in flight.
     pub fn complete(mut self, online: &[PathBuf]) -> Result<Vec<DirLock>, DirLockError> {
         for path in online {
             self.add(path)?;

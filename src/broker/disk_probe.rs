@@ -20,7 +20,8 @@ const PROBES_PER_TIMEOUT: u32 = 5;
 
 pub struct DiskProbe {
     path: PathBuf,
-    /// With the name under which it is timed. `None` for the home directory.
+    /// The probed log directory, and the name under which the disk watchdog times its operations. `None` for the home directory, which holds
+    /// the metadata log.
     log_dir: Option<(LogDir, String)>,
     interval: Duration,
     cluster: ClusterWatch,
@@ -38,7 +39,7 @@ impl DiskProbe {
         }
     }
 
-    /// `None` for the home directory, which the controller's executor probes.
+    /// Creates the probe for one log directory. Returns `None` for the directory with the metadata log, which the controller's executor probes.
     pub fn of_log_dir(shard: &Shard, index: LogDirIndex, cluster: ClusterWatch) -> Option<Self> {
         let (log_dir, name) = (
             shard.log_dirs().get(index),
@@ -51,7 +52,7 @@ impl DiskProbe {
         })
     }
 
-    /// Runs until it is dropped or its log directory is offline. One probe is in flight at a time.
+    /// Probes the disk periodically, one write at a time, until this future is dropped or the log directory goes offline.
     pub async fn run(self) {
         let Self {
             path,
@@ -69,23 +70,24 @@ impl DiskProbe {
             if log_dir.as_ref().is_some_and(|dir| dir.failure().is_some()) {
                 return;
             }
-            // No other node could take over from a single node, so its idle disk is left alone.
+            // Do not probe on a single node: no other node could take over if its disk hung.
             let is_in_cluster = cluster
                 .view()
                 .is_some_and(|view| view.image.nodes().members().count() > 1);
             let idle_for = clock.monotonic().since(health.written_at_in(&name));
-            // Only a recent write stands in for the probe, or a hang would be noticed a whole interval later.
+            // Skip the probe only after a very recent write. If an older write counted too, a hang would be noticed a whole interval later.
             if !is_in_cluster || idle_for < interval / 4 {
                 continue;
             }
             let file = path.clone();
             let probed = activity.sync(blocking::run(move || probe(&file, may_create)));
-            // An error is a response too. In the home directory, the metadata log's own writes find a failed disk.
+            // A probe that returns an error has not hung. A device error takes a log directory offline. Errors in the metadata log's directory are
+            // ignored here, because that log's own writes detect a failed disk.
             match (
                 probed.await.map_err(FileError::of("write", &path)),
                 &log_dir,
             ) {
-                // The file must not appear under the mount point of a disk that was unmounted.
+                // After the first success, never create the probe file again: it would appear under the mount point if the disk were unmounted.
                 (Ok(()), Some(_)) => may_create = false,
                 (Err(error), Some(log_dir)) if error.is_device_error() => log_dir.fail(&error),
                 _ => {}

@@ -21,7 +21,7 @@ const NAME_BYTES_MAX: usize = 255;
 const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The reason quotes nothing from the file, where a mistyped line may turn a password into a name.
+/// An invalid `sasl.scram.initial.users.file`. `reason` never quotes the file, because a mistyped line may put a password where a name belongs.
 #[derive(Debug, thiserror::Error)]
 #[error("{INITIAL_USERS_FILE}={}: {reason}", path.display())]
 pub struct InitialUsersError {
@@ -29,7 +29,8 @@ pub struct InitialUsersError {
     reason: String,
 }
 
-/// Reads the file and hashes its passwords, unless the cluster has ever had a SCRAM user. Each user gets both mechanisms.
+/// Reads the initial users file and hashes its passwords, unless the cluster has ever had a SCRAM user. Each user gets credentials for both
+/// SCRAM-SHA-256 and SCRAM-SHA-512.
 pub(super) fn read(
     config: &BrokerConfig,
     image: &MetadataImage,
@@ -57,8 +58,8 @@ pub(super) fn read(
     Ok(changes.collect())
 }
 
-/// Lets the initial users log in before the cluster has stored them. Storing needs a cluster level that every node must reach first, and
-/// brokers serve clients before then.
+/// Lets the initial users log in before they are stored in the metadata log. Storing them needs a cluster level (metadata version) that
+/// every node must support first, and brokers serve clients before then.
 pub(super) fn admit(users: &[ScramChange], rules: &ConnectionRules, image: &MetadataImage) {
     rules.admit_initial_users(users);
     if users.is_empty() && rules.offers_scram() && !image.has_had_scram_credential() {
@@ -91,7 +92,8 @@ fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
     Ok(passwords)
 }
 
-/// Completes once the cluster has had a SCRAM user, from this node or from elsewhere. It is safe to cancel and to call again.
+/// Stores `users` in the metadata log. Completes once the cluster has had any SCRAM user, whichever node created it. It is safe to cancel
+/// and to call again.
 pub(super) async fn create(controller: &ControllerExecutor, users: &[ScramChange]) {
     if users.is_empty() {
         return;

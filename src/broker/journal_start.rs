@@ -1,5 +1,5 @@
-//! The journal's startup steps, which run after the partitions are recovered and synced: reports lost records, invalidates the replayed
-//! entries, and prepares an empty ring and ack buffer for each shard.
+//! The startup steps of the journal (each shard's write-ahead log). They run after the partitions are recovered and synced: report lost
+//! records, invalidate the replayed entries, and prepare an empty journal ring file and ack buffer for each shard.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal}
 /// The most partitions that one log line names.
 const NAMES_PER_LINE: usize = 2_000;
 
-/// Returns the replicas that may have lost records with a damaged ring. Unreplicated partitions are logged by name.
+/// Returns the replicas that may have lost records because a journal ring file is damaged. Affected partitions with no other replica are
+/// not returned, but logged by name.
 pub fn report_losses(
     journal: &StoredJournal,
     image: &MetadataImage,
@@ -62,7 +63,8 @@ pub fn report_cached_writes(recovered: &RecoveredAll) {
     }
 }
 
-/// Voids the entries of the earlier process, and returns a ring for each shard, or none if the directory is to have no journal. Blocks.
+/// Invalidates the journal entries of the previous process, and prepares an empty journal ring file for each shard. Returns no ring files if
+/// this log directory must run without a journal. Does blocking I/O.
 pub fn restart(
     log_dir: &LogDir,
     unopened: &BTreeSet<TopicPartition>,

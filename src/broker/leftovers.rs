@@ -22,7 +22,7 @@ pub struct Strays {
 
 /// Removes the remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. A directory
 /// with the name of an assigned partition is checked when that partition opens. Errors do not stop the startup: they are logged, and the
-/// next startup tries again. Blocks. The caller must sync the log directory afterwards.
+/// next startup tries again. Does blocking I/O. The caller must sync the log directory afterwards.
 pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     let mut strays = Strays::default();
     let entries = match fs::read_dir(log_dir) {
@@ -61,7 +61,8 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     strays
 }
 
-/// Syncs the renames first. Otherwise a power loss could restore a half-removed directory under its partition name, without its topic id.
+/// Removes the `deleted` directories, which were renamed for deletion. Syncs those renames first. Otherwise a power loss could restore a
+/// half-removed directory under its partition name, without its topic id.
 fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
     if !deleted.is_empty()
         && let Err(error) = dir::sync_dir(log_dir)
@@ -103,7 +104,7 @@ fn set_aside_if_reassigned(
     directory.set_aside_reassigned()
 }
 
-/// Renames the directory if it is a stray, and returns the new path.
+/// Renames the directory if it is a stray (a partition that the metadata does not assign to this broker), and returns the new path.
 fn rename_if_stray(
     path: &Path,
     name: &PartitionDirName,
@@ -120,12 +121,12 @@ fn rename_if_stray(
         return Ok(None);
     }
     let is_stray = match Identity::of(path, name.partition)? {
-        // If the directory's name does not match its topic, it is probably a copy that an operator made, so it is not a stray.
+        // If the stored topic id belongs to a topic of another name, an operator probably copied the directory, so it is not a stray.
         Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => image
             .topic_by_id(topic)
             .is_none_or(|topic| topic.name == name.topic),
         Identity::WithoutId(None) => true,
-        // A crash cannot leave contradictory files, so leave them for the operator.
+        // The files contradict each other about which partition this is. A crash cannot cause that, so leave them for the operator.
         Identity::Contradictory => false,
         // Nothing shows that the directory belongs to a partition.
         Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),

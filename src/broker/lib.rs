@@ -118,7 +118,7 @@ pub struct Broker {
     readiness: Arc<Readiness>,
     node: Node,
     admin_address: SocketAddr,
-    /// The first call of `wait` takes this value.
+    /// What `wait` needs to wait for the shutdown. The first call of `wait` takes it and leaves `None`.
     running: Mutex<Option<Running>>,
     shard_count: usize,
     _memory_watch: Option<PeriodicThread>,
@@ -173,7 +173,7 @@ impl Broker {
             };
             memory_watch::start(cache.clone(), targets)
         });
-        // A single request must fit into a shard's whole budget for requests.
+        // Lower `socket.request.max.bytes` if necessary, so that a single request fits into a shard's memory for requests.
         config.limit_request_bytes(memory.share.request_bytes);
         let address = config.remote_store().filter(|_| shard_count > 0);
         let resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
@@ -233,7 +233,7 @@ impl Broker {
         let node = JoiningNode::start(parts)?
             .with_store(store)
             .open(progress)?;
-        // Dynamic configs in the metadata may name other TLS stores than the properties file does.
+        // Reload the TLS key and trust stores, because dynamic configs in the metadata may name other files than the properties file does.
         tls_stores::reload(&static_config, &cluster);
         let locks = locks.complete(&node.log_dirs())?;
         let (node, events) = node.serve();
@@ -323,7 +323,8 @@ pub fn shard_count(config: &BrokerConfig) -> usize {
     CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
 }
 
-/// Falls back to a free port if the default is in use. Kafka's properties files set no `admin.listener`, and several nodes may share a machine.
+/// Starts the admin listener, on a free port if the default port is in use. Kafka's properties files set no `admin.listener`, and several
+/// nodes may share a machine.
 fn start_admin(
     config: &mut BrokerConfig,
     start: impl Fn(&HostPort) -> Result<AdminServer, AdminError>,

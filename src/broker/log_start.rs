@@ -1,4 +1,5 @@
-//! The logs' part of a start: settles the log directories, recovers the replicas in them, and gives each shard an empty journal in each.
+//! The storage part of a broker's startup: opens the log directories, recovers the replicas in them, and gives each shard an empty journal
+//! (write-ahead log) in each directory.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -24,27 +25,28 @@ use corelog_storage::journal::stored::StoredJournal;
 pub struct OpenedLogs {
     pub log_dirs: LogDirs,
     pub recovered: RecoveredAll,
-    /// One for each log directory.
+    /// The shards' empty journals, with one entry for each log directory.
     pub journals: Vec<PreparedJournal>,
-    /// Replicas that must not be elected for what they had before this start. A replica may be listed twice.
+    /// Replicas that may have lost records, and so must not be elected leader on the basis of their state before this startup. A replica may
+    /// be listed twice.
     pub doubtful: Vec<(TopicPartition, Loss)>,
-    /// Directories that are removed later.
+    /// Stray partition directories, which belong to no replica of this broker. They are removed some time after startup.
     pub strays: Vec<PathBuf>,
 }
 
 pub struct LogStart<'a> {
     pub parts: &'a NodeParts,
-    /// With the dynamic configs.
+    /// The broker's config with the dynamic configs applied, unlike `parts.config`.
     pub config: &'a BrokerConfig,
     pub image: &'a MetadataImage,
-    /// Whether the node has, or has had, several directories.
+    /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     pub has_table: bool,
     pub clock: &'a Clock,
     pub progress: &'a dyn Progress,
 }
 
 impl LogStart<'_> {
-    /// Opens the log directories and recovers their partitions. Blocks.
+    /// Opens the log directories and recovers their partitions. Does blocking I/O.
     pub fn open(&self) -> Result<OpenedLogs, StartError> {
         let Self {
             parts,
@@ -104,7 +106,8 @@ impl LogStart<'_> {
             return Err(LogDirsError::all_offline(log_dirs.all()).into());
         }
 
-        // A copy is deleted only if the replica that replaces it is open and has lost nothing.
+        // `started.surplus` lists duplicates of replicas in other log directories. Remove a duplicate only if the current replica is open
+        // and has not lost its whole log.
         doubtful.extend(recovered.doubtful());
         let lost = doubtful
             .iter()
@@ -113,7 +116,8 @@ impl LogStart<'_> {
         let unsound: BTreeSet<_> = lost.map(|(id, _)| *id).chain(unopened).collect();
         for copy in started.surplus {
             let log_dir = log_dirs.get(copy.log_dir);
-            // A replica that was placed during this start has displaced what had its name, so the path is now its own.
+            // If this startup placed the replica in the duplicate's log directory, the duplicate was already moved aside. The path now belongs to the
+            // live replica and must not be removed.
             let is_replica = log_dirs.index_of(copy.id) == Some(copy.log_dir);
             if !is_replica && !unsound.contains(&copy.id) && log_dir.failure().is_none() {
                 match copy.remove() {
@@ -154,7 +158,7 @@ impl LogStart<'_> {
             all.found.extend(strays.found);
             all.earlier.extend(strays.earlier);
         }
-        // Log the strays before anything can fail this startup, because the next startup removes them.
+        // Log the stray directories now, before anything can fail this startup, because the next startup removes them.
         log_stray_directories(&all.found);
         all
     }
@@ -169,7 +173,8 @@ fn only_directory(config: &BrokerConfig) -> Result<StartedLogDirs, StartError> {
     })
 }
 
-/// An error of the home directory ends the start, as does a shortage in the process. Any other directory goes offline.
+/// If `result` is an error, takes `log_dir` offline and returns `Ok(None)`. The error is returned instead, which fails the startup, if
+/// `log_dir` holds the metadata log or if the process ran out of a resource such as file descriptors.
 pub fn offline_if_failed<T, E: Error + 'static>(
     log_dirs: &LogDirs,
     log_dir: &LogDir,

@@ -10,7 +10,7 @@
 //! proportionally. On a large machine every component therefore gets its preferred size, and in a small container all components shrink.
 //!
 //! Four components refuse clients at their limits: requests, groups, decompression and connections. They are rarely full, so they may use
-//! more than their parts: as much as they would get if nothing were cached. The cache then shrinks (`memory_watch`).
+//! more than their shares: as much as they would get if nothing were cached. The cache then shrinks (`memory_watch`).
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ use corelog_io::net::TLS_BYTES_PER_CONNECTION;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_tiering::StoreResources;
 
-/// The free chunks that one shard keeps for reuse. The rest returns to the allocator.
+/// The most bytes of free chunks (the aligned buffers for batches) that one shard keeps for reuse. The rest returns to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The bytes of disk reads that one shard may have in flight. At the limit, the shard stops prefetching.
@@ -37,22 +37,23 @@ const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 16 * 1024 * 1024;
 const CACHE_PART: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
-/// Memory of one shard for records that are not in their segments yet. More memory makes the segment writes of many partitions larger.
+/// The most memory per shard for records that await write-back to their segment files. With many partitions, more memory means larger writes.
 const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
 
-/// Receive buffers that one shard keeps for reuse.
+/// The most bytes of free receive buffers that one shard keeps for reuse.
 const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 
-/// The replication bytes that leaders may have in flight to one shard. Each connection also has a minimum window outside this budget, because
-/// a single broker needs no such memory.
+/// The most replication bytes that leaders may have in flight to one shard. Each replication connection also has a minimum flow-control
+/// window. That minimum is outside this budget, because a single broker needs no such memory.
 const REPLICATION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 
-/// Replicated bytes count twice, because a chunk may be up to twice as large as its content.
+/// Replicated bytes count twice, because the buffer (chunk) that holds them may be up to twice as large as its content.
 const REPLICATION_COST: usize = 2;
 
 const MIB: u64 = 1024 * 1024;
 
-/// The margin is 1/8 of the limit. It covers untracked memory: the page cache of small files, socket buffers, heap fragmentation and the metadata.
+/// The margin is 1/8 of the memory limit. It covers untracked memory: the page cache of small files, socket buffers, heap fragmentation and
+/// the cluster metadata.
 const MARGIN_PART: u64 = 8;
 const MARGIN_BYTES_MIN: u64 = 32 * MIB;
 const MARGIN_BYTES_MAX: u64 = 1024 * MIB;
@@ -60,19 +61,20 @@ const MARGIN_BYTES_MAX: u64 = 1024 * MIB;
 /// The fixed memory for the program itself, the controller and the admin listener.
 const PROCESS_BYTES: u64 = 48 * MIB;
 
-/// The fixed memory of one shard: rings, queues, touched stack pages and small objects. The memory for uncached reads is counted separately.
+/// The fixed memory of one shard: io_uring rings, queues, resident stack pages and small objects. Uncached disk reads are counted separately.
 const EXECUTOR_BYTES: u64 = 16 * MIB;
 
-/// The smallest decompression window, which is zstd's default. With enough memory, the window grows to the limit on a decompressed batch.
+/// The smallest limit on a decompression window: zstd's default window. With enough memory, it grows up to `DECOMPRESSED_BATCH_BYTES_MAX`.
 const DECOMPRESSION_WINDOW_BYTES_MIN: u64 = 2 * MIB;
 
 /// Decompression gets at most 1/8 of the memory limit.
 const DECOMPRESSION_PART: u64 = 8;
 
-/// A received request is in a buffer of up to twice its size, and its batches are copied once before they are written.
+/// Request bytes count twice: a received request is in a buffer of up to twice its size, and its batches are copied once before they are written.
 const REQUEST_COST: u64 = 2;
 
-/// The metric labels of [`Requirements::elastic`], in its order. The first `CACHING_PART_COUNT` parts only make the broker faster.
+/// The metric labels of the components in [`Requirements::elastic`], in the same order. The first `CACHING_PART_COUNT` components only make
+/// the broker faster.
 const ELASTIC_NAMES: [&str; 14] = [
     "parked_pages",
     "write_back",
@@ -91,7 +93,7 @@ const ELASTIC_NAMES: [&str; 14] = [
 ];
 const CACHING_PART_COUNT: usize = 3;
 
-/// Pre-faulted pages take at most this part of the cache's size, so that a small cache makes a small broker.
+/// The preferred amount of pre-faulted memory is the cache's size divided by this, so that a small cache gives a small memory footprint.
 const CACHE_RESERVE_PART: u64 = 4;
 
 /// The minimum size and the preferred size of one component.
@@ -114,11 +116,11 @@ pub struct MemoryBudget {
     pub limit: MemoryLimit,
     /// Memory that no component uses. The cache shrinks to keep this much available.
     pub margin_bytes: u64,
-    /// The caches of all shards.
+    /// The size of the cache, for all shards together.
     pub tail_cache_bytes: usize,
-    /// Memory made resident in advance.
+    /// The most memory that is pre-faulted, that is, made resident before it is needed.
     pub touched_ahead_bytes: usize,
-    /// Always 0.
+    /// Unused, and always 0.
     pub parked_bytes: usize,
     /// The memory limits of each shard.
     pub share: MemoryShare,
@@ -145,16 +147,16 @@ pub struct TooLittleMemory {
     pub shard_count: usize,
 }
 
-/// The inputs of a memory budget.
+/// The inputs from which a `MemoryBudget` is computed.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
     pub shard_count: usize,
     /// `log.tail.cache.bytes`.
     pub tail_cache_bytes: Option<u64>,
     pub connections_max: u64,
-    /// A receive buffer, and TLS buffers if any listener uses TLS.
+    /// The memory of one connection: a receive buffer, plus TLS buffers if any listener uses TLS.
     pub bytes_per_connection: usize,
-    /// The partitions of `__consumer_offsets` and of `__transaction_state`, whose coordinators share one budget.
+    /// The total partition count of `__consumer_offsets` and `__transaction_state`. Group and transaction coordinators share one memory budget.
     pub offsets_partition_count: u64,
     /// `log.cleaner.dedupe.buffer.size`.
     pub cleaner_key_bytes: u64,
@@ -301,7 +303,7 @@ impl MemoryBudget {
     pub fn summary(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
-            // The names are metric labels, which cannot change.
+            // Translate the part names for display. They cannot be renamed at the source, because they are also released metric labels.
             let name = match *name {
                 "tail_cache" => "cache".to_owned(),
                 "read_blocks" => "disk reads".to_owned(),
@@ -361,7 +363,7 @@ impl Requirements {
             .max(shards * windows * DECOMPRESSION_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * demand.bytes_per_connection as u64;
         let elastic = [
-            // `parked_pages` remains as a label of the metric.
+            // `parked_pages` gets no memory. The entry exists only so that the metric keeps that label.
             of_process(0, 0),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
             of_shards(0, FETCH_SESSION_BYTES_PER_SHARD_MAX),
@@ -374,7 +376,8 @@ impl Requirements {
                 8 * MIB,
                 reserve_bytes.clamp(PREFAULT_BYTES_MIN as u64, PREFAULT_BYTES_MAX as u64),
             ),
-            // Leave room for a larger buffer, because the config can be raised while the broker runs.
+            // Compaction's key buffer gets at least 1/16 of the limit as its preferred size, because `log.cleaner.dedupe.buffer.size` can be raised
+            // while the broker runs.
             of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
             of_shards(
                 REQUEST_COST * 8 * MIB,
@@ -431,7 +434,8 @@ impl Elastic {
         }
     }
 
-    /// Returns this component's share. Above their minimums, all components together want `wanted_above`, and `above_least` is available.
+    /// The memory that this component gets: its minimum plus a proportional share of `above_least`, the bytes available beyond all minimums.
+    /// `wanted_above` is how many bytes all components together would like beyond their minimums.
     fn given(self, above_least: u64, wanted_above: u64) -> u64 {
         if above_least >= wanted_above {
             return self.wanted_bytes;
@@ -442,7 +446,7 @@ impl Elastic {
     }
 }
 
-/// The client of the remote store has a fixed part.
+/// The memory reserved for the tiered storage client, or 0 if tiered storage is disabled. It does not shrink with the other components.
 fn store_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
     let resources = StoreResources::of_broker(shard_count, limit_bytes);
     u64::from(config.remote_log.is_system_enabled) * resources.memory_bytes()

@@ -1,7 +1,7 @@
 //! Shrinks the cache when the machine or the cgroup runs short of memory, and lets it grow again afterwards.
 //!
-//! The kernel can reclaim its page cache, but not this cache. So a thread keeps a reserve of available memory: it returns spare pages to
-//! the kernel, and lowers the cache's limit so that more pages become spare.
+//! The kernel can reclaim its page cache, but not the broker's own cache. So a thread keeps a reserve of available memory: it returns spare
+//! pages (resident but unused) to the kernel, and lowers the cache's limit so that more pages become spare.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use corelog_io::page_allocator;
 use corelog_io::periodic_thread::PeriodicThread;
 use corelog_storage::cache::CacheBudget;
 
-/// The cache keeps this much under any pressure.
+/// The cache's limit never falls below this, however short memory is.
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
-/// The next check comes before a process that allocates at this rate could reach the reserve.
+/// The assumed worst-case allocation rate. The next check comes before a process that allocates this fast could start using up the reserve.
 const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
 const INTERVAL_MS_MIN: u64 = 10;
 const INTERVAL_MS_MAX: u64 = 500;
@@ -41,7 +41,8 @@ struct Plan {
     interval: Duration,
 }
 
-/// Starts the watch, which runs until the result is dropped. Returns `None` if its thread cannot start, and the broker then runs without it.
+/// Starts the thread that watches available memory. It runs until the result is dropped. Returns `None` if the thread cannot start, and the
+/// broker then runs without it.
 pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     page_allocator::limit_ahead(targets.ahead_bytes_max);
     let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
@@ -51,7 +52,7 @@ pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     started.inspect_err(warn).ok()
 }
 
-/// Returns the time until the next check.
+/// Measures the available memory once, adjusts the cache's limit and returns spare pages to the kernel. Returns the time until the next check.
 fn check(
     available: &AvailableMemory,
     cache: &CacheBudget,
@@ -87,7 +88,8 @@ fn check(
 fn plan(usage: Usage, targets: Targets) -> Plan {
     let surplus_bytes = usage.available_bytes.saturating_sub(targets.reserve_bytes);
     let deficit_bytes = targets.reserve_bytes.saturating_sub(usage.available_bytes);
-    // Eviction turns cache bytes into spare bytes, and returning those to the kernel makes them available. Neither step changes this sum.
+    // The memory that the cache may use. The sum is stable while the cache shrinks: eviction turns cache bytes into spare bytes, and returning
+    // those to the kernel makes them available.
     let usable_bytes = (usage.cache_bytes + usage.spare_bytes)
         .saturating_add(surplus_bytes)
         .saturating_sub(deficit_bytes);

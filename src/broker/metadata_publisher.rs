@@ -1,4 +1,5 @@
-//! Delivers the controller's metadata updates to the shards, through one queue per shard, and passes the shards' reports back.
+//! Delivers the controller's metadata updates to the shards, through one queue per shard, and collects each shard's report that it has
+//! applied an update.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -63,7 +64,7 @@ impl MetadataPublisher {
         let Some(update) = self.feed.borrow_mut().next_update(self.clock.monotonic()) else {
             return self.send_preview();
         };
-        // Queue this update for every shard first, because a shard's report can trigger the next update.
+        // Queue this update for every shard before awaiting any reply, because one shard's reply can trigger the next update.
         let mut reports = Vec::with_capacity(self.shards.count());
         for queue in self.shards.iter() {
             let (reply, report) = ReplyTo::outside();
@@ -105,7 +106,7 @@ impl MetadataPublisher {
     }
 
     async fn take_report(self: Rc<Self>, shard: ShardId, report: Answer<MetadataApplied>) {
-        // A shard that has exited sends no report, and the process is exiting too.
+        // If the shard has exited, no reply comes. Nothing needs to be done then, because the whole process is exiting.
         let Ok(MetadataApplied { version, unopened }) = report.await else {
             return;
         };

@@ -44,7 +44,8 @@ use super::shard_executor::{self, ShardInputs};
 use super::shard_queues::ShardQueues;
 use super::{StartError, StopError, disk_probe, initial_users};
 
-/// The capacity of a shard's command queue: the metadata updates, one preview, and one command each for start, leadership transfer, stop and exit.
+/// The capacity of a shard's command queue: the metadata updates in flight, one `PreviewMetadata`, and one command each for start, leadership
+/// transfer, stop and exit.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
 
 /// The capacity of the controller's command queue. At the limit, senders wait.
@@ -75,13 +76,13 @@ pub struct NodeParts {
 pub struct JoiningNode {
     joined: Answer<Result<Arc<MetadataImage>, ControllerError>>,
     directory: DirectoryId,
-    /// Whether the node has, or has had, several directories.
+    /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     has_table: bool,
-    /// The controller and the shards share this clock, because a lease expires at one of its monotonic times.
+    /// The controller and the shards must share one monotonic clock, because the expiry of the broker's lease is a time on that clock.
     clock: Clock,
     parts: NodeParts,
-    /// The sockets stay bound if a listener has port 0, to keep the chosen port. Otherwise they are bound after recovery, so that clients are
-    /// refused instead of kept waiting.
+    /// The client listeners' sockets, kept from startup only if a listener has port 0, so that the chosen port is not lost. Otherwise they are
+    /// bound after recovery, so that clients are refused instead of kept waiting.
     bound: Option<SocketsByShard>,
     connection_rules: ConnectionRules,
     store: Option<Store>,
@@ -102,7 +103,7 @@ pub struct OpenedNode {
 /// A node that runs until it is stopped or dropped.
 pub struct Node {
     addresses: Vec<SocketAddr>,
-    /// `None` on a node that is no broker.
+    /// `None` on a controller-only node.
     log_dirs: Option<LogDirs>,
     commands: ForeignSender<ControllerCommand>,
     stop: ForeignSender<()>,
@@ -222,13 +223,13 @@ impl JoiningNode {
         Self { store, ..self }
     }
 
-    /// Whether the attempt to join the cluster has finished, so that `open` would not wait for it.
+    /// Whether the attempt to join the cluster has succeeded or failed, so that `open` would not have to wait for it.
     pub fn is_answered(&self) -> bool {
         self.joined.is_ready()
     }
 
-    /// Blocks until the node is registered, and then recovers the partitions and reports to `progress`. In this order, recovery compares the
-    /// log directories with an image that is at least as new as the registration.
+    /// Blocks until the node is registered, and then recovers the partitions and reports to `progress`. Registration comes first so that recovery
+    /// compares the log directories with cluster metadata that is at least as new as the registration.
     pub fn open(self, progress: &dyn Progress) -> Result<OpenedNode, StartError> {
         let image = self.joined.wait().expect("the controller answers")?;
         let config = &self.parts.config;
@@ -358,7 +359,7 @@ impl Node {
         let mut journals: Vec<_> = (logs.journals.into_iter())
             .map(|journal| (journal.rings.into_iter(), journal.ack_buffers.into_iter()))
             .collect();
-        // Keep one entry per replica. If a replica is listed twice, the larger loss wins.
+        // Keep one entry per replica that may have lost records. If a replica is listed twice, `Loss::Everything` wins.
         let mut doubtful = logs.doubtful;
         doubtful.sort_by_key(|(_, loss)| *loss == Loss::Everything);
         let doubtful = BTreeMap::from_iter(doubtful).into_iter().collect();
@@ -478,7 +479,8 @@ fn bind_all(parts: &NodeParts) -> Result<SocketsByShard, NetError> {
     Ok(by_shard)
 }
 
-/// Tolerates a port that is in use, so that several single-node clusters can share a machine without setting `peer.listener`.
+/// Binds the peer listener. If its port is in use and was not configured, the node takes a free port or, if it is a single node, runs without
+/// a peer listener. So several single-node clusters can share a machine without setting `peer.listener`.
 fn bind_peer_listener(
     parts: &mut NodeParts,
     image: Option<&MetadataImage>,

@@ -37,18 +37,21 @@ use super::initial_users;
 use super::metadata_publisher::MetadataPublisher;
 use super::shard_queues::ShardQueues;
 
-/// How long a stopping broker waits to be fenced, and then for the leaders to continue without it. A leader with too few replicas never does.
+/// How long a stopping broker waits to be fenced, and then (`RELEASE_AWAITED`) for the partition leaders to drop it from their ISR and
+/// eligible replicas (ELR). A leader with too few other replicas never does that.
 const FENCING_AWAITED: Duration = Duration::from_secs(2);
 const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 
-/// How much longer the broker waits for leaders that have enough replicas without it. If its exit ends the controller majority, a partition that
-/// still lists the broker as eligible could commit nothing more.
+/// How much longer a stopping broker waits to be dropped from the ELR of partitions that meet `min.insync.replicas` without it. If its exit
+/// leaves the controller quorum without a majority, a partition that still lists it as eligible could commit no more records.
 const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 
-/// How long a broker that was just unfenced keeps clients waiting for directories of new topics. It already leads other partitions.
+/// How long a broker that was just unfenced delays accepting clients while its shards create the directories of new topics. The wait is
+/// short, because the broker already leads other partitions.
 const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
 
-/// How long a starting node waits for the cluster to store its initial SCRAM users. It then admits them from its file, and keeps trying.
+/// How long a starting node waits for the cluster to store its initial SCRAM users. After that, it lets them log in based on
+/// `sasl.scram.initial.users.file`, and keeps trying to store them in the background.
 const INITIAL_USERS_AWAITED: Duration = Duration::from_secs(2);
 
 pub struct NodeLifecycle {
@@ -108,7 +111,7 @@ impl NodeLifecycle {
             for queue in shards.iter().flat_map(|shards| shards.queues.iter()) {
                 queue.send(Message::Start).await;
             }
-            // Simulates the time by which a slow disk could delay the next metadata update.
+            // Part of a bug planted for the simulation tests: sleep as long as a slow disk could delay the next metadata update.
             executor::sleep(Duration::from_secs(1)).await;
         }
         if let Some(shards) = &shards
@@ -138,7 +141,7 @@ impl NodeLifecycle {
             }
             result = result.and(stop_shards(shards.queues, shards.ended).await);
             if result.is_ok() && shards.log_dirs.mark_stopped().await.is_ok() {
-                // A failure is safe: without the mark, the next registration only fails to report that this shutdown was clean.
+                // Ignore a failure to record the clean shutdown. That is safe: the next registration just will not report it as clean.
                 let _unmarked = controller
                     .unless_failed(mark(controller, LifecycleState::Stopped))
                     .await;
@@ -187,7 +190,7 @@ async fn join(
             Ok(Err(_)) | Err(_) => controller.until(|it, now| it.has_joined(now)).await,
         }
     }
-    // The image includes the registration, and so every ACL that was acknowledged before this start.
+    // This metadata image includes the node's registration, and therefore every ACL change that was acknowledged before this startup.
     let image = controller.find(|it, now| it.view(now)).await.image;
     if Planted::ServedBeforeAcls.is_here() {
         let removals = image
@@ -207,7 +210,8 @@ async fn join(
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
     shards.log_dirs.clear_stale_marks();
-    // If this fails, a shard repeats it. Until then, another start would only withdraw the replicas once more.
+    // Save the log directory table without the marks on stale replicas. If this fails, a shard saves it later. A restart before then would only
+    // report the same replicas to the controller once more.
     let _repeated_later = shards.log_dirs.save().await;
     mark(controller, LifecycleState::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
@@ -215,7 +219,8 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
         shards.queues.clone(),
         shards.metrics.clone(),
     );
-    // Lost logs, and topics created during the recovery, get their directories while no client and no election waits for this broker.
+    // Let the shards create the directories for lost replicas and for topics created during recovery now, while the broker is still fenced and
+    // no client or leader election waits for it.
     publish(&publisher, &withdrawn).await;
     controller.update(|it, now| it.offer_to_serve(now));
     let unfenced = controller
@@ -244,7 +249,7 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     }
 }
 
-/// Completes when the shards have applied `image`, or have taken too long.
+/// Sends the metadata `image` to the shards. Completes when they have all applied it, or when the wait for a slow shard times out.
 async fn publish(publisher: &Rc<MetadataPublisher>, image: &Arc<MetadataImage>) {
     let (sender, followed) = answer();
     publisher.offer(image);
@@ -293,7 +298,7 @@ async fn withdraw(
 }
 
 /// Performs a controlled shutdown: transfers leadership, gets fenced, and waits until no partition depends on this broker. The broker keeps
-/// replicating meanwhile. Returns early if the controller majority has exited or this is the only broker.
+/// replicating meanwhile. Returns early if too many voters have exited to elect a controller, or if this is the only broker.
 async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &BrokerConfig) {
     let until = async |holds: fn(&ClusterView) -> bool| {
         controller
@@ -337,7 +342,7 @@ async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &B
     .await;
 }
 
-/// Whether this node is still eligible for a partition whose ISR has `min.insync.replicas` members.
+/// Whether this node is still in the eligible leader replicas (ELR) of a partition whose ISR already has `min.insync.replicas` members.
 fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
     let Ok(config) = view.image.config_of(own) else {
         return false;
@@ -380,7 +385,7 @@ async fn stop_shards(shards: ShardQueues, ended: Vec<Answer<()>>) -> Result<(), 
         shard.send(Message::End).await;
     }
     for shard in ended {
-        // A shard closes its connections at the latest after `DRAIN_MS`.
+        // Wait for the shard to close its connections, which takes at most `DRAIN_MS`. The timeout allows twice that.
         let _late = executor::timeout(Duration::from_millis(2 * DRAIN_MS), shard).await;
     }
     match failures.is_empty() {

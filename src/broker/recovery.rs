@@ -17,7 +17,7 @@ use corelog_shard::lifecycle::recovered_set::RecoveredSet;
 use corelog_shard::log_dirs::LogDirs;
 use corelog_storage::recovery::recover::Recovered;
 
-/// Recovery mostly waits for the disk, so even a small machine uses this many threads.
+/// The fewest recovery threads. Recovery mostly waits for the disk, so even a machine with few cores uses this many.
 const THREADS_MIN: usize = 8;
 const THREADS_PER_LOG_DIR: usize = 2;
 
@@ -50,14 +50,14 @@ pub struct RecoveredAll {
     pub partitions: Vec<RecoveredPartition>,
     /// Partitions that could not be opened. The broker starts without them and retries.
     pub unopened: Vec<UnopenedPartition>,
-    /// Replicas whose log is missing, although the cluster relies on it.
+    /// Replicas whose log is missing from the disk, although the cluster metadata says that this broker has it.
     pub lost: Vec<(TopicPartition, OpenError)>,
-    /// Directories that had a partition's name but did not belong to that partition.
+    /// Directories that were renamed because they had an assigned partition's name but did not belong to that partition.
     pub displaced: Vec<PathBuf>,
 }
 
 impl RecoveredAll {
-    /// Counts as unopened whatever was found in a directory that has gone offline since.
+    /// Moves the entries of `partitions` and `lost` to `unopened` if their log directory has gone offline since they were recovered.
     pub fn close_offline(&mut self, log_dirs: &LogDirs) {
         let mut stays_open = |partition| match log_dirs.directory_to_open(partition) {
             Ok(_) => true,
@@ -88,9 +88,9 @@ impl RecoveredAll {
     }
 }
 
-/// Recovers all partitions that `image` assigns to this broker, on at least `thread_count` threads. Blocks. The caller must sync the log
-/// directories afterwards. A full disk leaves a partition unopened, to be retried. Any other error takes the partition's log directory
-/// offline, or fails the startup if that is the home directory.
+/// Recovers all partitions that `image` assigns to this broker, on at least `thread_count` threads. Does blocking I/O. The caller must sync
+/// the log directories afterwards. A full disk leaves a partition unopened, to be retried. Any other error takes the partition's log
+/// directory offline, or fails the startup if that directory holds the metadata log.
 pub fn recover_all(
     log_dirs: &LogDirs,
     config: &BrokerConfig,
@@ -175,7 +175,8 @@ fn open<'a>(
         Err(why) => return leave_unopened(why),
     };
     let opened = to_open.open(log_dir, topic_config, 0, &mut found.displaced);
-    // At once, so that the uncommitted transaction changes of all partitions are never in memory together.
+    // Restore the high watermark now, not after all partitions are open. Each partition keeps its transaction changes above the high watermark
+    // in memory, and those of all partitions must not pile up.
     let opened = opened.and_then(|mut recovered| {
         recovered.restore_high_watermark(log_dir)?;
         Ok(recovered)

@@ -55,7 +55,7 @@ pub struct ShardInputs {
     pub config: Arc<BrokerConfig>,
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
-    /// In the order of `log_dirs`. `None`: the shard has no journal there.
+    /// This shard's journal ring file and ack buffer in each log directory, in the order of `log_dirs`. `None`: it has no journal there.
     pub journals: Vec<Option<(PreparedRing, Option<PreparedAckBuffer>)>>,
     /// One socket per listener, in the order of the config.
     pub listeners: Vec<BoundListener>,
@@ -115,7 +115,7 @@ pub async fn run(inputs: ShardInputs) {
         .set_gauge(Gauge::DirectIo, are_all_direct.into());
     let shard = Shard::start_in(setup, log_dirs, inputs.budgets, inputs.partitions);
     for (index, _) in shard.log_dirs().in_use() {
-        // A hung probe keeps a blocking thread, so the probes are spread over the shards.
+        // Spread the disk probes over the shards, because a probe of a hung disk occupies one of its shard's threads for blocking calls.
         if index.position() % usize::from(inputs.shard_count) == inputs.shard.index()
             && let Some(probe) = DiskProbe::of_log_dir(&shard, index, inputs.cluster.clone())
         {
@@ -182,9 +182,9 @@ pub async fn run(inputs: ShardInputs) {
         };
         shard.receive(message);
     }
-    // The last responses still have to reach their clients.
+    // Keep the connections open for up to `DRAIN_MS`, so that the last responses reach their clients.
     server.drain(Duration::from_millis(DRAIN_MS)).await;
-    // The receiver is gone if the broker's handle was dropped, which is harmless.
+    // This send has no effect if the `Broker` handle, and with it the receiver, was already dropped. That is harmless.
     inputs.ended.send(());
 }
 

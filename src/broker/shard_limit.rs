@@ -1,7 +1,7 @@
 //! Finds how many shards `cores=auto` may run within the process's memory and file descriptors.
 //!
-//! A broker with as many shards as barely fit would have no cache and would accept few connections. So the minimum needs of the broker may
-//! take two thirds of each limit.
+//! A broker with as many shards as barely fit would have no cache and would accept few connections. So the broker's minimum needs may take
+//! at most two thirds of the memory limit and of the open file limit.
 
 use super::descriptor_budget::{self, Demand};
 use super::memory_budget::MemoryBudget;
@@ -9,19 +9,20 @@ use corelog_base::config::BrokerConfig;
 use corelog_io::descriptors;
 use corelog_io::memory_limit::MemoryLimit;
 
-/// This many shards may take a whole limit, so that a small machine uses both of its cores.
+/// Up to this many shards may use all of the memory or open file limit instead of two thirds, so that a small machine uses both of its cores.
 const SHARDS_WITHOUT_HEADROOM: usize = 2;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct ShardLimit {
-    /// At least 1. If even one shard does not fit, the budget refuses the start and states what it needs.
+    /// The number of shards that fit, but at least 1. If even one does not fit, the memory or descriptor budget later fails the startup with an
+    /// error that states what is needed.
     pub count: usize,
-    /// The limit that allows no more shards, for messages.
+    /// Describes the limit (memory or open files) that prevents more shards, for use in messages.
     pub resource: String,
 }
 
 impl ShardLimit {
-    /// `None` if `wanted_count` shards fit.
+    /// How many shards fit into this process's memory and open file limits. `None` if all `wanted_count` shards fit.
     pub fn of_process(config: &BrokerConfig, wanted_count: usize) -> Option<Self> {
         let (memory_bytes, files_max) = (MemoryLimit::in_force().bytes, descriptors::raise_limit());
         let files_open = descriptor_budget::already_open();

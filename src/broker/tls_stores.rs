@@ -13,7 +13,7 @@ use corelog_registry::RegistryError;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the watch through which the executors find the stores.
+/// Loads the key stores and trust stores of all TLS listeners. Returns the shared `ClusterWatch`, from which the executors get them.
 pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
     let failed = |listener: &str, source| StartError::Tls {
         listener: listener.into(),
@@ -64,7 +64,8 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
     Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
 }
 
-/// A node that is a whole cluster serves clients whatever other nodes would make of its certificate.
+/// Whether this node cannot run without other nodes. Only then must its peer certificate pass the startup check: a node that is a whole
+/// cluster by itself can serve clients even if other nodes would reject that certificate.
 fn needs_other_nodes(config: &BrokerConfig) -> bool {
     let cluster = &config.cluster;
     !(cluster.roles.is_broker() && cluster.roles.may_vote())
@@ -90,7 +91,8 @@ pub(super) fn watch(
         .map_err(StartError::TlsReload)
 }
 
-/// Reloads the stores with the current dynamic configs. The peer listener ignores those configs, because a node receives them through it.
+/// Reloads the TLS stores with the current dynamic configs. The peer listener uses only static configs, because a node receives the dynamic
+/// ones through that listener.
 pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
     let config = cluster
         .view()

@@ -173,7 +173,7 @@ fn add(selection: &Selection, is_producer: bool, is_consumer: bool) -> Result<Ou
     }
 }
 
-/// The operations of `kafka-acls.sh --producer` and `--consumer`.
+/// The operations that `--producer` and `--consumer` grant on a resource of this type. They match those of `kafka-acls.sh`.
 fn role_operations(
     resource_type: ResourceType,
     is_producer: bool,
@@ -193,7 +193,8 @@ fn role_operations(
         .collect()
 }
 
-/// A name selects only the pattern with exactly that name, so removing one topic's ACLs leaves the prefixed and wildcard ACLs in place.
+/// Runs `corelog acl remove`. A resource name selects only the pattern with exactly that name, so removing one topic's ACLs leaves the
+/// prefixed and wildcard ACLs in place.
 fn remove(selection: &Selection, is_confirmed: bool) -> Result<Outcome, CliError> {
     if selection.principal.is_empty() && selection.resources().is_empty() {
         return Err(CliError::Usage(
@@ -353,7 +354,7 @@ fn parse_principal(text: &str) -> Result<String, String> {
     }
 }
 
-/// Accepts DescribeConfigs, DESCRIBE_CONFIGS and describe-configs.
+/// Parses an ACL operation, ignoring case, `_` and `-`. So DescribeConfigs, DESCRIBE_CONFIGS and describe-configs are all accepted.
 fn parse_operation(text: &str) -> Result<Operation, String> {
     let wanted = text.replace(['_', '-'], "");
     let names = Operation::ALL.iter().map(Operation::to_string);

@@ -44,10 +44,10 @@ pub(super) struct ClusterArguments {
     timeout: Option<Duration>,
     #[command(flatten)]
     security: SecurityArguments,
-    /// The files are read only once, because they may be pipes.
+    /// Caches the bootstrap servers and security settings. The files that the flags name are read only once, because they may be pipes.
     #[arg(skip)]
     loaded: Arc<OnceLock<(Vec<String>, Security)>>,
-    /// How many bootstrap servers move to the end of the list.
+    /// How many bootstrap servers `prefer_next_broker` has rotated from the front of the list to its end.
     #[arg(skip)]
     skipped_count: usize,
 }
@@ -57,12 +57,12 @@ impl ClusterArguments {
         self.timeout_or(TIMEOUT_DEFAULT)
     }
 
-    /// For waits that have a longer default than a single request.
+    /// `--timeout`, or `default` if the flag is not given. For waits whose default is longer than that of a single request.
     pub(super) fn timeout_or(&self, default: Duration) -> Duration {
         self.timeout.unwrap_or(default)
     }
 
-    /// For a request that may take longer than most.
+    /// These arguments with `default` as the timeout unless `--timeout` is given. For a request that may take longer than most.
     pub(super) fn with_default_timeout(&self, default: Duration) -> Self {
         Self {
             timeout: Some(self.timeout_or(default)),
@@ -70,7 +70,8 @@ impl ClusterArguments {
         }
     }
 
-    /// For a command that polls: a silent broker must not use up a long `--timeout` in one request.
+    /// These arguments with the timeout capped at `TIMEOUT_DEFAULT`. For a command that polls, so that one request to an unresponsive broker
+    /// cannot use up a long `--timeout`.
     pub(super) fn for_polling(&self) -> Self {
         Self {
             timeout: Some(self.timeout().min(TIMEOUT_DEFAULT)),
@@ -83,8 +84,8 @@ impl ClusterArguments {
         self.skipped_count += 1;
     }
 
-    /// For the commands that this command prints. They include what came from the environment or from defaults, and absolute paths, so that
-    /// they also work in another shell.
+    /// The connection flags (bootstrap servers, TLS and SASL) to put into commands that this command suggests to the user. They include values
+    /// from the environment and from defaults, and use absolute paths, so that those commands also work in another shell.
     pub(super) fn flags(&self) -> ConnectionFlags {
         let brokers = self
             .load()
@@ -138,7 +139,7 @@ impl ClusterArguments {
         Ok(self.loaded.get_or_init(|| (brokers, security)).clone())
     }
 
-    /// For the schema registry, which has the same users and certificates.
+    /// The TLS and SASL settings, for connecting to the schema registry, which accepts the same users and certificates as the brokers.
     pub(super) fn security(&self) -> Result<Security, ClientError> {
         let loaded = self.load();
         Ok(loaded

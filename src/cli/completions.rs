@@ -8,7 +8,7 @@ use clap_complete::Shell;
 use super::args::Arguments;
 use super::exit::{CliError, Outcome};
 
-/// Prints the completions, made from the same definitions as the arguments.
+/// Prints the completion script for `shell`, generated from the same clap definitions that parse the command line.
 pub(super) fn run(shell: Shell) -> Result<Outcome, CliError> {
     let mut command = Arguments::command();
     let name = command.get_name().to_owned();

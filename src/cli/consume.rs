@@ -39,10 +39,11 @@ use start::Start;
 /// How long the cluster may be unavailable if `--timeout` is not given. This equals the group's session timeout.
 const OUTAGE_DEFAULT: Duration = Duration::from_secs(45);
 
-/// A healthy group needs 3 s to form (`group.initial.rebalance.delay.ms`, or one heartbeat interval), however short `--timeout` is.
+/// The shortest timeout for joining a group, however short `--timeout` is. Even a healthy group needs 3 s to form
+/// (`group.initial.rebalance.delay.ms`, or one heartbeat interval).
 const JOIN_TIMEOUT_MIN: Duration = Duration::from_secs(4);
 
-/// The process exits this long after the first signal at the latest. The last commit and leaving the group take less.
+/// The process exits at the latest this long after the first SIGINT or SIGTERM. The last offset commit and leaving the group take less.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -248,7 +249,7 @@ fn stop_on_signal(wait: Wait) -> Result<(), CliError> {
     on_first_signal(move |signal| {
         wait.interrupt();
         thread::sleep(STOP_TIMEOUT);
-        // stderr may be the same full pipe.
+        // Print from another thread, because stderr may be the same full pipe as stdout, and must not block the exit.
         thread::spawn(|| print_notice("stopped while blocked on writing to stdout"));
         thread::sleep(Duration::from_millis(100));
         signal_hook::low_level::exit(128 + signal);

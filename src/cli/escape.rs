@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
-/// Control characters, line separators, and the characters that reorder bidirectional text.
+/// Whether `letter` must be escaped for a terminal: a control character, a line separator, or a character that reorders bidirectional text.
 pub(super) fn controls_terminal(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// For a name or a message, which must stay on one line.
+/// Escapes every character that could control the terminal, including line feeds. Use it for a name or a message that must stay on one line.
 pub(super) fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -21,7 +21,7 @@ pub(super) fn printable(text: &str) -> String {
     shown
 }
 
-/// Keeps the line feeds, so the names in `text` still need [`printable`].
+/// Like [`printable`], but keeps line feeds. So names from the network must pass through [`printable`] before they are put into `text`.
 pub(super) fn printable_lines(text: &str) -> String {
     text.split('\n')
         .map(printable)
@@ -29,7 +29,8 @@ pub(super) fn printable_lines(text: &str) -> String {
         .join("\n")
 }
 
-/// The same JSON value. JSON requires escapes only below U+0020, and the other characters can occur only inside its strings.
+/// Escapes the characters in `json` that could control the terminal, as `\uXXXX`. JSON itself requires escapes only below U+0020. The value
+/// stays the same, because the other such characters can occur only inside JSON strings.
 pub(super) fn printable_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for letter in json.chars() {

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// While `--wait` waits, it reports a changed state at most this often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The text names this many partitions for each problem. JSON has all.
+/// The most partitions that the text output names for each problem. The JSON output lists all of them.
 const PARTITIONS_SHOWN_MAX: usize = 8;
 
 pub(super) const HEALTH_HELP: &str = "\
@@ -113,7 +113,7 @@ fn check(
         flags.add_to(&mut report.problems);
         return Ok(Report::Health(FullReport::new(report)));
     };
-    // A mistyped id has no replicas and no vote, so it would always be safe to stop.
+    // Reject an unknown node id. A mistyped id has no replicas and no vote, so the check would always report that it is safe to stop.
     if !cluster.brokers.contains_key(&node) && !cluster.voters.contains_key(&node) {
         return Err(CliError::Input(format!(
             "node {node} is neither a broker nor a voter of this cluster"
@@ -124,7 +124,7 @@ fn check(
     Ok(Report::Stop(report))
 }
 
-/// Returns the first report that passes, or the last result when the time is up.
+/// Implements `--wait`: repeats the health check, and returns the first report that passes, or the last result when `--timeout` expires.
 fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
     let (started, limit) = (Instant::now(), arguments.cluster.timeout_or(Duration::MAX));
     let mut target = arguments.cluster.for_polling();
@@ -185,7 +185,8 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
 }
 
 impl Report {
-    /// A broker that does not answer is only mentioned, because the metadata says whether it is down.
+    /// Adds the brokers that cannot use the remote store (tiered storage) to the report. A broker that does not answer only gets a notice on
+    /// stderr, because the cluster metadata already says whether it is down.
     fn add_store_faults(
         &mut self,
         cluster: &mut Cluster,
@@ -218,7 +219,8 @@ impl Report {
             }
         }
         for (node, mut fault) in faults {
-            // A takeover by the broker with the wrong store would lock the others out of the right one.
+            // If another broker can use the remote store, do not suggest a takeover of the store: this broker probably has the wrong store, and its
+            // takeover would lock the other brokers out of the right one.
             if is_store_in_use && fault.kind == StoreFaultKind::Unusable {
                 fault.takeover_token = None;
             }
@@ -226,7 +228,8 @@ impl Report {
         }
     }
 
-    /// The verdict does not depend on the answers, so a request that fails is only mentioned.
+    /// Adds the partitions whose uploads to the remote store have stalled to the report. They do not affect the health verdict, so a failed
+    /// request only gets a notice on stderr.
     fn add_stalled_uploads(&mut self, cluster: &mut Cluster, state: &ClusterState) {
         let (Self::Health(report), Some(_)) = (self, state.controller) else {
             return;

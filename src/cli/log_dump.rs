@@ -82,7 +82,7 @@ struct BatchLine<'a> {
     delete_horizon: Option<i64>,
     crc: u32,
     crc_fits: bool,
-    /// The segment file lacks all or part of the batch.
+    /// The batch was read from the journal (the shard's write-ahead log), because the segment file lacks all or part of it.
     only_in_journal: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     records: Option<Vec<RecordLine>>,

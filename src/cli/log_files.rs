@@ -32,7 +32,7 @@ pub(super) enum LogFilesError {
     Unknown(PathBuf),
 }
 
-/// Splits an argument in the form of `log.dirs`, unless a file has that name.
+/// Splits each comma-separated argument into several paths, as in `log.dirs`. An argument that names an existing file is not split.
 pub(super) fn split_lists(paths: Vec<PathBuf>) -> Vec<PathBuf> {
     let split = |path: PathBuf| {
         let list = path.to_str().filter(|_| !path.exists()).unwrap_or_default();

@@ -37,7 +37,7 @@ const LEADER_EPOCH_FROM: i16 = 5;
 struct Asked {
     group: WireGroupId,
     topics: Option<Vec<(WireTopicName, Vec<i32>)>>,
-    /// `None` for a client that is no member.
+    /// The requesting member's id and epoch (KIP-848). `None` if the client is not a member of the group.
     member: Option<(MemberId, MemberEpoch)>,
 }
 
@@ -127,7 +127,8 @@ fn asked(request: OffsetFetchRequest, version: i16) -> Vec<Asked> {
     groups.collect()
 }
 
-/// The metadata of a committed offset can be much larger than its partition's index.
+/// Removes duplicate partitions from the request. A committed offset's metadata can be much larger than the partition index that requests
+/// it, so duplicates would let a small request cause a huge response.
 fn drop_repeated_partitions(asked: &mut Asked) {
     let mut seen: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for (name, indexes) in asked.topics.iter_mut().flatten() {
@@ -154,8 +155,8 @@ fn partitions(
     FetchPartitions::These(topics.collect())
 }
 
-/// The coordinator keeps the offsets of a deleted topic until their tombstones are committed, so they are hidden here. Unstable offsets are
-/// hidden from a client that requires stable ones.
+/// Removes two kinds of committed offsets from `reply`: those of deleted topics, which the coordinator keeps until their tombstones are
+/// committed, and, with `require_stable`, those that an open transaction may still change.
 fn hide(reply: &mut GroupReply, image: &MetadataImage, require_stable: bool) {
     let Ok(GroupAnswer::FetchOffsets(Ok(offsets))) = reply else {
         return;
@@ -316,11 +317,11 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
 }
 
 /// Hides the topics that the client may not describe. Such a topic is omitted from a listing of all offsets, and gets an error if the
-/// request names it. `lists_all` has an entry for each group.
+/// request names it. `lists_all` says for each group whether the request asked for all of its offsets.
 fn hide_denied_topics(gate: &impl Gate, response: &mut OffsetFetchResponse, lists_all: &[bool]) {
     let is_visible = |name: &str| gate.may_quietly(Operation::Describe, Resource::Topic(name));
     let authorize = |name: &str| gate.authorize(Operation::Describe, Resource::Topic(name));
-    // The two forms of the response have the same fields in different types.
+    // A macro, because the single-group response (before version 8) and the batched response have the same fields in different types.
     macro_rules! hide {
         ($topics:expr, $lists_all:expr) => {
             $topics.retain(|topic| !$lists_all || is_visible(&topic.name));

@@ -2,8 +2,8 @@
 //! followers from 11 on), KIP-516 (topic ids from 13 on), KIP-595 (diverging epoch from 12 on). Followers do not send this request. They
 //! replicate over the peer listener.
 //!
-//! This file decides when a fetch reads and when it waits. A fetch in a session differs only in its selection of partitions: the session
-//! makes the selection, and extends it with the partitions that change during the wait.
+//! This file decides when a fetch reads and when it waits. A fetch in a fetch session differs only in which partitions it reads: the
+//! session selects them, and adds the partitions that change while the fetch waits.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -32,7 +32,8 @@ use corelog_shard::command::{
 };
 use corelog_shard::long_poll::LongPoll;
 
-/// The heap memory that describes one piece of a response. The owners count the buffers that the pieces pin.
+/// The bookkeeping memory charged to the reply budget for each piece (buffer slice) of a response. The buffers that the pieces keep alive
+/// are accounted for by the shards that own the partitions.
 pub(crate) const PIECE_OVERHEAD_BYTES: usize = 128;
 
 /// The most buffers in one fetch response. At this limit the response ends after a whole batch, and the client fetches the rest later.
@@ -42,7 +43,8 @@ const READ_PIECES_MAX: usize = 16 * 1024;
 /// partitions need more, the excess is subtracted from the bytes available for records.
 const FETCH_OVERHEAD_BYTES: usize = 512;
 
-/// A connection is marked as tailing when one of its fetches has to wait. A response with this many bytes of records clears the mark.
+/// A connection is marked as tailing (its consumer has caught up) when one of its fetches has to wait for records. A response with at least
+/// this many bytes of records clears the mark.
 const TAILING_RESPONSE_BYTES_MAX: usize = 512 * 1024;
 
 /// The state of one fetch request in progress.
@@ -55,7 +57,7 @@ struct Fetch {
     min_bytes: u64,
     /// The request's `max_bytes`, capped by `fetch.max.bytes` and by the client's fetch quota.
     response_bytes_max: usize,
-    /// The most record bytes to read, given the room in the reply budget.
+    /// The most record bytes to read, limited by what is free in the reply budget (the memory limit for unsent responses).
     max_bytes: usize,
     max_wait: Duration,
     /// The response's reservation in the reply budget.
@@ -74,7 +76,8 @@ pub fn dispatch(
         return Box::pin(future::ready(refusal));
     }
     let mut held = replies.hold(ReplySize::OfGrant);
-    // Taken now, so that a fetch which waits for an earlier response does not begin a long poll of its own afterwards.
+    // Listen for `end_long_polls` from now on. A fetch that is still queued after an earlier response then sees the signal too, and does not
+    // begin a long poll afterwards.
     let poll_ended = replies.long_polls_ended();
     if !context.fetch_session.is_bypassed_by(&request) {
         held.settle(REPLY_GRANT_BYTES_MIN);
@@ -87,14 +90,14 @@ pub fn dispatch(
         ));
     }
     let mut fetch = Fetch::new(context.clone(), id, request, None, held);
-    // The budget has room, because the connection checked that before it dispatched the request.
+    // The result can be ignored: the connection checked that the reply budget has free bytes before it dispatched the request.
     let _has_room = fetch.reserve_reply_bytes();
     let first_round = fetch.first_round();
     Box::pin(fetch.complete(first_round, poll_ended))
 }
 
-/// A connection polls a response only when all earlier responses are complete. So pipelined fetches use their session one at a time, and
-/// each fetch sees what the previous fetch sent to the client.
+/// Runs a fetch that creates, continues or closes a fetch session. A connection polls this future only when all earlier responses are
+/// complete. So pipelined fetches use their session one at a time, and each fetch sees what the previous fetch sent to the client.
 async fn fetch_with_session(
     context: ApiContext,
     id: RequestId,
@@ -110,7 +113,7 @@ async fn fetch_with_session(
     context.shard.router().ready().await;
     let mut fetch = Fetch::new(context, id, request, session, held);
     if !fetch.reserve_reply_bytes() {
-        // Fall back to the minimum grant, which `dispatch` reserved for this request.
+        // The reply budget is full. Fall back to the `REPLY_GRANT_BYTES_MIN` that `dispatch` reserved for this request.
         fetch.held.settle(REPLY_GRANT_BYTES_MIN);
         fetch.max_bytes = fetch.asked_bytes().min(REPLY_GRANT_BYTES_MIN);
     }
@@ -163,22 +166,23 @@ impl Fetch {
         }
     }
 
-    /// The bytes of records that the client has room for.
+    /// The most record bytes that fit in `response_bytes_max`, after subtracting the response's headers beyond `FETCH_OVERHEAD_BYTES`.
     fn asked_bytes(&self) -> usize {
         let head_bytes = self.selection.head_bytes_max();
         self.response_bytes_max
             .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
     }
 
-    /// Starts the first read, or returns `None` if a tailing fetch should begin with the long poll. Its read would probably find nothing, and
-    /// would wake every owning shard and then this shard. A session always reads first, because it selects only the changed partitions.
+    /// Starts the first read, or returns `None` if the fetch should begin with the long poll because its consumer has caught up (`is_tailing`).
+    /// A read would then probably find nothing, and would wake every owning shard and then this shard. A fetch in a session always reads first,
+    /// because the session selects only the partitions that have changed.
     fn first_round(&mut self) -> Option<Round> {
         let waits_first =
             self.session.is_none() && self.context.is_tailing.get() && self.min_bytes == 1;
         (!waits_first).then(|| self.ask(self.enough_bytes()))
     }
 
-    /// Adds the partitions of the session that have changed since the last selection. Later changes count towards `poll`.
+    /// Adds the fetch session's partitions that have changed since `selection` was made. Later changes count towards the `min_bytes` of `poll`.
     fn select_changed(&mut self, poll: Weak<LongPoll>) {
         if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)
@@ -205,8 +209,8 @@ impl Fetch {
         true
     }
 
-    /// Sends a read to the owning shards. A shard returns its records if it has at least `min_bytes`, and otherwise only counts them. If there
-    /// are several shards, a shard whose records exceed its share of `max_bytes` also only counts them.
+    /// Sends a read to the owning shards. A shard returns its records if it has at least `min_bytes`, and otherwise only reports their size
+    /// ("counts" them). If there are several shards, a shard whose records exceed its share of `max_bytes` also only reports their size.
     fn ask(&mut self, min_bytes: u64) -> Round {
         if let Some(session) = &mut self.session {
             session.partitions.watch(&self.context, &self.selection);
@@ -232,7 +236,7 @@ impl Fetch {
         })
     }
 
-    /// `bounds` returns the limits for the n-th shard in `by_owner`.
+    /// Sends one read request to each shard in `by_owner`. `bounds(n)` returns the size limits for the n-th of those shards.
     fn read(
         &self,
         by_owner: ByOwner<ReadItem>,
@@ -271,7 +275,7 @@ impl Fetch {
         loop {
             if must_wait {
                 self.context.is_tailing.set(true);
-                // No records have been read yet, so release the reservation during the wait.
+                // No records have been read yet, so release this fetch's reservation in the reply budget while it waits.
                 self.held.settle(0);
                 if !self.context.shard.is_stopping() {
                     let ended = async {
@@ -281,11 +285,11 @@ impl Fetch {
                     waited = self.wait_for_data(ended).await;
                 }
                 self.select_changed(Weak::new());
-                // Unsent responses fill the budget. Respond without records: the client's next fetch then waits for room before its dispatch.
+                // If unsent responses fill the reply budget, respond without records. The client's next fetch then waits for free budget.
                 if !self.reserve_reply_bytes() {
-                    // Make the next fetch read before it waits, while the room that admitted it is still free.
+                    // Make the next fetch read at once instead of long-polling first, while the budget that was free at its dispatch is still free.
                     self.context.is_tailing.set(false);
-                    // The selection of a session may have grown since the first round.
+                    // Query the shards, without reading records, if there was no first read or if the fetch session may have added partitions since.
                     if !has_asked || self.session.is_some() {
                         self.max_bytes = 0;
                         self.context.shard.router().ready().await;
@@ -369,8 +373,8 @@ impl Fetch {
         waited
     }
 
-    /// Reads the records that the shards have only counted, dividing `max_bytes` among the partitions in request order. Only the first
-    /// partition with records may exceed `max_bytes` and its own limit (KIP-74).
+    /// Reads the records for which the shards have only reported a size, dividing `max_bytes` among the partitions in request order. Only the
+    /// first partition with records may exceed `max_bytes` and its own `partition_max_bytes` (KIP-74).
     async fn read_counted(&self, answers: &mut [Option<ReadReply>]) {
         let mut by_owner = ByOwner::default();
         let mut left_bytes = self.max_bytes;
@@ -403,7 +407,7 @@ impl Fetch {
             };
             by_owner.push(self.context.shard.router(), item.partition, index, granted);
         }
-        // The first partition with records is also the first item of the first shard.
+        // Only the first partition with records may exceed its limit. If it is part of this read, it is the first item of the first shard.
         let read = self.read(by_owner, 0, |owner| ReadBounds::Granted {
             first_may_exceed: is_first_counted && owner == 0,
         });
@@ -449,7 +453,8 @@ impl Fetch {
     }
 }
 
-/// Caps the request's `min_bytes` at the response limit and at the sum of the partition limits, so a fetch never waits for more than fits.
+/// Caps the request's `min_bytes` at the response's `max_bytes` and at `room_bytes`, the sum of all `partition_max_bytes`. So a fetch never
+/// waits for more bytes than its response can hold.
 fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
     min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
@@ -459,12 +464,12 @@ fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
 fn is_urgent(answers: &[Option<ReadReply>]) -> bool {
     answers.iter().flatten().any(|answer| match answer {
         Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
-        // The long poll waits for the high watermark of a new leader or of a follower.
+        // OFFSET_NOT_AVAILABLE is not urgent: the long poll can wait for the high watermark of a new leader or of a follower to advance.
         Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
     })
 }
 
-/// The results of the partitions whose records were counted but not read.
+/// The results of the partitions for which the shard reported the size of available records without reading them.
 fn counted(answers: &[Option<ReadReply>]) -> impl Iterator<Item = &ReadDone> {
     let done = answers.iter().flatten().flatten();
     done.filter(|it| it.unread.bytes > 0)

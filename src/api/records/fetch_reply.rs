@@ -24,7 +24,7 @@ const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;
 /// The first version in which a partition error names the current leader (KIP-951).
 const LEADER_HINTS_FROM: i16 = 16;
 
-/// Lists every partition of `selection`. `answers` has one answer for each of its read items.
+/// Builds a Fetch response that lists every partition of `selection`. `answers` has one result for each item of `selection.asked`.
 pub fn response_of(
     context: &ApiContext,
     version: i16,
@@ -33,7 +33,7 @@ pub fn response_of(
 ) -> FetchResponse<Bytes> {
     let (mut answers, mut hints) = (answers.into_iter(), LeaderHints::new(context));
     let topics = selection.topics.into_iter().map(|topic| {
-        // The client may have lost its right while the fetch waited for these records.
+        // Authorize again: the client may have lost its Read permission on the topic while the fetch waited for these records.
         let denial = topic
             .found
             .as_ref()

@@ -1,4 +1,4 @@
-//! The partitions that one fetch looks at, resolved against the metadata and grouped as its response lists them.
+//! The partitions that one fetch reads, resolved against the cluster metadata and grouped by topic as in the response.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ pub struct Consumer {
 #[derive(Default)]
 pub struct Selection {
     pub topics: Vec<TopicSlots>,
-    /// One read item for each slot that is not refused, in slot order.
+    /// The partitions to read: one item for each `Slot` in `topics` that has no error, in the same order.
     pub asked: Vec<ReadItem>,
     consumer: Consumer,
     has_refusal: bool,
@@ -47,14 +47,14 @@ pub struct Selection {
 pub struct TopicSlots {
     pub name: StrBytes,
     pub id: TopicId,
-    /// `None` if all slots are refused.
+    /// The topic's metadata. `None` if the topic is unknown or denied, in which case all its partitions have an error.
     pub found: Option<Arc<Topic>>,
     pub slots: Vec<Slot>,
 }
 
 pub struct Slot {
     pub index: PartitionIndex,
-    /// `None` if the partition is read. The slot then takes the next result of the read items.
+    /// The error that rejects this partition before any read. With `None`, the partition has an item in `Selection::asked` and gets its result.
     pub refused: Option<ResponseError>,
 }
 
@@ -118,7 +118,7 @@ impl Selection {
         selection
     }
 
-    /// `version` decides whether `name` or `id` identifies the topic.
+    /// Adds partitions of one topic to the selection. The Fetch `version` decides whether `name` or `id` identifies the topic.
     pub fn add_topic(
         &mut self,
         context: &ApiContext,
@@ -161,7 +161,7 @@ impl Selection {
         self.has_refusal
     }
 
-    /// The read item of each slot, or `None` for a slot that is refused.
+    /// For each selected partition in order, its item in `asked`, or `None` if the partition was rejected with an error.
     pub fn items_by_slot(&self) -> Vec<Option<ReadItem>> {
         let mut asked = self.asked.iter().copied();
         let slots = self.topics.iter().flat_map(|topic| &topic.slots);
@@ -175,14 +175,15 @@ impl Selection {
         fetch_response::head_bytes_max(topics.map(|topic| (topic.name.len(), topic.slots.len())))
     }
 
-    /// How many bytes can count towards `min_bytes`.
+    /// The most bytes that can count towards the fetch's `min_bytes`: the sum of the selected partitions' `max_bytes`, each at least 1.
     pub fn room_bytes(&self) -> u64 {
         let rooms = self.asked.iter().map(|item| room_bytes(item.max_bytes));
         rooms.sum()
     }
 }
 
-/// A first batch is sent whatever its size, so even a partition with `max_bytes` 0 can count for one byte.
+/// The most bytes that one partition can count towards the fetch's `min_bytes`. This is at least 1 even if `max_bytes` is 0, because a
+/// first batch is sent whatever its size.
 pub fn room_bytes(max_bytes: usize) -> u64 {
     max_bytes.max(1) as u64
 }

@@ -35,14 +35,14 @@ use corelog_shard::command::Command;
 use corelog_shard::long_poll::LongPoll;
 use corelog_shard::session_watch::{SessionChanges, Watch};
 
-/// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the entry, the two trees,
-/// the watch and the owning shard's waiter, with the spare capacity of each.
+/// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the `Entry`, its nodes in
+/// the session's two B-trees, its `Watch` and the waiter on the owning shard, with the spare capacity of each.
 const SESSION_PARTITION_BYTES: usize = 384;
 
 /// A session reads all its partitions this often. This is only a safety net, which bounds the delay if a shard fails to report a change.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A topic as the client names it: one of the fields is empty.
+/// A topic as the client identifies it: by name or by id, depending on the Fetch version. The other field is empty.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SessionTopic {
     name: StrBytes,
@@ -63,7 +63,7 @@ struct Entry {
     last_sent: Option<PartitionOffsets>,
     /// Partitions are read in the order of their ranks.
     rank: u64,
-    /// Present from before the last read until the owner has reported a change.
+    /// The request to the owning shard to report this partition's next change. Set just before a read, and cleared when a change is reported.
     watch: Option<Arc<Watch>>,
 }
 
@@ -78,9 +78,9 @@ impl Entry {
 pub struct SessionPartitions {
     entries: Slab<Entry>,
     keys: BTreeMap<(Rc<SessionTopic>, PartitionIndex), usize>,
-    /// The keys of the active partitions, by rank.
+    /// The active partitions (those that the next fetch reads): maps each one's `rank` to its key in `entries`.
     active: BTreeMap<u64, usize>,
-    /// The keys of the last selection, in its order.
+    /// The keys in `entries` of the partitions that `select` last returned, in the same order.
     selected: Vec<usize>,
     next_rank: u64,
     changes: SessionChanges,
@@ -130,18 +130,18 @@ impl SessionPartitions {
         self.entries.len()
     }
 
-    /// Includes the space that forgotten partitions have left in the slab.
+    /// The memory charged for this session. Includes the vacant slots that removed partitions have left in `entries`.
     pub fn memory_bytes(&self) -> usize {
         let vacant_count = self.entries.capacity().saturating_sub(2 * self.count() + 4);
         self.memory_bytes + vacant_count * size_of::<Entry>()
     }
 
-    /// How many bytes of all partitions can count towards `min_bytes`.
+    /// The most bytes that can count towards a fetch's `min_bytes`: the sum of `max_bytes` over all partitions of the session, each at least 1.
     pub fn room_bytes(&self) -> u64 {
         self.room_bytes
     }
 
-    /// Starts a fetch: adds or updates the partitions that `request` names, and then removes those that it forgets.
+    /// Starts a fetch: adds or updates the partitions that `request` names, and then removes those in its `forgotten_topics_data`.
     pub fn update(&mut self, request: &FetchRequest, now: Monotonic) {
         for asked in &request.topics {
             let topic = SessionTopic::new(&asked.topic, TopicId(asked.topic_id));
@@ -162,7 +162,8 @@ impl SessionPartitions {
         self.take_changes(Weak::new());
     }
 
-    /// Activates the partitions whose owners have reported a change, and returns whether there were any. Later changes count towards `poll`.
+    /// Activates the partitions whose owning shards have reported a change, and returns whether there were any. Later changes count towards the
+    /// `min_bytes` of `poll`.
     pub fn take_changes(&mut self, poll: Weak<LongPoll>) -> bool {
         let changed = self.changes.take(poll);
         for &key in &changed {
@@ -212,14 +213,15 @@ impl SessionPartitions {
         by_owner.tell(|owner, watches| shard.tell(owner, Command::WatchChanges(watches)));
     }
 
-    /// Cancels the watches of the last selection, so that a long poll on those partitions counts no byte twice.
+    /// Stops watching the partitions that `select` last returned. The long poll waits on them itself, and would otherwise count new bytes twice.
     pub fn unwatch_selected(&mut self) {
         for &key in &self.selected {
             self.entries[key].watch = None;
         }
     }
 
-    /// Ends a fetch. `topics` has the results of the last selection. Removes the results that the client knows already.
+    /// Ends a fetch by making its response incremental: removes the partitions with no records, no error and unchanged offsets from `topics`.
+    /// `topics` must hold the results for the partitions that `select` last returned.
     pub fn retain_news(&mut self, context: &ApiContext, topics: &mut Vec<FetchedTopic<Bytes>>) {
         let selected = std::mem::take(&mut self.selected);
         let metrics = context.shard.metrics();
@@ -285,7 +287,7 @@ impl SessionPartitions {
         }
     }
 
-    /// A partition that has returned records is read after all others, so that `max_bytes` starves none of them.
+    /// Moves a partition that has returned records to the end of the read order, so that the fetch's `max_bytes` starves no other partition.
     fn move_to_end(&mut self, key: usize) {
         self.next_rank += 1;
         let rank = std::mem::replace(&mut self.entries[key].rank, self.next_rank);
@@ -294,7 +296,8 @@ impl SessionPartitions {
     }
 }
 
-/// `None` for an error, a diverging epoch or a preferred read replica, which every response repeats.
+/// The offsets to remember as sent to the client. `None` for an error, a diverging epoch or a preferred read replica, because every
+/// response must repeat those.
 fn offsets_of(fetched: &FetchedPartition<Bytes>) -> Option<PartitionOffsets> {
     (fetched.error_code == 0
         && fetched.diverging_epoch.is_none()

@@ -45,7 +45,7 @@ pub struct SessionSlots(Arc<Slots>);
 struct Slots {
     count_max: usize,
     used_count: AtomicUsize,
-    /// By the sessions of all shards.
+    /// The memory used by the fetch sessions of all shards.
     used_bytes: AtomicUsize,
     created_count: AtomicU32,
 }
@@ -62,13 +62,13 @@ type ParkedKey = (Monotonic, i32);
 
 struct Budget {
     slots: SessionSlots,
-    /// For all shards together.
+    /// The memory limit for the fetch sessions of all shards together.
     bytes_max: usize,
     used_bytes: Cell<usize>,
     metrics: ShardMetrics,
 }
 
-/// One connection's access to its session.
+/// One connection's handle to its fetch session.
 pub struct ConnectionSession {
     cache: Rc<SessionCache>,
     parked: Cell<Option<ParkedKey>>,
@@ -84,7 +84,7 @@ pub struct Session {
     reservation: Reservation,
 }
 
-/// A slot and some memory, held until this is dropped.
+/// One fetch session's slot (`max.incremental.fetch.session.cache.slots`) and memory. Both are released on drop.
 struct Reservation {
     budget: Rc<Budget>,
     partition_count: usize,
@@ -101,7 +101,7 @@ impl SessionSlots {
         }))
     }
 
-    /// Ids need not be secret, because no other connection can use a session.
+    /// Returns the next session id. Ids are sequential: they need not be secret, because a session can only be used by its own connection.
     fn next_id(&self) -> i32 {
         let created_count = self.0.created_count.fetch_add(1, Ordering::Relaxed);
         (created_count % i32::MAX.unsigned_abs()).cast_signed() + 1
@@ -109,7 +109,8 @@ impl SessionSlots {
 }
 
 impl Budget {
-    /// The session memory that the other shards leave for this shard. Shards that grow concurrently may exceed the limit by one request each.
+    /// The session memory that this shard may use: the broker-wide limit minus what the other shards use. Shards whose sessions grow
+    /// concurrently may exceed the limit by one request each.
     fn shard_bytes_max(&self) -> usize {
         let others_bytes = self.slots.0.used_bytes.load(Ordering::Relaxed) - self.used_bytes.get();
         self.bytes_max.saturating_sub(others_bytes)
@@ -117,7 +118,7 @@ impl Budget {
 }
 
 impl Reservation {
-    /// `None` unless a slot and `bytes` are free. The bytes are not taken yet.
+    /// Takes a session slot. Returns `None` if no slot is free or less than `bytes` of session memory is free. `resize` takes the memory later.
     fn new(budget: &Rc<Budget>, bytes: usize) -> Option<Self> {
         if budget.used_bytes.get() + bytes > budget.shard_bytes_max() {
             return None;
@@ -136,7 +137,7 @@ impl Reservation {
         })
     }
 
-    /// Returns false, and changes nothing, if the shard lacks the memory.
+    /// Sets the session's partition count and reserved memory. Returns false, and changes nothing, if the shard lacks the session memory.
     fn resize(&mut self, partition_count: usize, bytes: usize) -> bool {
         let budget = &self.budget;
         let used_bytes = budget.used_bytes.get() - self.bytes + bytes;
@@ -303,7 +304,8 @@ impl ConnectionSession {
         }))
     }
 
-    /// A refused request leaves the session as it was.
+    /// Takes the connection's session out of the cache for an incremental fetch. If the request's session id, epoch or use of topic ids does
+    /// not match, this returns an error and leaves the session as it was.
     fn resume(
         &self,
         request: &FetchRequest,
@@ -330,7 +332,7 @@ impl ConnectionSession {
         self.cache.parked.borrow_mut().remove(&key)
     }
 
-    /// Returns the error that makes the client start over.
+    /// Drops the session and returns FETCH_SESSION_ID_NOT_FOUND, which makes the client start over with a full fetch.
     fn evict(&self, session: Box<Session>) -> ResponseError {
         drop(session);
         self.cache.count(Counter::FetchSessionEvictions);
@@ -379,7 +381,7 @@ mod tests {
         SessionCache::new(slots.clone(), bytes_max, metrics)
     }
 
-    /// Returns the session id of the response.
+    /// Runs one fetch against the connection's session, and returns the session id that the response would carry.
     fn fetch(
         connection: &ConnectionSession,
         (id, epoch): (i32, i32),

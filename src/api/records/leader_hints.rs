@@ -22,7 +22,7 @@ impl<'a> LeaderHints<'a> {
         }
     }
 
-    /// Returns the partition's current leader, if `error_code` calls for a hint.
+    /// Returns the partition's current leader, if `error_code` is NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH.
     pub fn of(&mut self, id: TopicPartition, error_code: i16) -> Option<CurrentLeader> {
         if ![
             ResponseError::NotLeaderOrFollower.code(),
@@ -35,7 +35,8 @@ impl<'a> LeaderHints<'a> {
         let image = self.context.image();
         let state = image.partition(id)?;
         let broker = image.nodes().broker(state.leader?)?;
-        // A client follows a hint without a back-off. So a broker names itself only if it will accept the retry, which brings the new epoch.
+        // A client retries at the hinted leader without a back-off. So this broker names itself only if it will accept the retry: the error is a
+        // stale leader epoch, which the hint corrects, and, for a replicated partition, the broker holds its lease from the controller.
         if broker.node == self.context.shard.config().node_id
             && (error_code != ResponseError::FencedLeaderEpoch.code()
                 || state.is_replicated() && !self.context.shard.holds_lease())

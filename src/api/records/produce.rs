@@ -42,7 +42,7 @@ const RECORD_ERRORS_FROM: i16 = 8;
 /// The first version in which a partition error names the current leader (KIP-951).
 const LEADER_HINTS_FROM: i16 = 10;
 
-/// From this version on, the leader adds the partition to the producer's transaction, instead of the producer (KIP-890).
+/// From this version on, the partition leader adds the partition to the transaction, and the producer sends no AddPartitionsToTxn (KIP-890).
 const TRANSACTION_V2_FROM: i16 = 12;
 
 /// `acks=all`: respond once every in-sync replica has the batch.
@@ -92,7 +92,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
         });
     for topic in request.topic_data {
         let mut slots = TopicSlots {
-            // A copy, so that the receive buffer is freed when the batches are appended.
+            // Copy the name, because a slice would keep the receive buffer alive after the batches are appended.
             name: WireTopicName(StrBytes::from_string(topic.name.as_str().to_owned())),
             id: topic.topic_id,
             slots: Vec::new(),
@@ -178,8 +178,8 @@ fn is_zstd_too_early(version: i16, records: Option<&[u8]>) -> bool {
         })
 }
 
-/// A transactional batch is denied unless the request names a transactional id that the client may write. A partition has only one batch,
-/// because validation rejects any bytes after the first.
+/// Checks the Write permission on the request's transactional id. With an authorizer, a request with a transactional batch but no
+/// transactional id is denied. Only each partition's first batch is inspected, because validation rejects any bytes after it.
 fn authorize_transaction(
     context: &ApiContext,
     request: &ProduceRequest,
@@ -207,7 +207,7 @@ fn check_request(request: &ProduceRequest) -> Option<ResponseError> {
     }
 }
 
-/// Stores the shards' results in the slots that have no result yet, in request order.
+/// Stores the shards' append results, in request order, in the partitions that were not already rejected.
 fn fill(topics: &mut [TopicSlots], answers: Vec<Option<AppendReply>>, version: i16) {
     let mut answers = answers.into_iter();
     for slot in topics.iter_mut().flat_map(|topic| &mut topic.slots) {

@@ -39,8 +39,9 @@ pub fn of_list_offsets(replica_id: i32) -> ReadClient {
     }
 }
 
-/// A broker in `rack`, if the rack-aware selector is configured and this broker is in another rack. Every broker of that rack must have the
-/// client's listener. Otherwise the client could be redirected to a broker that it cannot find, and would never get records.
+/// Returns a broker in the client's `rack`, if the rack-aware replica selector is configured and this broker is in another rack. Returns
+/// `None` unless every broker of that rack has the client's listener: the client could otherwise be redirected to a broker that it cannot
+/// find, and would never get records.
 fn broker_in_other_rack(context: &ApiContext, rack: &str) -> Option<NodeId> {
     if rack.is_empty() {
         return None;

@@ -221,7 +221,7 @@ fn invalid(reason: impl std::fmt::Display) -> Refusal {
     (ResponseError::InvalidRequest, message(reason))
 }
 
-/// `acls` must not be empty, and all must have the same resource pattern.
+/// Builds one resource entry of a DescribeAcls response. `acls` must not be empty, and all must have the same resource pattern.
 fn described_pattern(acls: &[Arc<Acl>]) -> DescribeAclsResource {
     let entries = acls.iter().map(|acl| {
         AclDescription::default()

@@ -4,7 +4,7 @@
 use crate::gate::Operation::{self, *};
 use crate::gate::{Gate, Resource};
 
-/// The client did not request the set.
+/// Kafka's value for an authorized-operations field that the client did not request.
 const NOT_ASKED: i32 = i32::MIN;
 
 const ON_A_TOPIC: &[Operation] = &[
@@ -38,7 +38,7 @@ pub fn on_a_group(gate: &impl Gate, name: &str, is_asked: bool) -> i32 {
     bits(gate, Resource::Group(name), ON_A_GROUP, is_asked)
 }
 
-/// As in Kafka, the set is empty for a client that may not describe the cluster.
+/// The bit set of the operations that the client may perform on the cluster. As in Kafka, it is empty if the client may not describe the cluster.
 pub fn on_the_cluster(gate: &impl Gate, is_asked: bool) -> i32 {
     if is_asked && !gate.may_quietly(Describe, Resource::Cluster) {
         return 0;

@@ -73,7 +73,7 @@ pub async fn describe(
             return response.with_error_message(message(invalid));
         }
     };
-    // Clients look up the result under their own spelling of an address.
+    // Echo an IP address as the request spelled it, not in its normalized form, because clients look up the result by their own spelling.
     let asked_address = request
         .components
         .iter()
@@ -149,7 +149,7 @@ pub async fn alter(
     alter_response(request, outcomes)
 }
 
-/// `outcomes` has an error code and a message for each entry of the request.
+/// Builds the AlterClientQuotas response. `outcomes` has an error code and a message for each entry of the request.
 pub(crate) fn alter_response(
     request: AlterClientQuotasRequest,
     outcomes: impl Iterator<Item = (i16, Option<StrBytes>)>,
@@ -225,7 +225,7 @@ fn parts_of(entity: &QuotaEntity) -> Vec<(&'static str, &QuotaName)> {
     }
 }
 
-/// Whether AlterClientQuotas accepts this value. `entity` has the names by entity type, and `None` is the default.
+/// Checks that AlterClientQuotas would accept `key=value` for `entity`, which maps each entity type to a name, or to `None` for the default.
 pub fn check_quota(
     entity: &BTreeMap<String, Option<String>>,
     key: &str,
@@ -275,7 +275,7 @@ fn change_of(entry: &alter_request::EntryData) -> Result<QuotaChange, Invalid> {
     for operation in &entry.ops {
         let (key, value) = (operation.key.to_string(), operation.value);
         if !keys.contains(&key.as_str()) {
-            // Such a quota is never set, and removing a quota that is not set succeeds.
+            // Removing an unsupported quota key succeeds: it can never have been set, and removing a quota that is not set is no error.
             if operation.remove {
                 continue;
             }

@@ -4,7 +4,8 @@
 //! ApiVersions* -> SaslHandshake -> SaslAuthenticate+ -> other requests -> SaslHandshake 1 -> SaslAuthenticate+ -> ...
 //! ```
 //!
-//! After SaslHandshake 0 the mechanism's messages travel in bare frames, and a failure only closes the connection.
+//! After SaslHandshake version 0, the SASL messages travel in bare frames (length-prefixed, without a Kafka request header), and a failure
+//! closes the connection without an error response.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -34,20 +35,20 @@ use corelog_sasl::{
     Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step, TokenError,
 };
 
-/// Password and token checks that may wait for a worker. At the limit the connection is closed without an error code, so that the
-/// client retries.
+/// The most password and token checks that may be queued for the worker threads. At the limit a new login's connection is closed without
+/// an error code, so that the client retries.
 const CHECKS_QUEUED_MAX: usize = 256;
 
-/// The limit for re-authentication is higher, so that a flood of new connections cannot end established sessions.
+/// `CHECKS_QUEUED_MAX` for re-authentications. It is higher, so that a flood of new connections cannot end established sessions.
 const RECHECKS_QUEUED_MAX: usize = 1024;
 
-/// How often a login whose token names an unknown key looks whether the key set has been reloaded.
+/// How often an OAUTHBEARER login whose token names an unknown signing key checks whether the key set (JWKS) has been reloaded.
 const KEY_RELOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The shortest time between two re-authentications of a connection, as in Kafka.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// A session is at most this long, which keeps the arithmetic on times in range.
+/// The upper bound on a SASL session's lifetime. It only keeps the expiry time from overflowing.
 const SESSION_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// The login state that all connections of a SASL listener share.
@@ -100,12 +101,12 @@ pub enum LoginError {
     FrameTooLarge { length: usize, bytes_max: usize },
 }
 
-/// The result of one request or bare frame.
+/// The result of handling one request, or one SASL message without a Kafka header, during a login.
 #[derive(Default)]
 pub struct LoginStep {
-    /// May be empty, and may close the connection.
+    /// What to send to the client. It may have no bytes, and may close the connection.
     pub reply: Reply,
-    /// To be logged and counted. The reply must then wait for the failure delay.
+    /// A login failure, which the caller logs and counts. The caller must then delay `reply` by `connection.failed.authentication.delay.ms`.
     pub error: Option<LoginError>,
 }
 
@@ -114,7 +115,8 @@ pub struct Session {
     listener: Arc<ListenerLogin>,
     exchange: Option<Exchange>,
     is_bare: bool,
-    /// The open challenge has the salt of this node's initial users. The metadata log may get the salt of another node.
+    /// The pending SCRAM challenge was built before the metadata log had any user, with a salt from this node's `initial_users`. Meanwhile the
+    /// metadata log may store that user with another node's salt, and the client's proof then fails although its password is right.
     has_initial_salt: bool,
     established: Option<Established>,
     reauthenticated_at: Option<Monotonic>,
@@ -134,7 +136,7 @@ struct Established {
     expires_at: Option<Monotonic>,
 }
 
-/// The answer to one message of a mechanism, before it is framed.
+/// The broker's answer to one SASL message, before it is encoded as a SaslAuthenticate response or as a frame without a Kafka header.
 enum Answer {
     Message { bytes: Vec<u8>, lifetime: Duration },
     Refusal(String),
@@ -162,7 +164,7 @@ impl Session {
         Some(&self.established.as_ref()?.principal)
     }
 
-    /// Whether a handshake has chosen a mechanism whose exchange is not over.
+    /// Whether a SaslHandshake has chosen a mechanism, and that mechanism's SASL exchange has not finished yet.
     pub fn is_in_exchange(&self) -> bool {
         self.exchange.is_some()
     }
@@ -188,7 +190,7 @@ impl Session {
             && !self.reauthenticated_at.is_some_and(is_recent)
     }
 
-    /// `now` is the time that was passed to [`Self::intercepts`].
+    /// Handles a request that [`Self::intercepts`] selected. `now` must be the time that was passed to that call.
     pub async fn answer(
         &mut self,
         context: &ApiContext,
@@ -245,7 +247,7 @@ impl Session {
         login_step.unwrap_or_else(|| LoginStep::closing(LoginError::Undecodable(id.key)))
     }
 
-    /// Panics unless [`Self::expects_bare_frame`].
+    /// Handles a SASL message without a Kafka header, as sent after SaslHandshake version 0. Panics unless [`Self::expects_bare_frame`].
     pub async fn answer_bare(&mut self, context: &ApiContext, frame: Bytes) -> LoginStep {
         let exchange = self.exchange.take().expect("SaslHandshake 0 came first");
         let (answer, error) = self.step(context, exchange, frame).await;
@@ -342,8 +344,8 @@ impl Session {
         }
     }
 
-    /// Runs one step of the mechanism. A token with an unknown key is checked again after the reload of the key set, for which no worker
-    /// waits. Returns `None` if the workers' queue is full.
+    /// Runs one step of the SASL mechanism. A token signed with an unknown key is checked again once the key set (JWKS) has been reloaded. That
+    /// wait does not occupy a worker thread. Returns `None` if the worker threads' queue is full.
     async fn check(
         &self,
         context: &ApiContext,
@@ -362,7 +364,7 @@ impl Session {
             .await
     }
 
-    /// Uses a worker if the mechanism is slow.
+    /// Runs one step of the SASL mechanism, on a worker thread if the mechanism is slow. Returns `None` if the worker threads' queue is full.
     async fn check_once(
         &self,
         context: &ApiContext,
@@ -375,7 +377,7 @@ impl Session {
             image.scram_credentials().clone(),
             context.shard.clock().now(),
         );
-        // A client learns the cluster id only after it has logged in.
+        // The seed for the fake SCRAM salts shown for unknown users. The cluster id fits, because a client learns it only after it has logged in.
         let decoy_seed = image.cluster_id().to_bits().to_be_bytes();
         // Truncate to one byte over the limit, which every mechanism rejects. The copy keeps a queued check from pinning a receive buffer.
         let message = message[..message.len().min(ServerLogin::MESSAGE_BYTES_MAX + 1)].to_vec();
@@ -400,7 +402,7 @@ impl Session {
         self.listener.workers.submit(queued_max, run)?.await.ok()
     }
 
-    /// Returns the session's lifetime, where zero means no limit.
+    /// Marks the connection as logged in. Returns the session's lifetime, where zero means no limit.
     fn establish(
         &mut self,
         context: &ApiContext,
@@ -446,7 +448,7 @@ impl Answer {
 }
 
 impl LoginStep {
-    /// A response with an error code ends the connection.
+    /// Encodes `body` as the response. If `code` is an error, the connection is closed after the response.
     fn of(id: &RequestId, body: &impl Encodable, code: i16, error: Option<LoginError>) -> Self {
         let encoded = Reply::of(id, body);
         let closes = code != 0 || encoded.is_err();

@@ -28,7 +28,7 @@ const NAMED_TWICE: Refusal = (
     "the request names this user more than once; to change both mechanisms, send two requests",
 );
 
-/// A null or empty list asks for all users.
+/// Handles DescribeUserScramCredentials. A null or empty list of users asks for all users.
 pub async fn describe(
     context: impl AdminContext,
     request: DescribeUserScramCredentialsRequest,
@@ -71,7 +71,7 @@ pub async fn describe(
         .with_results(results.collect())
 }
 
-/// Each user gets one result. As in Kafka, a request may change only one credential of a user.
+/// Handles AlterUserScramCredentials. Each user gets one result. As in Kafka, a request may change only one credential of a user.
 pub async fn alter(
     context: impl AdminContext,
     request: AlterUserScramCredentialsRequest,
@@ -149,7 +149,7 @@ fn checked(
     })
 }
 
-/// The client has hashed the password, so this takes microseconds.
+/// Validates an upsertion and derives the credential to store. The client has already hashed the password, so this takes microseconds.
 fn credential(
     mechanism: ScramMechanism,
     new: &ScramCredentialUpsertion,

@@ -21,11 +21,11 @@ use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 use corelog_controller::{ControllerCommand, NotStored, Reassignment};
 use corelog_io::executor;
 
-/// After this wait the response is sent, and the removals continue.
+/// The longest time that the response waits for `await_removals`. Replica removals that take longer continue after the response.
 const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(1);
 const REMOVAL_POLL: Duration = Duration::from_millis(5);
 
-/// Responds when the reassignments have started. Those that copy records or move a leader complete later.
+/// Responds when the reassignments have started. Reassignments that must replicate records or move leadership complete later.
 pub async fn handle(
     context: impl AdminContext,
     request: AlterPartitionReassignmentsRequest,
@@ -92,7 +92,8 @@ pub async fn handle(
         .with_responses(topics.collect())
 }
 
-/// Kafka removes followers before it responds. Here their leaders must ask for that, which takes a few milliseconds.
+/// Waits for the reassignments that only have replicas left to remove. Kafka removes those followers before it responds. In Corelog the
+/// partition leader must first ask the controller to do so, which takes a few milliseconds.
 async fn await_removals(context: &impl AdminContext, request: &AlterPartitionReassignmentsRequest) {
     for topic in &request.topics {
         for partition in &topic.partitions {

@@ -91,7 +91,7 @@ pub async fn handle(
     CreateTopicsResponse::default().with_topics(topics.collect())
 }
 
-/// A request may give either a partition count and replication factor, or a replica assignment, but not both.
+/// Parses a new topic's layout. A request may give either a partition count and replication factor, or a replica assignment, but not both.
 fn layout(topic: &CreatableTopic) -> Result<NewTopicLayout, &'static str> {
     if topic.assignments.is_empty() {
         return Ok(NewTopicLayout::Counts {
@@ -139,7 +139,7 @@ fn refused(
         .with_error_message(message(reason))
 }
 
-/// `config` is `None` if the client may not see the topic's configs.
+/// Builds the result for a successfully created topic. `config` is `None` if the client may not see the topic's configs.
 fn describe(
     name: WireTopicName,
     topic: &Topic,

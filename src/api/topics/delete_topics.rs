@@ -76,7 +76,8 @@ pub async fn handle(
     DeleteTopicsResponse::default().with_responses(responses.collect())
 }
 
-/// Rejects a topic id that this shard does not know. The controller may know the id, and would delete the topic without an ACL check.
+/// Checks that the client may delete the topic. Unless the client has Delete on the cluster, a topic id that this shard does not know yet
+/// is rejected: the controller may know the id, and would delete the topic without an ACL check.
 fn authorize(
     context: &impl AdminContext,
     selector: &TopicSelector,

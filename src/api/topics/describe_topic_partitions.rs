@@ -64,7 +64,7 @@ fn page_size(asked: i32, limit: usize) -> usize {
     usize::try_from(asked).unwrap_or(0).clamp(1, limit)
 }
 
-/// The requested topics from `start` on, sorted by name. A named topic that does not exist is `None`.
+/// The requested topics whose names sort at or after `start`, in name order. A requested topic that does not exist is paired with `None`.
 fn asked<'a>(
     image: &'a MetadataImage,
     request: &'a DescribeTopicPartitionsRequest,

@@ -19,7 +19,7 @@ use corelog_io::executor;
 const TRANSFER_WAIT_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A request without topics applies to all partitions that need an election.
+/// Handles ElectLeaders. A request without topics applies to all partitions that need an election.
 pub async fn handle(
     context: impl AdminContext,
     request: ElectLeadersRequest,
@@ -83,7 +83,7 @@ pub async fn handle(
     ElectLeadersResponse::default().with_replica_election_results(topics.collect())
 }
 
-/// Completes when the new leaders are in this broker's image.
+/// Asks the controller to elect leaders for `ids`. Completes when this broker's metadata shows the new leaders, or after `awaited`.
 async fn elect(
     context: &impl AdminContext,
     election: Election,

@@ -1,4 +1,5 @@
-//! A CreateTopics request of `corelog topic restore`: its only topic has the field `RESTORED_MANIFESTS`.
+//! Handles the CreateTopics request that `corelog topic restore` sends to recreate a topic from tiered storage. The request's only topic
+//! has the tagged field `RESTORED_MANIFESTS`, which names each partition's manifest (its list of segments in the remote store).
 
 use std::sync::Arc;
 
@@ -14,22 +15,22 @@ use corelog_metadata::{ClusterId, RemotePointer, Topic};
 use corelog_tiering::restore::RestoreRequest;
 use corelog_tiering::{Location, Store};
 
-/// The manifests that are read together.
+/// The most manifests that are read from the remote store concurrently.
 const READS_MAX: usize = 32;
 
-/// Leaves room for the elections of the restored topic.
+/// A restored manifest's leader epochs must be below this, so that later leader elections cannot overflow the epoch.
 const LEADER_EPOCH_MAX: i32 = i32::MAX / 2;
 
 type Refusal = (ResponseError, String);
 
-/// The client must already be authorized to create `topic`.
+/// Creates `topic` from the tiered storage manifests that `field` names. The client must already be authorized to create `topic`.
 pub(super) async fn restore(
     context: &impl AdminContext,
     topic: NewTopic,
     field: &[u8],
     validate_only: bool,
 ) -> Result<Arc<Topic>, Refusal> {
-    // The request chooses a topic id, and with it records that no ACL of this cluster covers.
+    // Also require Alter on the cluster: the request chooses a topic id, and so gains access to remote records that no ACL of this cluster covers.
     let authorized = context.authorize(Operation::Alter, Resource::Cluster);
     authorized.map_err(|error| {
         (
@@ -71,7 +72,8 @@ pub(super) async fn restore(
     result.map_err(|error| (error_code::of_create_topic(&error), error.to_string()))
 }
 
-/// Reading the manifests also proves that the tool has written to the store that this broker sees.
+/// Reads the manifests that `request` names from the remote store, and returns a pointer to each for the metadata. Success also proves that
+/// `corelog topic restore` wrote them to the same store that this broker uses.
 async fn read_pointers(
     store: &Store,
     cluster: ClusterId,

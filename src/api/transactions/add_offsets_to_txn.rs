@@ -20,7 +20,7 @@ pub async fn handle(
 ) -> AddOffsetsToTxnResponse {
     let error = add(&context, &request).await.err();
     let code = error.map_or(0, |error| match error {
-        // The Java client takes POLICY_VIOLATION as fatal here, and could not abort its transaction.
+        // Send TRANSACTION_ABORTABLE instead: the Java client treats POLICY_VIOLATION as fatal here, and could not abort its transaction.
         ResponseError::PolicyViolation if version >= ABORTABLE_FROM => {
             ResponseError::TransactionAbortable.code()
         }
@@ -30,7 +30,7 @@ pub async fn handle(
 }
 
 async fn add(context: &ApiContext, request: &AddOffsetsToTxnRequest) -> Result<(), ResponseError> {
-    // A producer may send offsets before any consumer has looked for a group coordinator.
+    // Create `__consumer_offsets` if it is missing, because a producer may send offsets before any consumer has sent FindCoordinator.
     let offsets_topic = internal_topics::ensure(context, OFFSETS_TOPIC).await?;
     let add = TransactionRequest::Add {
         id: TransactionalId::new(&request.transactional_id),

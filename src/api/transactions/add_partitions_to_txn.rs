@@ -1,4 +1,5 @@
-//! AddPartitionsToTxn (key 24), versions 0 to 3. KIP-98. Later versions are for requests between brokers, which use the peer port here.
+//! AddPartitionsToTxn (key 24), versions 0 to 3. KIP-98. Kafka's later versions are for requests between brokers, for which Corelog uses
+//! its own protocol on the peer listener.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -63,7 +64,7 @@ fn find_partitions<'a>(
     named: &'a AddPartitionsToTxnTopic,
 ) -> impl Iterator<Item = Result<TopicPartition, ResponseError>> + use<'a> {
     let topic = match context.topic_for(Operation::Write, &named.name) {
-        // Kafka's answer. A client cannot write to these topics, and AddOffsetsToTxn adds the group's partition.
+        // Reject internal topics with the same code as Kafka. A client cannot write to them, and uses AddOffsetsToTxn for `__consumer_offsets`.
         _ if is_internal(&named.name) => Err(ResponseError::TopicAuthorizationFailed),
         found => found,
     };
@@ -78,7 +79,7 @@ fn find_partitions<'a>(
     })
 }
 
-/// `codes` has one code for each partition of `topics`.
+/// Builds the response. `codes` has one error code for each partition of `topics`, in order.
 fn respond(
     topics: Vec<AddPartitionsToTxnTopic>,
     mut codes: impl Iterator<Item = i16>,

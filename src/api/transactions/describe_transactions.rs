@@ -26,7 +26,7 @@ pub fn dispatch(
     request: DescribeTransactionsRequest,
 ) -> PendingReply {
     let names = request.transactional_ids;
-    // A repeated id is refused, because its description can be much larger than its name.
+    // Reject a repeated transactional id. A description can be much larger than its id, so repeats would let a small request cause a huge response.
     let mut seen = KeyedSet::default();
     let refusals: Vec<_> = names
         .iter()
@@ -65,7 +65,7 @@ pub fn dispatch(
     })
 }
 
-/// Deleted topics, and topics that the client may not describe, are left out.
+/// Converts one transaction to its response entry. Deleted topics, and topics that the client may not describe, are left out.
 fn describe(context: &ApiContext, described: &DescribedTransaction) -> TransactionState {
     let image = context.image();
     let by_topic = described

@@ -1,6 +1,6 @@
 //! EndTxn (key 26), versions 0 to 5. KIP-98, and KIP-890 (an epoch bump, from version 5 on).
 //!
-//! The response is sent when the outcome is replicated. The markers follow.
+//! The response is sent once the decision to commit or abort is replicated in `__transaction_state`. The transaction markers are written later.
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as WireProducerId};
 

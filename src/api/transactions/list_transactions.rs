@@ -21,11 +21,13 @@ use corelog_base::model::TimestampMs;
 use corelog_coordinator::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
 use corelog_io::executor;
 
-/// These bound the time for one match. A larger pattern gets INVALID_REGULAR_EXPRESSION.
+/// Limits on the transactional id pattern, as text and compiled. They bound the time for one match. A larger pattern gets
+/// INVALID_REGULAR_EXPRESSION.
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_PATTERN_BYTES_MAX: usize = 64 * 1024;
 
-/// A match blocks the shard for a time that grows with the pattern's size times the id's length, so longer ids get a lower limit.
+/// Matching blocks the shard for a time that grows with the pattern's size times the transactional id's length. So an id longer than
+/// `SHORT_ID_BYTES_MAX` is matched only if the compiled pattern fits in `COMPILED_PATTERN_FOR_LONG_IDS_BYTES_MAX`.
 const SHORT_ID_BYTES_MAX: usize = 1024;
 const COMPILED_PATTERN_FOR_LONG_IDS_BYTES_MAX: usize = 4 * 1024;
 
@@ -48,7 +50,8 @@ pub fn dispatch(
     })
 }
 
-/// If a coordinator fails, the response has its error code and the transactional ids of the other coordinators.
+/// Lists this broker's transactions that match the request's filters. If a coordinator fails, the response has its error code and the
+/// transactional ids of the other coordinators.
 async fn list_matching(
     context: &ApiContext,
     request: &ListTransactionsRequest,
@@ -79,7 +82,7 @@ async fn list_matching(
     Ok(response)
 }
 
-/// An empty set matches everything.
+/// The filters of a ListTransactions request. An empty `states` or `producer_ids` set matches every transaction.
 struct Filter<'a> {
     states: BTreeSet<&'a str>,
     producer_ids: BTreeSet<i64>,
@@ -120,10 +123,10 @@ impl<'a> Filter<'a> {
 }
 
 impl Pattern {
-    /// The pattern has to match the whole id.
+    /// Compiles `text` so that it must match a whole transactional id. Returns `None` if the pattern is invalid or too large.
     fn compile(text: &str) -> Option<Self> {
         let build = |text: &str, bytes_max| RegexBuilder::new(text).size_limit(bytes_max).build();
-        // A pattern such as `a)(b` is valid only inside the added group.
+        // Compile the pattern alone first: an invalid pattern such as `a)(b` would become valid once it is wrapped in `^(?:...)$` below.
         if text.len() > PATTERN_BYTES_MAX || build(text, COMPILED_PATTERN_BYTES_MAX).is_err() {
             return None;
         }

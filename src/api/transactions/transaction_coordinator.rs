@@ -1,4 +1,4 @@
-//! Routes a transactional id to its coordinator, and holds what the coordinator's APIs share.
+//! Routes requests to the coordinator of their transactional id, and holds the helpers that the transaction APIs share.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProducerId as WireProducerId;
@@ -16,14 +16,15 @@ use corelog_coordinator::transaction::{
 use corelog_metadata::{ClusterLevel, MetadataImage};
 use corelog_shard::command::{Command, TransactionItem, TransactionReply};
 
-/// The error while the cluster level is too low for transactions. Every client treats this code as fatal. With COORDINATOR_NOT_AVAILABLE,
-/// some clients would retry for a minute and others forever.
+/// The error returned while the cluster level (metadata version) is too low for transactions. The code was chosen because every client treats
+/// it as fatal. With COORDINATOR_NOT_AVAILABLE, some clients would retry for a minute and others forever.
 pub const LEVEL_TOO_LOW: (ResponseError, &str) = (
     ResponseError::TransactionalIdAuthorizationFailed,
     "transactions need cluster level 3: upgrade all nodes, and remove cluster.level.pin",
 );
 
-/// Whether the cluster level allows transactions. Below that level, an older node could lead a partition and not understand its markers.
+/// Whether the cluster level (metadata version) allows transactions. At a lower level, a node of an older release could lead a partition
+/// and not understand its transaction markers.
 pub fn are_available(image: &MetadataImage) -> bool {
     image.level().allows(ClusterLevel::Security)
 }
@@ -52,7 +53,7 @@ pub fn ask_each(
     ask_coordinators(context, items.collect())
 }
 
-/// Lists the ids of all coordinators on this broker.
+/// Lists the transactional ids of all transaction coordinators on this broker.
 pub fn list(context: &ApiContext) -> impl Future<Output = Vec<TransactionReply>> + use<> {
     let items = items_of_all(context, TRANSACTION_STATE_TOPIC, &TransactionRequest::List);
     ask_coordinators(context, items)
@@ -66,7 +67,8 @@ fn ask_coordinators(
     ask_items(context, items, absent, Command::Transactions)
 }
 
-/// Asks for the producer's next id and epoch. `request` gets an unused producer id if the coordinator needs one.
+/// Asks the coordinator for the producer's next id and epoch, by sending `request(None)`. If the coordinator needs a new producer id, this
+/// allocates one from the controller and sends `request(Some(id))`.
 pub fn ask_for_producer<R: Fn(Option<ProducerId>) -> TransactionRequest>(
     context: &ApiContext,
     request: R,
@@ -102,7 +104,7 @@ pub fn producer(id: WireProducerId, epoch: i16) -> Producer {
     }
 }
 
-/// Versions before KIP-588 do not know PRODUCER_FENCED.
+/// The wire code of `error`. PRODUCER_FENCED becomes INVALID_PRODUCER_EPOCH for request versions before KIP-588, which do not know it.
 pub fn code_for(error: ResponseError, knows_producer_fenced: bool) -> i16 {
     match error {
         ResponseError::ProducerFenced if !knows_producer_fenced => {

@@ -45,7 +45,7 @@ pub fn dispatch(
     })
 }
 
-/// Returns a response in which denied and unknown partitions have their error, and the offsets of the other partitions.
+/// Splits the request. Returns a response in which denied and unknown partitions have their error, and the other partitions' offsets to commit.
 fn split_commit(
     gate: &impl Gate,
     image: &MetadataImage,
@@ -134,7 +134,7 @@ fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16)
         is_over_limit |= result == Err(GroupError::CommitTooLarge);
         partition.error_code = match result {
             Ok(()) => 0,
-            // The Java client takes the older codes as fatal, and could not abort its transaction.
+            // Send TRANSACTION_ABORTABLE: the Java client treats the usual codes for these errors as fatal, and could not abort its transaction.
             Err(GroupError::NotInTransaction | GroupError::CommitTooLarge)
                 if version >= ABORTABLE_FROM =>
             {

@@ -1,6 +1,6 @@
 //! WriteTxnMarkers (key 27), version 1. KIP-664.
 //!
-//! Operators use it to abort a hanging transaction. Coordinators do not: their markers go over the peer port.
+//! Operators use this API to abort a hanging transaction. Corelog's transaction coordinators send their markers over the peer listener instead.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::write_txn_markers_request::{
@@ -84,7 +84,7 @@ fn marker_of(context: &ApiContext, asked: &WritableTxnMarker) -> Result<Marker, 
     })
 }
 
-/// Takes one of `codes` for each partition.
+/// Builds the response entry for one marker, consuming one error code from `codes` for each of its partitions.
 fn result_of(
     asked: WritableTxnMarker,
     codes: &mut impl Iterator<Item = i16>,

@@ -23,7 +23,7 @@ pub(super) const ACL_SETTINGS: &[Setting] = &[
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizerConfig {
     pub is_enabled: bool,
-    /// Principals in the form `User:NAME`.
+    /// `super.users`: principals in the form `User:NAME`.
     pub super_users: Vec<String>,
     /// `allow.everyone.if.no.acl.found`
     pub allows_without_acl: bool,

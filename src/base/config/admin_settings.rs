@@ -52,7 +52,8 @@ const CLIENT_TLS_CONFIGS: [&str; 11] = [
 pub struct AdminSecurityConfig {
     pub listener_name: String,
     pub tls: Option<TlsSettings>,
-    /// Health probes have no certificate, so `tls` only requests a certificate. If this is set, all routes except the probes require it.
+    /// `ssl.client.auth=required`. Health probes have no client certificate, so the TLS handshake only requests one. If this is set, every
+    /// HTTP route except the health probes then requires the certificate.
     pub needs_certificate: bool,
     pub uses_sasl: bool,
 }
@@ -67,7 +68,7 @@ impl BrokerConfig {
         self.http_security(protocol, listener_name)
     }
 
-    /// For an HTTP listener that takes its `ssl.*` and `sasl.*` configs from `listener_name`.
+    /// Builds the security settings of an HTTP listener (admin or schema registry) from the `ssl.*` and `sasl.*` configs of `listener_name`.
     pub(super) fn http_security(
         &self,
         protocol: SecurityProtocol,
@@ -107,7 +108,7 @@ impl BrokerConfig {
         (!path.is_empty()).then(|| path.into())
     }
 
-    /// The client properties with which a Kafka broker would connect to the inter-broker listener, without the login.
+    /// The client properties with which a Kafka broker would connect to the inter-broker listener: `security.protocol` and `ssl.*`, but no `sasl.*`.
     pub fn inter_broker_client_properties(&self) -> BTreeMap<String, String> {
         let name = &self.inter_broker_listener;
         let mut listeners = self.listeners.iter();

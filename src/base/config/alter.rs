@@ -15,7 +15,8 @@ use super::setting::{Scope, Setting, ValueType};
 use super::topic::check_topic_value;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 
-/// A client chooses the listener's name in an override, so only these limits bound a broker's dynamic configs.
+/// Limits on the number of `listener.name.NAME.*` overrides and on the length of NAME. A client can choose any NAME, so without these limits
+/// a broker's dynamic configs could grow without bound.
 const LISTENER_OVERRIDES_MAX: usize = 64;
 const LISTENER_NAME_BYTES_MAX: usize = 255;
 
@@ -58,7 +59,7 @@ pub enum AlterScope {
     Broker,
 }
 
-/// [`AlterScope`] with groups. That enum is released, so it cannot gain a variant.
+/// Like [`AlterScope`], plus consumer groups. `AlterScope` is part of the released Rust API, so it cannot gain a variant.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResourceKind {
@@ -86,7 +87,7 @@ pub fn alter(
     alter_resource(scope.into(), current, alterations, broker)
 }
 
-/// [`alter`] for any kind of resource.
+/// Like [`alter`], but also accepts the configs of a consumer group.
 #[doc(hidden)]
 pub fn alter_resource(
     kind: ResourceKind,
@@ -114,7 +115,7 @@ pub fn alter_resource(
             continue;
         }
         kind.check_name(name)?;
-        // A name without a definition is a static config of Kafka.
+        // A name that passed `check_name` but has no `Setting` is one of Kafka's static configs, so report it as read-only.
         let setting = kind
             .setting(name)
             .map_err(|_| ConfigError::ReadOnly(name.clone()))?;
@@ -130,7 +131,7 @@ pub fn alter_resource(
         };
         setting.check_value(&value)?;
         if kind == ResourceKind::Group {
-            // Padding would otherwise let each value take 32 KiB of metadata.
+            // Store the canonical form. Otherwise a client could pad each value, for example with spaces, to take 32 KiB of cluster metadata.
             result.set(name, &setting.canonical(&value));
         } else {
             result.set(name, &value);
@@ -173,7 +174,7 @@ fn check_listener_overrides(listener: &str, overrides: &Overrides) -> Result<(),
     Ok(())
 }
 
-/// `name` is the name of `setting`, with or without a listener's prefix.
+/// Fails if the config is a password or cannot be changed at run time. `name` is the name of `setting`, with or without a listener's prefix.
 fn check_is_alterable(name: &str, setting: &Setting) -> Result<(), ConfigError> {
     if setting.value_type == ValueType::Password {
         return Err(ConfigError::DynamicPassword(name.into()));

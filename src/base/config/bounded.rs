@@ -1,4 +1,4 @@
-//! A group config whose default and bounds are broker configs.
+//! A consumer group config whose default, minimum and maximum are set by broker configs.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::layers::Source;
 use super::overrides::Overrides;
 use super::values::Values;
 
-/// The names of its configs: of a group, of the broker, and of the broker's bounds for both.
+/// The four config names that belong to one group config: the group's own, and the broker configs for its default, minimum and maximum.
 pub(super) struct BoundedNames {
     pub of_group: &'static str,
     pub default: &'static str,
@@ -16,7 +16,7 @@ pub(super) struct BoundedNames {
     pub max: &'static str,
 }
 
-/// The broker's default and its bounds.
+/// The broker's default, minimum and maximum for one group config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Bounded {
     default: i32,
@@ -33,7 +33,8 @@ impl Bounded {
         }
         let default = values.number(names.default)?;
         let bounded = Self { default, min, max };
-        // A dynamic value is clamped instead, because the broker that accepted it may have had other bounds.
+        // Only a static or built-in default must be within the bounds. A dynamic default is clamped instead of rejected, because the broker that
+        // accepted it may have had other bounds.
         let source = values.layers.explicit(names.default).next();
         if matches!(source, None | Some((Source::Static, _))) {
             bounded.check(names, names.default, default)?;
@@ -53,7 +54,7 @@ impl Bounded {
         Err(ConfigError::invalid(name, &value.to_string(), reason))
     }
 
-    /// As in Kafka, a group's own value is clamped to this broker's bounds.
+    /// The group's `own` value, or else the broker's default. As in Kafka, the result is clamped to this broker's minimum and maximum.
     pub fn effective(self, own: Option<i32>) -> u32 {
         own.unwrap_or(self.default)
             .clamp(self.min, self.max)
@@ -69,7 +70,7 @@ pub(super) fn number_in(overrides: &Overrides, name: &str) -> Option<i32> {
     parse_int(overrides.get(name)?.trim()).ok()
 }
 
-/// `name` is the name of the config to blame.
+/// Fails unless the heartbeat interval is shorter than the session timeout. The error reports the config `name` as invalid.
 pub(super) fn check_heartbeat_fits_session(
     name: &str,
     heartbeat_interval: Duration,

@@ -60,7 +60,7 @@ pub struct BrokerConfig {
     pub cleaner_backoff_ms: u64,
     pub cleaner_dedupe_buffer_bytes: usize,
     pub cluster: ClusterConfig,
-    /// New connections per second.
+    /// `max.connection.creation.rate`, in new connections per second. `None`: no limit.
     pub connection_rate_max: Option<u32>,
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
@@ -83,17 +83,17 @@ pub struct BrokerConfig {
     pub inter_broker_listener: String,
     /// The client listeners. A broker has at least one, and a controller-only node has none.
     pub listeners: Vec<Listener>,
-    /// In the order of `listeners`.
+    /// Each client listener's own connection limits, in the order of `listeners`.
     pub listener_limits: Vec<ListenerLimits>,
-    /// Holds the metadata log. On a broker with one directory, it also holds all replicas.
+    /// The directory that holds the metadata log. On a broker with only one log directory, it also holds all replicas.
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
-    /// The journal size per shard. `None`: the size depends on the free disk space.
+    /// `log.journal.bytes`: the size of each shard's journal (its write-ahead log). `None`: the size depends on the free disk space.
     pub journal_bytes: Option<u64>,
     pub journal_bypass_bytes: u64,
     pub journal_syncfs_partition_count: usize,
     pub flush_ahead_bytes: u64,
-    /// `None`: a sixteenth of the machine's memory.
+    /// `log.tail.cache.bytes`: the size of the broker's cache. `None`: up to half of the machine's or cgroup's memory limit.
     pub log_tail_cache_bytes: Option<u64>,
     pub metadata_snapshot_interval_bytes: u64,
     pub metrics_series_max: usize,
@@ -112,7 +112,8 @@ pub struct BrokerConfig {
     /// `log.retention.clock.jump.hold.ms`
     pub clock_jump_hold_ms: u64,
     pub disk_hang_timeout_ms: u64,
-    /// The two watermarks are fractions of the log directory's file system, from 0 to 1.
+    /// This and `disk_reserve_watermark` are disk usages from 0 to 1. At `log.dirs.high.watermark` the broker rejects produce requests, and at
+    /// `log.dirs.reserve.watermark` also writes to internal topics.
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
@@ -126,18 +127,19 @@ pub struct BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// `None` if the shards choose the interval.
+    /// `log.flush.ahead.bytes` if it was set explicitly. With `None`, each shard chooses after how many written bytes it starts a background sync.
     #[doc(hidden)]
     pub fn explicit_flush_ahead_bytes(&self) -> Option<u64> {
         const NAME: &str = "log.flush.ahead.bytes";
-        // A program may also have assigned the field.
+        // Rust code may also have assigned the public field `flush_ahead_bytes` directly, which counts as setting it explicitly.
         let is_assigned =
             Values::new(&self.layers).number(NAME).ok() != Some(self.flush_ahead_bytes);
         (is_assigned || self.layers.explicit(NAME).next().is_some())
             .then_some(self.flush_ahead_bytes)
     }
 
-    /// `log.ack.buffer.bytes`, for each shard. `None`: it depends on the machine.
+    /// `log.ack.buffer.bytes`: the size of each shard's ack buffer (the mapped file from which small batches are acknowledged). `None`: the
+    /// size depends on the machine.
     #[doc(hidden)]
     pub fn ack_buffer_bytes(&self) -> Option<u64> {
         let values = Values::new(&self.layers);
@@ -185,9 +187,9 @@ impl BrokerConfig {
             ..self.layers.clone()
         };
         Ok(Self {
-            // This config is read-only, and the broker may have lowered it at startup.
+            // Keep the current `socket.request.max.bytes`: it is read-only, and the broker may have lowered it at startup to fit its memory.
             request_max_bytes: self.request_max_bytes,
-            // The start may have found the metadata log in another of the log directories.
+            // Keep the current `log_dir`: startup may have found the metadata log in a log directory other than the default one.
             log_dir: self.log_dir.clone(),
             ..Self::from_layers(layers)?
         })
@@ -246,7 +248,7 @@ impl BrokerConfig {
                 .unwrap_or_else(|| text("security.inter.broker.protocol")),
             host_name: layers.host_name,
         };
-        // The peer listener ignores dynamic configs, because a node receives them through that listener.
+        // The peer listener's TLS uses only static configs, because a node receives the dynamic configs through that very listener.
         let static_layers = Layers {
             file: layers.file.clone(),
             ..Layers::default()

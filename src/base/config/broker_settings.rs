@@ -1,4 +1,4 @@
-//! The definitions of the broker configs that have no table of their own. `broker_table` joins the tables.
+//! The definitions of the general broker configs. TLS, SASL and other areas have their own files, and `broker_table` joins all definitions.
 
 use super::check::{Check, check_idle_time, check_rate};
 use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};

@@ -42,7 +42,7 @@ const fn setting_count() -> usize {
     count
 }
 
-/// An insertion sort, because the standard library does not sort at compile time.
+/// Joins `PARTS` and sorts the configs by name. This is an insertion sort, because the standard library cannot sort at compile time.
 const fn sorted_by_name<const COUNT: usize>() -> [Setting; COUNT] {
     let mut table = [GENERAL_SETTINGS[0]; COUNT];
     let (mut filled, mut part) = (0, 0);
@@ -70,7 +70,7 @@ const fn precedes(left: &[u8], right: &[u8]) -> bool {
     }
 }
 
-/// Also finds the configs that are only stored and described.
+/// Looks up a broker config by name. Also finds the configs that Corelog stores and describes but that have no effect.
 pub fn broker_setting(name: &str) -> Option<&'static Setting> {
     let found = BROKER_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
     let honoured = found.ok().map(|index| &BROKER_SETTINGS[index]);

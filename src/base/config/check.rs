@@ -15,7 +15,7 @@ pub enum Check {
     Between(i64, i64),
     RatioUpTo1,
     OneOf(&'static [&'static str]),
-    /// Each element of a list. The list may be empty, and a repeated element counts once.
+    /// Each element of a list must be one of these values. The list may be empty, and a repeated element counts once.
     ElementsOf(&'static [&'static str]),
     /// Corelog supports only one of Kafka's values. Any other value is rejected with `reason`, rather than stored and ignored.
     Only {
@@ -110,7 +110,7 @@ pub(super) fn canonical(value_type: ValueType, check: &Check, raw: &str) -> Stri
     printed.unwrap_or_else(|_| raw.to_owned())
 }
 
-/// Java's `Double.toString`.
+/// Formats `number` as Java's `Double.toString` does.
 fn print_as_java(number: f64) -> String {
     if number == 0.0 || (1e-3..1e7).contains(&number.abs()) {
         return format!("{number:?}");

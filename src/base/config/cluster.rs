@@ -8,7 +8,7 @@ use super::listener::HostPort;
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 
-/// The peer connection limit of a node without cluster configs. It is enough for the first nodes that join.
+/// The peer connection limit of a node that has no quorum or peer listener configured. It is enough for the first few nodes to join it.
 const PEER_CONNECTIONS_OF_SINGLE_NODE: usize = 8;
 
 /// `process.roles`
@@ -46,16 +46,18 @@ pub struct ClusterConfig {
     pub advertised_peer_listener: HostPort,
     /// No config sets the peer listener's port, so the node may use any free port if the derived port is taken.
     pub is_peer_port_derived: bool,
-    /// Neither a quorum nor a peer listener is configured. The node runs without a peer listener if the port is taken.
+    /// Neither a quorum nor a peer listener is configured. Such a node runs without a peer listener if the default peer port is in use.
     pub is_single: bool,
-    /// The voters that form the cluster, and the addresses at which a node looks for it. After that, the metadata image defines the voters.
+    /// The initial voters of a new cluster, with the addresses at which a node looks for the cluster. Once the cluster has formed, the metadata
+    /// log defines the voters.
     pub voters: BTreeMap<NodeId, HostPort>,
     /// `controller.quorum.bootstrap.servers` without the addresses that are known to be this node's. Empty if there are several `voters`.
     pub bootstrap_servers: Vec<HostPort>,
     pub session_timeout_ms: u64,
     pub election_timeout_ms: u64,
     pub level_pin: Option<u16>,
-    /// Always true, except that the simulation clears it for a node that plays release e9d3564.
+    /// Whether the node announces which cluster levels (metadata versions) it supports. Always true, except where the simulation tests imitate
+    /// a node of the old release e9d3564.
     pub announces_levels: bool,
 }
 
@@ -115,7 +117,7 @@ impl ClusterConfig {
     }
 }
 
-/// `host:port,host:port`. Kafka's clients and its quorum also accept a listener name before each address.
+/// Parses `host:port,host:port`. As in Kafka's clients and its quorum, each address may have a listener name before it (`NAME://host:port`).
 pub(super) fn parse_bootstrap_servers(raw: &str) -> Result<Vec<HostPort>, String> {
     let mut servers = Vec::new();
     for element in parse_list(raw) {
@@ -135,7 +137,8 @@ pub(super) fn parse_bootstrap_servers(raw: &str) -> Result<Vec<HostPort>, String
     Ok(servers)
 }
 
-/// A connection to a wildcard address reaches this machine, and single-node files rely on that.
+/// Parses one controller address. A wildcard host such as 0.0.0.0 becomes `localhost`: connecting to a wildcard address reaches the local
+/// machine, and single-node properties files rely on that.
 fn parse_controller_address(raw: &str) -> Result<HostPort, String> {
     let address = HostPort::parse(raw.split_once("://").map_or(raw, |(_, rest)| rest))?;
     if address.port == 0 {
@@ -150,7 +153,7 @@ fn parse_controller_address(raw: &str) -> Result<HostPort, String> {
     })
 }
 
-/// `1@host:port,2@host:port`
+/// Parses `controller.quorum.voters`: `1@host:port,2@host:port`.
 pub(super) fn parse_voters(raw: &str) -> Result<BTreeMap<NodeId, HostPort>, String> {
     let mut voters = BTreeMap::new();
     for element in parse_list(raw) {

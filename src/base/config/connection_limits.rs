@@ -17,7 +17,7 @@ const PER_IP_OVERRIDES: &str = "max.connections.per.ip.overrides";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenerLimits {
     pub connections_max: Option<u32>,
-    /// New connections per second.
+    /// The listener's `max.connection.creation.rate`, in new connections per second.
     pub rate_max: Option<u32>,
 }
 
@@ -34,12 +34,12 @@ pub(super) fn broker_rate_max(values: &Values<'_>) -> Option<u32> {
     limit(values.text(CREATION_RATE))
 }
 
-/// `i32::MAX` means no limit. The config's definition has already validated the text.
+/// Parses a connection limit. Returns `None`, for no limit, if it is unset or `i32::MAX`. The text was already validated when it was set.
 fn limit(text: Option<String>) -> Option<u32> {
     text?.parse().ok().filter(|limit| *limit < i32::MAX as u32)
 }
 
-/// `host:count,host:count`. The count follows the last colon, so an IPv6 address needs no brackets.
+/// Parses `max.connections.per.ip.overrides`: `host:count,host:count`. The count follows the last colon, so an IPv6 address needs no brackets.
 pub(super) fn parse_overrides(raw: &str) -> Result<Vec<(String, u32)>, String> {
     let entry = |element: &str| {
         let (host, count) = element.rsplit_once(':')?;
@@ -52,7 +52,7 @@ pub(super) fn parse_overrides(raw: &str) -> Result<Vec<(String, u32)>, String> {
         .collect()
 }
 
-/// Refuses a limit that would lock out every client, as Kafka does.
+/// Rejects `max.connections.per.ip=0` without any override, as Kafka does, because no client could connect.
 pub(super) fn check_some_client_is_admitted(
     per_ip_max: u32,
     overrides: &[(String, u32)],
@@ -65,7 +65,7 @@ pub(super) fn check_some_client_is_admitted(
 }
 
 impl BrokerConfig {
-    /// Fails if a broker with these dynamic configs and this broker's file would refuse every client.
+    /// Fails if `max.connections.per.ip` would lock out every client, given these dynamic configs on top of this broker's static configs.
     #[doc(hidden)]
     pub fn check_admits_some_client(
         &self,
@@ -85,7 +85,8 @@ impl BrokerConfig {
     }
 }
 
-/// Checks a change of the dynamic configs from `before` to `after`. `layers` are this broker's, before the change.
+/// Checks a change of the dynamic `max.connections.per.ip` and its overrides from `before` to `after`: changed overrides must name IP
+/// addresses, and some client must still be able to connect. `layers` holds this broker's configs from before the change.
 pub(super) fn check_per_ip_change(
     before: &Overrides,
     after: &Overrides,

@@ -18,7 +18,7 @@ pub enum Cores {
 }
 
 impl Cores {
-    /// `auto`, or numbers and ranges: `0-3,6`.
+    /// Parses `auto`, or a list of core numbers and ranges such as `0-3,6`.
     pub fn parse(raw: &str) -> Result<Self, String> {
         if raw == "auto" {
             return Ok(Self::Auto);

@@ -92,8 +92,8 @@ impl BrokerConfig {
         TOPIC_SETTINGS.iter().map(describe).collect()
     }
 
-    /// Every config of a group that has set these configs. The group's own values have [`Source::Topic`], because that released enum cannot
-    /// gain a variant.
+    /// Describes every config of a consumer group with these overrides. The group's own values are marked [`Source::Topic`], because `Source`
+    /// is part of the released Rust API and cannot gain a variant for groups.
     #[doc(hidden)]
     pub fn describe_group(&self, overrides: Option<&Overrides>) -> Vec<DescribedSetting> {
         let describe = |setting: &'static Setting| {

@@ -1,12 +1,12 @@
 //! The configs that limit background disk work.
 
-/// Bytes per second, for all shards together. A `busy` rate applies while clients are served.
+/// Rate limits on background disk work, in bytes per second for all shards together. A `_busy` rate applies only while clients are active.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct DiskRates {
     pub catch_up_busy: f64,
     pub compaction_max: f64,
     pub compaction_busy: f64,
-    /// 0: logs are not scrubbed.
+    /// The read rate for scrubbing, the background scan of the logs for damage. 0 turns scrubbing off.
     pub scrubbing: f64,
     pub deletion: f64,
     pub leader_throttle: f64,

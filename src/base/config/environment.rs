@@ -1,14 +1,14 @@
-//! Reads `KAFKA_*` environment variables as configs, using the naming rules of the Apache, Confluent and Bitnami images.
+//! Reads `KAFKA_*` environment variables as configs, using the naming rules of the Apache, Confluent and Bitnami container images.
 
 use super::sasl_settings::JAAS_FILE;
 use crate::model::Secret;
 
-/// Variables that those images use for the JVM, for logging and for their own scripts, without `KAFKA_`.
+/// `KAFKA_*` variables that are not configs, listed without the prefix. Kafka's container images use them for the JVM, logging and scripts.
 const NOT_CONFIGS: &str = "BASE_DIR CONF_DIR CONF_FILE DAEMON_GROUP DAEMON_USER DATA_DIR DEBUG ENABLE_KRAFT HOME INITSCRIPTS_DIR \
     LOGS_DIR MOUNTED_CONF_DIR VERSION VOLUME_DIR";
 const NOT_CONFIG_PREFIXES: [&str; 3] = ["JMX_", "LOG4J", "TOOLS_LOG4J"];
 
-/// A variable that stands for a config.
+/// An environment variable that sets a config, with that config's name and value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigVariable {
     pub variable: String,
@@ -16,7 +16,7 @@ pub struct ConfigVariable {
     pub(super) value: Secret,
 }
 
-/// The variables that stand for configs, in the order in which they apply: Bitnami's `KAFKA_CFG_*` override the others.
+/// Selects the environment variables that set configs, in the order in which they apply: Bitnami's `KAFKA_CFG_*` override the others.
 pub fn config_variables(
     environment: impl Iterator<Item = (String, String)>,
 ) -> Vec<ConfigVariable> {
@@ -59,7 +59,7 @@ fn jaas_file(java_options: &str) -> Option<&str> {
     Some(path.strip_prefix("file:").unwrap_or(path))
 }
 
-/// One underscore is a dot, two are an underscore, and three are a dash.
+/// Converts a `KAFKA_*` variable name to a config name. One underscore becomes a dot, two become an underscore, and three a dash.
 fn config_name(variable: &str) -> Option<String> {
     let rest = variable.strip_prefix("KAFKA_")?;
     if rest == "OPTS"
@@ -75,7 +75,8 @@ fn config_name(variable: &str) -> Option<String> {
     Some(dotted.replace("...", "-").replace("..", "_").to_lowercase())
 }
 
-/// Kubernetes and Docker links set variables such as `KAFKA_PORT=tcp://10.0.0.1:9092` for every service whose name starts with kafka.
+/// Whether the variable describes a linked service rather than a config. Kubernetes and Docker links set variables such as
+/// `KAFKA_PORT=tcp://10.0.0.1:9092` for every service whose name starts with kafka.
 fn is_service_link(variable: &str, value: &str) -> bool {
     value.starts_with("tcp://")
         || variable.contains("_SERVICE_HOST")

@@ -115,7 +115,8 @@ fn shown(text: &str) -> String {
     }
 }
 
-/// A line of an inline private key is read as a name if the previous line lacks its backslash.
+/// Whether an unknown config name looks like a line of PEM text, which errors must not quote. A line of an inline private key is parsed as
+/// a config name if the previous line lacks its trailing backslash.
 fn is_line_of_pem(name: &str) -> bool {
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
     name.len() >= 20

@@ -147,7 +147,7 @@ impl Assignor {
     }
 }
 
-/// Kafka also accepts the class names of its own assignors.
+/// Parses `group.consumer.assignors`. As in Kafka, an assignor may be given by its short name or by its Java class name.
 fn parse_assignors(raw: &str) -> Result<Vec<Assignor>, String> {
     let parse = |name| match name {
         "uniform" | "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => {
@@ -177,7 +177,8 @@ fn check_protocols(raw: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// In which directions a group with members may change its protocol. An empty group always may.
+/// `group.consumer.migration.policy`: in which directions a group with members may switch between the classic and the consumer (KIP-848)
+/// protocol. An empty group may always switch.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPolicy {
@@ -207,7 +208,7 @@ impl MigrationPolicy {
     }
 }
 
-/// The durations in force for one consumer group.
+/// The effective intervals and session timeout of one consumer group.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupTiming {
@@ -228,7 +229,7 @@ impl GroupTiming {
 pub struct ConsumerGroupConfig {
     /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.
     pub is_enabled: bool,
-    /// Never empty. The first is the default.
+    /// `group.consumer.assignors`. Never empty. The first assignor is the default.
     pub assignors: Vec<Assignor>,
     pub max_size: usize,
     pub migration_policy: MigrationPolicy,
@@ -261,7 +262,8 @@ impl ConsumerGroupConfig {
         Ok(config)
     }
 
-    /// The durations of a group with these configs of its own. As in Kafka, a value outside this broker's bounds is clamped.
+    /// The effective intervals and session timeout of a group with the overrides `group`. As in Kafka, a value outside this broker's minimum
+    /// and maximum is clamped.
     pub fn timing(&self, group: Option<&Overrides>) -> GroupTiming {
         let own = |names: BoundedNames| number_in(group?, names.of_group);
         GroupTiming {
@@ -286,7 +288,7 @@ impl ConsumerGroupConfig {
             .check_heartbeat_fits_session(HEARTBEAT_INTERVAL.of_group)
     }
 
-    /// Checks a change of the dynamic broker configs against the bounds.
+    /// Checks that a changed dynamic `group.consumer.assignment.interval.ms` is within this broker's minimum and maximum for it.
     pub(super) fn check_broker_change(
         &self,
         before: &Overrides,

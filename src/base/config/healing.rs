@@ -18,7 +18,7 @@ pub struct HealingConfig {
     pub delay: Duration,
     pub down_brokers_max: usize,
     pub moves_max: usize,
-    /// A fraction from 0 to 1. Never above `log.dirs.high.watermark`.
+    /// `self.healing.disk.usage.max`: the disk usage, from 0 to 1, up to which self-healing fills a disk. Never above `log.dirs.high.watermark`.
     pub disk_usage_max: f64,
 }
 
@@ -28,8 +28,8 @@ pub fn is_cordoned(overrides: &Overrides) -> bool {
     parse_list(dirs).next().is_some()
 }
 
-/// Whether this value of `cordoned.log.dirs` names `log_dir`, which is absolute. Every node comes to the same result, so a relative
-/// entry names nothing.
+/// Whether this value of `cordoned.log.dirs` names `log_dir`, which must be absolute. A relative entry never matches, because every node
+/// must reach the same result whatever its working directory is.
 pub fn cordons(value: &str, log_dir: &Path) -> bool {
     let names = |entry: &Path| entry.is_absolute() && absolute_path(entry) == log_dir;
     parse_list(value).any(|entry| entry == "*" || names(Path::new(entry)))
@@ -67,7 +67,7 @@ pub fn check_cordoned_among(
     Err(ConfigError::invalid(CORDONED_LOG_DIRS, value, reason))
 }
 
-/// Rejects a cordon in the defaults of all brokers.
+/// Rejects `cordoned.log.dirs` as a dynamic cluster-wide default. It may be set only for a single broker.
 pub fn check_not_cordoned(overrides: &Overrides) -> Result<(), ConfigError> {
     if !is_cordoned(overrides) {
         return Ok(());

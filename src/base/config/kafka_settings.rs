@@ -1,13 +1,13 @@
 //! Lists the broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS` or `NO_EFFECT_SETTINGS`, and what Corelog does with each.
 //!
-//! A config is accepted and ignored only if no client or operator can rely on the difference. A config that limits, secures, places or
-//! extends something is rejected unless its value requests nothing. Names are listed one by one, so that a misspelt name is rejected too.
+//! A config is accepted and ignored only if no client or operator could rely on its effect. A config that sets a limit, adds security, places
+//! data or loads a plug-in is rejected, unless its value asks for none of that. Names are listed one by one, so that a misspelt name is rejected too.
 //! `controller.quorum.auto.join.enable` depends on other configs, so `load` checks it.
 
 /// How Corelog treats a config that is not in `BROKER_SETTINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
-    /// Accepted with any value, and named in a warning.
+    /// Accepted with any value but ignored. A warning at startup names the config.
     NoEffect,
     /// Accepted only if empty or one of these values, ignoring case. The text is the reason for rejecting any other value.
     Only(&'static [&'static str], &'static str),
@@ -73,7 +73,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          producer.purgatory.purge.interval.requests queued.max.requests socket.listen.backlog.size socket.receive.buffer.bytes
          socket.send.buffer.bytes group.consumer.assignor.offload.enable",
     ),
-    // Tuning of Kafka's protocols between nodes. The peer protocol has timers and sizes of its own.
+    // Tuning of Kafka's protocols between nodes. Corelog's own peer protocol has its own timers and sizes.
     (
         NoEffect,
         "broker.heartbeat.interval.ms controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms
@@ -186,7 +186,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     ),
 ];
 
-/// Kafka's defaults for configs whose default differs in Corelog. A file that spells one out is accepted, without effect.
+/// Kafka's default values for configs whose default differs in Corelog. A properties file may state such a value, and it then has no effect.
 const KAFKA_DEFAULTS: [(&str, &str); 2] = [
     (
         "group.coordinator.rebalance.protocols",
@@ -216,7 +216,7 @@ fn of_one_listener(name: &str) -> Option<Meaning> {
     kafka_setting(name).or_else(|| kafka_setting(name.split_once('.')?.1))
 }
 
-/// Compares lists regardless of the order and case of their elements.
+/// Whether `value` is Kafka's default for `name` in `KAFKA_DEFAULTS`. The order and case of list elements do not matter.
 pub(super) fn is_kafka_default(name: &str, value: &str) -> bool {
     let value = value.to_ascii_lowercase();
     let mut elements: Vec<&str> = value.split(',').map(str::trim).collect();

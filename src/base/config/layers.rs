@@ -96,7 +96,7 @@ impl Layers {
             .filter_map(move |(source, overrides)| Some((source, overrides.get(name)?)))
     }
 
-    /// The candidates of `name`, which is `setting` with a listener's prefix.
+    /// All values of the listener override `name`, in order of precedence: those set under `name` itself, then those of the unprefixed `setting`.
     pub fn override_candidates(&self, name: &str, setting: &Setting) -> Vec<Candidate> {
         let own = self.explicit(name).map(|(source, value)| Candidate {
             name: name.to_owned().into(),
@@ -107,7 +107,7 @@ impl Layers {
         own.chain(self.candidates(setting)).collect()
     }
 
-    /// The same for a config that a topic or a group leaves unset.
+    /// All values that a topic or a group inherits from broker configs if it does not set `setting` itself, the effective one first.
     pub fn topic_candidates(&self, setting: &Setting) -> Vec<Candidate> {
         self.collect(&[setting.synonyms])
     }

@@ -17,7 +17,7 @@ pub struct HostPort {
 }
 
 impl HostPort {
-    /// `host:port`, or `[address]:port` for IPv6. The host may be empty: every interface.
+    /// Parses `host:port`, or `[address]:port` for IPv6. An empty host means every interface.
     pub fn parse(raw: &str) -> Result<Self, String> {
         let (host, port) = raw
             .rsplit_once(':')
@@ -91,7 +91,7 @@ pub struct Listener {
     pub advertised: HostPort,
 }
 
-/// The listener with this name; else the one named PLAINTEXT, as in Kafka; else the first one.
+/// Picks the inter-broker listener: the one called `name`; else the one named PLAINTEXT, as in Kafka; else the first one.
 pub(super) fn inter_broker_listener<'a>(
     listeners: &'a [Listener],
     name: &str,
@@ -157,7 +157,7 @@ impl ListenerConfigs {
         let listener = |(name, bind): Endpoint| {
             let own = find(&stated, &name);
             let mut advertised = own.unwrap_or(&bind).clone();
-            // Kafka lets `advertised.listeners` leave out a listener on 0.0.0.0.
+            // As in Kafka, `advertised.listeners` may omit a listener that is bound to 0.0.0.0. That listener advertises the machine's host name.
             let is_left_out = own.is_none() && !stated.is_empty() && bind.is_wildcard();
             if advertised.host.is_empty() || is_left_out {
                 advertised.host = self.host_name.0();
@@ -191,7 +191,7 @@ impl ListenerConfigs {
         bound.into_iter().map(listener).collect()
     }
 
-    /// If the controller listener appears only in `advertised.listeners`, it is bound to its advertised address.
+    /// Returns the controller listener, if any. If it appears only in `advertised.listeners`, it is bound to its advertised address.
     pub fn for_controller(&self) -> Result<Option<ControllerListener>, ConfigError> {
         let (bound, stated) = (self.bound()?, self.stated()?);
         Ok(parse_list(&self.controller_names).find_map(|name| {

@@ -5,7 +5,7 @@ use super::setting::{Scope, Setting, ValueType};
 
 const PREFIX: &str = "listener.name.";
 
-/// Overrides are stored in lower case, which is the only form that Kafka reads.
+/// Builds the prefixed name `listener.name.LISTENER.[MECHANISM.]NAME`. It is in lower case, which is the only form that Kafka reads.
 pub(super) fn name_of(listener: &str, mechanism: Option<&str>, name: &str) -> String {
     let mut name = match mechanism {
         Some(mechanism) => format!("{PREFIX}{listener}.{mechanism}.{name}"),
@@ -15,7 +15,7 @@ pub(super) fn name_of(listener: &str, mechanism: Option<&str>, name: &str) -> St
     name
 }
 
-/// The listener and the config that `name` overrides, if that config allows its prefix.
+/// Splits a `listener.name.*` config name into the listener and the config that it overrides. `None` if that config allows no such prefix.
 pub fn listener_override(name: &str) -> Option<(&str, &'static Setting)> {
     let (listener, rest) = name.strip_prefix(PREFIX)?.split_once('.')?;
     let setting = match broker_setting(rest) {
@@ -34,7 +34,7 @@ pub(super) fn stored_name(name: &str, setting: &Setting) -> String {
     }
 }
 
-/// Whether the value must be hidden. For a config that Corelog does not define, the name decides.
+/// Whether the config's value must be hidden. A config that Corelog does not define is secret if its name suggests so, as "password" does.
 pub(super) fn is_secret(name: &str) -> bool {
     match broker_setting(name).or_else(|| Some(listener_override(name)?.1)) {
         Some(setting) => setting.value_type == ValueType::Password,

@@ -94,7 +94,7 @@ struct Entry {
 }
 
 impl Loaded {
-    /// A topic config name sets the broker-wide default: `flush.messages` stands for `log.flush.interval.messages`.
+    /// Loads and validates the configs. A topic config name sets the broker-wide default: `flush.messages` means `log.flush.interval.messages`.
     pub fn from_sources(sources: &Sources<'_>) -> Result<Self, LoadError> {
         let entries = read(sources);
         let mut given = Given::default();
@@ -195,16 +195,16 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
 struct Given {
     settings: Overrides,
     places: BTreeMap<String, Place>,
-    /// Removed configs of Kafka, each with the config that replaces it.
+    /// The given configs that Kafka has removed, each with the name of the config that replaces it.
     replaced: Vec<(Entry, &'static str)>,
-    /// The key store variables of the container images, each with the config that is derived from it.
+    /// Variables of Kafka's container images, such as `KAFKA_SSL_KEYSTORE_FILENAME`, each with the `ssl.*` config that is derived from it.
     image_stores: Vec<(Entry, &'static str)>,
     metadata_log_dir: Option<Entry>,
     /// `controller.quorum.auto.join.enable`, unless it is false.
     auto_join: Option<Entry>,
     /// A config that tells a tiered storage plug-in to encrypt the objects.
     plug_in_encryption: Option<Entry>,
-    /// These variables share one warning, because an image may set dozens and the log's rate limit would hide most separate lines.
+    /// Ignored environment variables. They share one warning, because a container image may set dozens, and the log's rate limit would hide most.
     ignored_variables: Vec<String>,
     without_effect: Vec<String>,
     warnings: Vec<String>,
@@ -275,7 +275,7 @@ impl Given {
         self.places.insert(stored_name, entry.place);
     }
 
-    /// Any value is accepted. A valid value of a dynamic config is kept for DescribeConfigs.
+    /// Accepts a config that has no effect in Corelog, whatever its value. A valid value of a dynamic config is kept for DescribeConfigs.
     fn take_without_effect(&mut self, setting: &Setting, Entry { name, value, .. }: Entry) {
         if !setting.is_read_only() && setting.check_value(&value).is_ok() {
             self.settings.set(&stored_name(&name, setting), &value);
@@ -320,7 +320,7 @@ impl Given {
         }
     }
 
-    /// The environment also holds variables of other programs, so only a misspelt config is refused there.
+    /// Rejects an unknown config name. An environment variable may belong to another program, so it is rejected only if it looks misspelt.
     fn take_unknown(&mut self, Entry { place, name, .. }: Entry) {
         match &place {
             Place::Variable(variable)
@@ -385,7 +385,7 @@ impl Given {
         }
     }
 
-    /// Given only `KAFKA_ADVERTISED_LISTENERS`, a container listens on those ports on every interface.
+    /// If `KAFKA_ADVERTISED_LISTENERS` is set but `listeners` is not, binds the advertised ports on every interface, as Kafka's images do.
     fn derive_listeners_as_images_do(&mut self) {
         if self.settings.get("listeners").is_none()
             && let Some(place @ Place::Variable(_)) =
@@ -417,12 +417,13 @@ impl Given {
         }
     }
 
-    /// A controller stores only the metadata log, so it may name its directory either way. `--data` with one directory overrides both.
+    /// Applies `metadata.log.dir`. A controller-only node stores nothing else, so for it that config replaces `log.dirs`. `--data` with a single
+    /// directory overrides both configs.
     fn place_metadata_log(&mut self, has_data_flag: bool) {
         let Some(entry) = self.metadata_log_dir.take() else {
             return;
         };
-        // A controller with `peer.listener` may have run on an earlier release, which kept its metadata in `log.dirs`.
+        // Exclude a controller with `peer.listener`: it may have run on an earlier Corelog release, which kept its metadata in `log.dirs`.
         let is_kafkas_controller = self.settings.get("process.roles") == Some("controller")
             && self.settings.get("peer.listener").is_none();
         let data = self.settings.get("log.dirs");
@@ -438,7 +439,8 @@ impl Given {
         }
     }
 
-    /// Controllers that list each other are voters from the start. A controller that lists only a seed node would stay an observer.
+    /// Warns that `controller.quorum.auto.join.enable` has no effect: controllers that list each other as bootstrap servers are voters anyway.
+    /// Rejects the config if this controller lists only one other node, because it would stay an observer.
     fn check_auto_join(&mut self, cluster: &ClusterConfig) {
         let Some(entry) = self.auto_join.take().filter(|_| cluster.roles.may_vote()) else {
             return;
@@ -456,7 +458,7 @@ impl Given {
         }
     }
 
-    /// A misspelt listener name would otherwise turn off a check such as `ssl.client.auth` without a trace.
+    /// Warns of `listener.name.*` overrides for unknown listeners. A misspelt name would silently turn off a check such as `ssl.client.auth`.
     fn warn_of_stray_overrides(&mut self, config: &BrokerConfig) {
         let values = Values::new(config.layers());
         let lists = [

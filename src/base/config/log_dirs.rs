@@ -10,7 +10,7 @@ use super::values::Values;
 
 pub(super) const METADATA_LOG_DIR: &str = "metadata.log.dir";
 
-/// Each directory costs every shard a writer and two open files.
+/// The most entries in `log.dirs`. Each log directory costs every shard a log writer and two open files.
 const LOG_DIRS_MAX: usize = 128;
 
 impl BrokerConfig {
@@ -20,19 +20,19 @@ impl BrokerConfig {
         let values = Values::new(self.layers());
         let listed = listed(&values);
         if listed.len() == 1 && configured_home(&values).is_none_or(|home| home == listed[0]) {
-            // A program may have assigned the field.
+            // Use the public field `log_dir` rather than the config text, because Rust code may have assigned that field directly.
             return vec![self.log_dir.clone()];
         }
         listed
     }
 
-    /// `metadata.log.dir`, or the log directory that contains it.
+    /// `metadata.log.dir`, if it is set. If that path lies inside one of the log directories, returns that log directory instead.
     #[doc(hidden)]
     pub fn metadata_log_dir(&self) -> Option<PathBuf> {
         configured_home(&Values::new(self.layers()))
     }
 
-    /// Whether the log directories and the directory of the metadata log are more than one.
+    /// Whether the node uses more than one directory, counting its log directories and the directory of the metadata log.
     #[doc(hidden)]
     pub fn has_several_directories(&self) -> bool {
         self.log_dirs() != std::slice::from_ref(&self.log_dir)
@@ -45,7 +45,7 @@ impl BrokerConfig {
         is_listed(&cordoned.unwrap_or_default(), log_dir)
     }
 
-    /// Like `is_log_dir_cordoned`, without the dynamic config.
+    /// Like `is_log_dir_cordoned`, but considers only the static value of `cordoned.log.dirs` and ignores a dynamic one.
     #[doc(hidden)]
     pub fn is_log_dir_cordoned_in_file(&self, log_dir: &Path) -> bool {
         let cordoned = self.layers().file.get(CORDONED_LOG_DIRS);
@@ -80,7 +80,7 @@ pub fn absolute_path(path: &Path) -> PathBuf {
     normal
 }
 
-/// Says which two of `dirs` are the same directory, or lie inside each other, once `resolve` has been applied to them.
+/// Returns an error message if two of `dirs` are the same directory or one contains the other. `resolve` is applied to each path first.
 pub fn find_overlap(dirs: &[PathBuf], resolve: impl Fn(&Path) -> PathBuf) -> Option<String> {
     let resolved: Vec<_> = dirs.iter().map(|dir| resolve(dir)).collect();
     for (inner, inner_path) in resolved.iter().enumerate() {
@@ -129,7 +129,8 @@ fn listed(values: &Values<'_>) -> Vec<PathBuf> {
     dirs
 }
 
-/// Releases up to 0.2.0 accepted a `metadata.log.dir` inside the log directory, and kept the metadata in the log directory itself.
+/// `metadata.log.dir`, or the log directory that contains that path. The latter is for compatibility: releases up to 0.2.0 accepted a
+/// `metadata.log.dir` inside the log directory, and kept the metadata in the log directory itself.
 fn configured_home(values: &Values<'_>) -> Option<PathBuf> {
     let home = values.text(METADATA_LOG_DIR);
     let home = PathBuf::from(home.filter(|home| !home.is_empty())?);

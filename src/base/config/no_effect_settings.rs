@@ -5,10 +5,10 @@
 
 use super::setting::Setting;
 
-/// The `metadata.version` that Corelog reports, from which consoles derive a Kafka version. Every tool for Kafka 4 knows this level, and
-/// `transaction.version` 2 requires 4.0. A later level is unknown to older tools, and suggests newer APIs.
+/// The feature level of Kafka's `metadata.version` that Corelog reports, from which web consoles derive a Kafka version. Every tool for
+/// Kafka 4 knows this level, and `transaction.version` 2 requires 4.0. A later level is unknown to older tools, and suggests newer APIs.
 pub const KAFKA_METADATA_LEVEL: i16 = 25;
-/// Kafka's name for that level.
+/// Kafka's name for `KAFKA_METADATA_LEVEL`.
 const KAFKA_METADATA_VERSION: &str = "4.0-IV3";
 
 pub(super) const NO_EFFECT_SETTINGS: &[Setting] = &[

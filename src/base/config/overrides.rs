@@ -9,8 +9,8 @@ use crate::model::Secret;
 
 /// Explicitly set configs by name, with their values as written. An absent config takes its value from a lower-precedence source.
 ///
-/// Clones share their text until one of them changes, so copying a topic or comparing it with its copy does not depend on the size of its
-/// configs. A list of throttled replicas has up to 32 KiB.
+/// Clones share one map until one of them changes. So cloning a topic, or comparing it with its clone, takes the same time however large its
+/// configs are. That matters because a list of throttled replicas can have up to 32 KiB.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Overrides(Arc<BTreeMap<String, String>>);
 

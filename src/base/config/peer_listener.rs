@@ -1,4 +1,4 @@
-//! Decides where the peer listener is bound and advertised.
+//! Decides where the peer listener (the port for Raft and replication between nodes) is bound and advertised.
 //!
 //! Kafka's config files have no `peer.listener`, so it is derived from the listeners that they do have.
 
@@ -98,7 +98,8 @@ impl PeerConfigs<'_> {
         others.cloned().collect()
     }
 
-    /// Earlier releases bound the default peer port regardless of the controller listener. A node whose voter entry names that port keeps it.
+    /// Whether this node's entry in `controller.quorum.voters` is a loopback address with the default peer port, not the controller listener's
+    /// port. Such a node keeps the default port, which earlier releases bound regardless of the controller listener.
     fn is_voter_at_default(&self, controller: &ControllerListener) -> bool {
         let port = self.default_bind.port;
         let own_entry = self.voters.get(&self.node);
@@ -108,7 +109,8 @@ impl PeerConfigs<'_> {
 
     fn of_controller(&self, controller: &ControllerListener) -> PeerListener {
         let ControllerListener { bind, advertised } = controller;
-        // A voter entry with a different port implies port mapping, which is impossible for a loopback address.
+        // Advertise this node's entry in `controller.quorum.voters` if it has the bound port. An entry with another port implies port mapping, so
+        // it is used only if the listener has no advertised address and the entry is not a loopback address, where no mapping is possible.
         let own_entry = self.voters.get(&self.node).filter(|entry| {
             entry.port == bind.port || advertised.is_none() && !entry.is_loopback()
         });
@@ -119,7 +121,8 @@ impl PeerConfigs<'_> {
         PeerListener::new(bind.clone(), advertised)
     }
 
-    /// In Kafka's broker-only config files, other nodes connect only to the inter-broker listener, which clients use too.
+    /// Derives a broker-only node's peer listener from its inter-broker listener, with the port shifted by `PEER_PORT_OFFSET`. In Kafka's
+    /// broker-only config files, that listener is the only one that other nodes connect to, and clients use it too.
     fn of_broker(&self) -> PeerListener {
         let inter_broker = inter_broker_listener(
             self.client_listeners,
@@ -150,7 +153,8 @@ impl PeerConfigs<'_> {
         }
     }
 
-    /// Returns `stated`. If the controllers could not connect to its host, returns its port on a better host.
+    /// The address to advertise: `stated`, unless the controllers could not connect to its host (a wildcard, or loopback with remote
+    /// controllers). The host is then replaced with the bound host, `localhost` or the machine's host name.
     fn reachable(&self, stated: &HostPort, bind: &HostPort) -> HostPort {
         let is_quorum_remote = self.controllers().any(|address| !address.is_loopback());
         let is_unreachable = stated.is_wildcard() || stated.is_loopback() && is_quorum_remote;
@@ -178,7 +182,7 @@ impl PeerConfigs<'_> {
 mod tests {
     use crate::config::{BrokerConfig, ClusterConfig, HostName};
 
-    /// `configs` are separated by spaces.
+    /// Builds a `ClusterConfig` from `name=value` pairs that are separated by spaces.
     fn cluster(configs: &str) -> ClusterConfig {
         let configs = format!("controller.listener.names=CONTROLLER {configs}")
             .replace("voters=", "controller.quorum.voters=")

@@ -10,12 +10,12 @@ use crate::model::{ClientAuth, SecurityProtocol, TlsSettings};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTlsConfig {
     pub settings: TlsSettings,
-    /// True only while `peer.tls.migration` is set.
+    /// Whether the peer listener also accepts plaintext connections. True only while `peer.tls.migration` is set.
     pub accepts_plaintext: bool,
     pub connects_in_plaintext: bool,
     /// `peer.principals`, without `User:`.
     pub principals: Vec<String>,
-    /// `super.users`, without `User:`. Empty if there are `principals`.
+    /// `super.users`, without `User:`. They are accepted as nodes only if `principals` is empty, so this list is empty otherwise.
     pub super_users: Vec<String>,
 }
 
@@ -26,7 +26,7 @@ struct Route {
     protocol: SecurityProtocol,
 }
 
-/// Returns `None` if nodes use plaintext.
+/// The TLS configs for connections between nodes. Returns `None` if nodes use plaintext.
 pub(super) fn peer_tls(
     values: &Values<'_>,
     listeners: &ListenerConfigs,
@@ -90,7 +90,7 @@ pub(super) fn peer_tls(
 }
 
 /// A warning for a node that uses TLS between nodes but has a plaintext controller listener. Kafka's controller-only config files have no
-/// inter-broker listener, so those controllers would not choose TLS.
+/// inter-broker listener, so those controllers would use plaintext while this node expects TLS.
 pub(super) fn plaintext_controller_warning(values: &Values<'_>) -> Option<String> {
     let listeners = ListenerConfigs {
         protocol_map: values
@@ -113,7 +113,7 @@ pub(super) fn plaintext_controller_warning(values: &Values<'_>) -> Option<String
     })
 }
 
-/// The controller listener comes first.
+/// The listeners that Kafka would use between nodes, with their security protocols: first the controller's, then the inter-broker listener.
 fn routes(values: &Values<'_>, listeners: &ListenerConfigs) -> Result<Vec<Route>, ConfigError> {
     let mut routes = Vec::new();
     for config in ["controller.listener.names", "inter.broker.listener.name"] {

@@ -91,7 +91,8 @@ fn ends_in_continuation(line: &str) -> bool {
     backslashes % 2 == 1
 }
 
-/// The name ends at the first unescaped `=`, `:` or white space. The separator is white space with at most one `=` or `:` in it.
+/// Splits a line into name and value. The name ends at the first unescaped `=`, `:` or white space. The separator is white space with at
+/// most one `=` or `:` in it.
 fn split_entry(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let end = line
@@ -110,7 +111,7 @@ fn split_entry(line: &str) -> (&str, &str) {
     )
 }
 
-/// `\uHHHH` is a UTF-16 code unit, so two of them may make one character.
+/// Resolves the backslash escapes in `raw`. `\uHHHH` is a UTF-16 code unit, so two of them may make one character.
 fn unescape(raw: &str) -> Result<String, String> {
     let mut units: Vec<u16> = Vec::with_capacity(raw.len());
     let mut characters = raw.chars();

@@ -24,7 +24,8 @@ struct Provider {
 }
 
 impl ConfigProviders {
-    /// A provider's class is checked when a value refers to it, because generated files declare providers that they do not use.
+    /// Collects the providers that `configs` declares. A provider's class is not checked until a value refers to the provider, because
+    /// generated config files declare providers that they never use.
     pub fn declared_in(configs: &BTreeMap<String, String>) -> Self {
         let names = configs.get(PROVIDERS).map_or("", String::as_str);
         let providers = parse_list(names).map(|name| {
@@ -48,8 +49,8 @@ impl ConfigProviders {
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
-    /// A placeholder that names no declared provider is ordinary text. A missing key is an error, although Kafka keeps such a placeholder,
-    /// because the placeholder could then become a password. An error quotes only the placeholder.
+    /// Replaces the `${...}` placeholders in `value`. One that names no declared provider stays as text. A missing key is an error: Kafka would
+    /// leave the placeholder in place, but its text could then become a password. An error quotes only the placeholder, never the whole value.
     pub fn resolve(&self, value: &str) -> Result<String, String> {
         let (mut resolved, mut rest) = (String::new(), value);
         while let Some((before, opened)) = rest.split_once("${")
@@ -123,7 +124,7 @@ impl Provider {
 mod tests {
     use super::*;
 
-    /// `@` stands for a directory with the files `secrets` and `password`.
+    /// Resolves `value` after replacing `@` with a temporary directory that has the files `secrets` and `password`.
     fn resolve(value: &str) -> Result<String, String> {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(

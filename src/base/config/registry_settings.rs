@@ -46,7 +46,7 @@ pub const REGISTRY_TOPIC: &str = "_schemas";
 pub struct RegistryConfig {
     pub listener: HostPort,
     pub security: AdminSecurityConfig,
-    /// `None`: it depends on the process's memory.
+    /// The schema registry's memory limit. `None`: it is derived from the process's memory limit.
     pub memory_bytes: Option<u64>,
 }
 
@@ -65,14 +65,14 @@ fn check_optional_protocol(raw: &str) -> Result<(), String> {
 }
 
 impl BrokerConfig {
-    /// Whether this node runs a registry that has the topic's contents in memory.
+    /// Whether `topic` is `_schemas` and this node runs a schema registry, which keeps that topic's contents in memory.
     #[doc(hidden)]
     pub fn is_registry_topic(&self, topic: &str) -> bool {
         topic == REGISTRY_TOPIC
             && (Values::new(self.layers()).text(LISTENER)).is_some_and(|text| !text.is_empty())
     }
 
-    /// `None` if the registry is off.
+    /// The schema registry's configs, or `None` if the registry is disabled.
     #[doc(hidden)]
     pub fn schema_registry(&self) -> Result<Option<RegistryConfig>, ConfigError> {
         let values = Values::new(self.layers());
@@ -104,7 +104,8 @@ impl BrokerConfig {
         }))
     }
 
-    /// A login counts more than TLS. Among equals, the first one that is not the inter-broker listener.
+    /// The most secure client listener. Authentication (SASL or a required client certificate) ranks above TLS alone. Among equally secure
+    /// listeners, returns the first one that is not the inter-broker listener.
     fn most_secure_listener(&self) -> Option<&Listener> {
         self.listeners.iter().rev().max_by_key(|listener| {
             let protocol = listener.protocol;

@@ -84,7 +84,7 @@ pub(super) const REMOTE_LOG_SETTINGS: &[Setting] = &[
         ),
 ];
 
-/// Bytes per second, for all shards together.
+/// Rate limits on uploads to and reads from the remote store, in bytes per second for all shards together.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RemoteRates {

@@ -56,15 +56,15 @@ pub enum StoreAddress {
     Bucket {
         service: CloudService,
         bucket: String,
-        /// Empty, or names that each end with a slash.
+        /// The prefix of all object keys in the bucket: empty, or path segments that each end with a slash, as in `a/b/`.
         prefix: String,
-        /// Only with [`CloudService::S3`].
+        /// `remote.storage.endpoint`. It can be set only for [`CloudService::S3`].
         endpoint: Option<String>,
     },
 }
 
 impl StoreAddress {
-    /// Parses the values of `remote.storage.url` and `remote.storage.endpoint`. An empty endpoint is none.
+    /// Parses the values of `remote.storage.url` and `remote.storage.endpoint`. An empty `endpoint` means that it is unset.
     pub fn parse(url: &str, endpoint: &str) -> Result<Self, ConfigError> {
         let parsed = parse_url(url).and_then(|url| url.ok_or(format!("must be {URL_FORMS}")));
         let mut address = parsed.map_err(|reason| ConfigError::invalid(URL, url, reason))?;
@@ -85,7 +85,7 @@ impl StoreAddress {
     }
 }
 
-/// The URL, with a slash at its end.
+/// Formats the address as a URL with a trailing slash.
 impl fmt::Display for StoreAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -108,7 +108,7 @@ impl fmt::Display for StoreAddress {
 }
 
 impl BrokerConfig {
-    /// `None` unless `remote.log.storage.system.enable` is set. It parses the configs on each call.
+    /// The address of the remote store, or `None` unless `remote.log.storage.system.enable` is set. This parses the configs on each call.
     #[doc(hidden)]
     pub fn remote_store(&self) -> Option<StoreAddress> {
         read(&Values::new(self.layers())).ok().flatten()
@@ -151,7 +151,7 @@ fn has_credential_syntax(url: &str) -> bool {
     url.contains(['@', '?', '#', ';'])
 }
 
-/// The scheme in lower case, and what follows `://`.
+/// Splits a URL into its scheme, in lower case, and the part after `://`. Rejects a URL that could contain credentials.
 fn split_url(raw: &str) -> Result<(String, &str), String> {
     if has_credential_syntax(raw) {
         return Err(
@@ -162,7 +162,7 @@ fn split_url(raw: &str) -> Result<(String, &str), String> {
     Ok((scheme.to_ascii_lowercase(), rest))
 }
 
-/// An empty value is no URL.
+/// Parses `remote.storage.url`. Returns `None` for an empty value.
 fn parse_url(raw: &str) -> Result<Option<StoreAddress>, String> {
     if raw.is_empty() {
         return Ok(None);

@@ -12,7 +12,7 @@ pub struct ReplicationConfig {
     pub high_watermark_interval_ms: u64,
     pub lag_time_max_ms: u64,
     pub unclean_recovery_timeout_ms: u64,
-    /// `None`: `auto.leader.rebalance.enable` is off.
+    /// `leader.imbalance.check.interval.seconds`, or `None` if `auto.leader.rebalance.enable` is off.
     pub rebalance_interval_s: Option<u64>,
     /// `replica.selector.class` is Kafka's rack-aware selector.
     pub selects_replicas_by_rack: bool,

@@ -10,7 +10,7 @@ use super::setting::Setting;
 use super::values::Values;
 use crate::model::Secret;
 
-/// Java's system property, which Corelog also accepts as a config.
+/// The Java system property that names the JAAS file. Corelog also accepts it as a broker config.
 pub const JAAS_FILE: &str = "java.security.auth.login.config";
 pub const INITIAL_USERS_FILE: &str = "sasl.scram.initial.users.file";
 
@@ -57,7 +57,7 @@ pub(super) const SASL_SETTINGS: &[Setting] = &[
               no supported mechanism needs more."),
 ];
 
-/// The SASL configs of one listener. They are checked against each other only if the listener uses them.
+/// The SASL configs of one listener. Their consistency is checked only if the listener uses SASL.
 #[derive(Clone, Debug)]
 pub struct SaslSettings {
     pub mechanisms: Vec<MechanismSettings>,
@@ -74,13 +74,13 @@ pub struct MechanismSettings {
     pub name: String,
     /// `listener.name.LISTENER.MECHANISM.sasl.jaas.config`
     pub own_jaas: Option<Secret>,
-    /// `sasl.jaas.config` with a shorter prefix or none.
+    /// `sasl.jaas.config` without a mechanism prefix: set for the whole listener or for the whole broker.
     pub shared_jaas: Option<Secret>,
     pub callback_handler: String,
     pub session_max: Option<Duration>,
 }
 
-/// An empty string or list means that the config is unset.
+/// The configs for validating OAUTHBEARER tokens. An empty string or list means that the config is unset.
 #[derive(Clone, Debug)]
 pub struct OauthSettings {
     pub key_set_url: String,

@@ -12,7 +12,7 @@ pub enum ValueType {
     Long,
     Double,
     List,
-    /// Never described, logged or quoted in an error.
+    /// A secret. Its value is never returned by DescribeConfigs, logged or quoted in an error.
     Password,
 }
 
@@ -80,15 +80,15 @@ pub enum Update {
     Online,
 }
 
-/// The prefixes that a broker config may have.
+/// Which `listener.name.*` prefixes a broker config may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     Broker,
-    /// `listener.name.LISTENER.`
+    /// May be overridden for one listener, with the prefix `listener.name.LISTENER.`.
     Listener,
-    /// `listener.name.LISTENER.`, and with that prefix the config is dynamic.
+    /// Like `Listener`, and an override with that prefix is a dynamic config.
     OnlineListener,
-    /// `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`
+    /// May be overridden for one listener or one SASL mechanism, with `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`.
     Mechanism,
 }
 
@@ -134,7 +134,7 @@ pub struct Setting {
     pub importance: Importance,
     pub update: Update,
     pub scope: Scope,
-    /// In order of precedence. The synonyms of a topic config are broker configs.
+    /// The configs that supply the value if this config is unset, in order of precedence. The synonyms of a topic config are broker configs.
     pub synonyms: &'static [Synonym],
     pub doc: &'static str,
 }

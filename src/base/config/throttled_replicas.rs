@@ -5,7 +5,7 @@ use super::check::parse_list;
 use super::overrides::Overrides;
 use crate::model::{NodeId, PartitionIndex};
 
-/// The end of a replication stream whose rate a throttle limits.
+/// Which side of replication a throttle limits: the leader's sending or the follower's receiving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThrottleSide {
     Leader,

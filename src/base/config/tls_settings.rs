@@ -85,7 +85,7 @@ pub(super) fn read(values: &Values<'_>) -> Result<TlsSettings, ConfigError> {
     read_with(values, |name| values.text(name))
 }
 
-/// KIP-684: the broker-wide `ssl.client.auth` does not apply to a SASL_SSL listener.
+/// Like `read`, for a SASL_SSL listener. Only the listener's own `ssl.client.auth` applies there, not the broker-wide one (KIP-684).
 pub(super) fn read_for_sasl(values: &Values<'_>) -> Result<TlsSettings, ConfigError> {
     read_with(values, |name| match name {
         "ssl.client.auth" => values.own_text(name),

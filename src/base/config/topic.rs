@@ -38,8 +38,8 @@ pub enum RecordValidation {
     Header,
 }
 
-/// The settings that a partition of one topic acts by: every layer resolved, every value parsed. A config without effect has no
-/// field.
+/// The effective configs of one topic: its overrides applied to the broker's defaults, with every value parsed. A config that has no effect
+/// in Corelog has no field.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
@@ -63,9 +63,9 @@ pub struct TopicConfig {
     /// `None`: `min.insync.replicas` is unset. See [`Self::min_in_sync_count`].
     pub min_insync_replica_count: Option<usize>,
     pub record_validation: RecordValidation,
-    /// `None` is no limit.
+    /// `retention.bytes`. `None` means no limit.
     pub retention_bytes: Option<u64>,
-    /// `None` is no limit.
+    /// `retention.ms`. `None` means no limit.
     pub retention_ms: Option<u64>,
     pub segment_bytes: u64,
     pub segment_index_bytes: u64,
@@ -85,7 +85,7 @@ impl TopicConfig {
     /// newer release stored an override that this release cannot parse.
     pub fn with_overrides(self, overrides: &Overrides) -> Result<Self, ConfigError> {
         let mut config = self.with_literal_overrides(overrides)?;
-        // The controller refuses this combination, but it does not know the default in each broker's file.
+        // Tiered storage turns compaction off. The controller rejects a topic with both, but it does not know each broker's static defaults.
         config.cleanup_policy.compact &= !config.tiering.is_enabled;
         Ok(config)
     }
@@ -120,7 +120,8 @@ impl TopicConfig {
             .min(replica_count)
     }
 
-    /// Stores one value that passed its check. A name without a field has no effect, or is a list of throttled replicas.
+    /// Parses an already validated value into the field for the config `name`. A name without a field is ignored: that config has no effect,
+    /// or is a list of throttled replicas, which `ThrottleSide::lists` reads from the overrides.
     pub(super) fn set(&mut self, name: &str, raw: &str) -> Result<(), String> {
         let raw = raw.trim();
         match name {
@@ -251,7 +252,7 @@ fn size(raw: &str) -> Result<usize, String> {
     usize::try_from(parse_int(raw)?).map_err(|_| "must not be negative".into())
 }
 
-/// A negative value means no limit.
+/// Parses a retention limit. A negative value means no limit, and becomes `None`.
 fn limit(raw: &str) -> Result<Option<u64>, String> {
     Ok(u64::try_from(parse_long(raw)?).ok())
 }
@@ -286,7 +287,7 @@ mod tests {
         );
     }
 
-    /// Values that Kafka accepts and that change no guarantee here.
+    /// Topic configs that have no field in `TopicConfig`, each with a value that Kafka accepts and that changes no guarantee in Corelog.
     const WITHOUT_EFFECT: [(&str, &str); 3] = [
         ("errors.deadletterqueue.group.enable", "true"),
         ("max.decompressed.message.bytes", "2147483639"),
@@ -298,7 +299,7 @@ mod tests {
         assert_eq!(overridden(&WITHOUT_EFFECT), Ok(TopicConfig::default()));
     }
 
-    /// Any other config without a field would be ignored by mistake.
+    /// A config that is not in `WITHOUT_EFFECT` must change a field of `TopicConfig`. Otherwise it would be ignored by mistake.
     #[test]
     fn every_setting_with_a_choice_changes_the_typed_view() {
         for setting in TOPIC_SETTINGS {

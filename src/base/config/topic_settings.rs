@@ -14,7 +14,8 @@ pub(super) const GZIP_LEVELS: Check = Check::Form(|raw| match parse_int(raw)? {
 pub(super) const LZ4_LEVELS: Check = Check::Between(1, 17);
 pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 
-/// A value below the broker's own limit would not be enforced. The upper end is Kafka's.
+/// The allowed range of `max.decompressed.message.bytes`. It starts at the broker's fixed limit, `DECOMPRESSED_BATCH_BYTES_MAX`, because a
+/// lower value would not be enforced. The upper bound is Kafka's.
 pub(super) const DECOMPRESSED_SIZES: Check =
     Check::Between(DECOMPRESSED_BATCH_BYTES_MAX as i64, 2_147_483_639);
 

@@ -8,7 +8,7 @@ use super::topic::TopicConfig;
 
 const ENABLE: &str = "remote.storage.enable";
 
-/// `local.retention.*`: the same as `retention.*`.
+/// The value of `local.retention.bytes` or `local.retention.ms` that means "the same as `retention.bytes` or `retention.ms`".
 const AS_RETENTION: i64 = -2;
 
 #[doc(hidden)]
@@ -31,7 +31,7 @@ impl TopicTiering {
         value.is_some_and(|value| parse_boolean(value.trim()) == Ok(true))
     }
 
-    /// Ignores the names of other configs.
+    /// Parses `raw` into the field for the tiered storage config `name`. Any other name is ignored.
     pub(super) fn set(&mut self, name: &str, raw: &str) -> Result<(), String> {
         match name {
             ENABLE => self.is_enabled = parse_boolean(raw)?,
@@ -47,7 +47,7 @@ impl TopicTiering {
     }
 }
 
-/// In each of these, `None` is no limit.
+/// The effective tiered storage limits of a topic. Where a method returns an `Option`, `None` means no limit.
 #[doc(hidden)]
 impl TopicConfig {
     pub fn local_retention_bytes(&self) -> Option<u64> {

@@ -7,7 +7,7 @@ use super::layers::Layers;
 use super::listener_override;
 use crate::model::Secret;
 
-/// Asking for a name that is not in `BROKER_SETTINGS` is a bug.
+/// A view that reads effective broker config values by name. Asking for a name that is not in `BROKER_SETTINGS` is a bug.
 #[derive(Clone, Copy)]
 pub(super) struct Values<'a> {
     pub layers: &'a Layers,
@@ -41,7 +41,7 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Empty if this view is for the whole broker.
+    /// The name of the listener whose overrides this view applies. Empty if the view is for the whole broker.
     pub fn listener_name(&self) -> &str {
         self.listener.unwrap_or_default()
     }
@@ -65,7 +65,7 @@ impl<'a> Values<'a> {
         Some(value.trim().to_owned())
     }
 
-    /// An empty value counts as unset.
+    /// The value of a password config, or `None` if it is unset or empty.
     pub fn secret(&self, name: &str) -> Option<Secret> {
         self.text(name)
             .filter(|value| !value.is_empty())

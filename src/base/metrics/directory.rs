@@ -4,7 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::single_writer::SingleWriterU64;
 
-/// The file system of the fullest log directory, as last measured. The values are only ever set, so any shard may write them.
+/// The last measured space of the fullest log directory's file system, and the status of each log directory. The values are only ever
+/// overwritten, never incremented, so any shard may write them.
 #[derive(Debug, Default)]
 pub struct DirectoryMetrics {
     used_bytes: SingleWriterU64,
@@ -14,15 +15,15 @@ pub struct DirectoryMetrics {
     each: Mutex<Vec<LogDirStatus>>,
 }
 
-/// One log directory, as last seen.
+/// The most recently recorded status of one log directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirStatus {
-    /// Absolute.
+    /// The directory's absolute path.
     pub path: String,
     /// Why the directory is offline, if it is.
     pub failure: Option<Arc<str>>,
     pub is_cordoned: bool,
-    /// All zero before the first measurement, and for a directory that was offline at the start.
+    /// The space of the directory's file system. All zero before the first measurement, and for a directory that was offline at startup.
     pub space: DirectorySpace,
     pub replica_count: usize,
     /// The replicas that are being moved into this directory.
@@ -36,7 +37,7 @@ pub struct DirectorySpace {
     pub free_bytes: u64,
     /// The disk usage at which the broker starts to reject produce requests.
     pub refused_from_bytes: u64,
-    /// 0: all appends are accepted. 1: only appends to internal topics are accepted. 2: no appends are accepted.
+    /// Which appends the disk guard (the check against a full disk) accepts. 0: all. 1: only those to internal topics. 2: none.
     pub guard_level: u64,
 }
 
@@ -52,14 +53,14 @@ impl DirectoryMetrics {
         *self.each.lock().unwrap_or_else(PoisonError::into_inner) = statuses;
     }
 
-    /// In the order of `log.dirs`. Empty until the shards run.
+    /// The status of each log directory, in the order of `log.dirs`. Empty until the shards run.
     #[doc(hidden)]
     pub fn each(&self) -> Vec<LogDirStatus> {
         let each = self.each.lock().unwrap_or_else(PoisonError::into_inner);
         each.clone()
     }
 
-    /// All zero before the first measurement.
+    /// The space of the fullest log directory's file system. All zero before the first measurement.
     pub fn space(&self) -> DirectorySpace {
         DirectorySpace {
             used_bytes: self.used_bytes.get(),

@@ -86,7 +86,7 @@ impl LatencyHistogram {
         )
     }
 
-    /// The largest value and the count of each bucket, in ascending order.
+    /// Yields each bucket's inclusive upper bound in nanoseconds and its count, in ascending order of the bounds.
     pub fn buckets(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         let buckets = self.buckets.iter().enumerate();
         buckets.map(|(index, bucket)| (highest_of(index), bucket.get()))
@@ -116,11 +116,11 @@ fn bucket_of(ns: u64) -> usize {
         return ns as usize;
     }
     let shift = ns.ilog2() - SUB_BUCKET_BITS;
-    // (ns >> shift) lies in 32..64, so octave `shift + 5` starts at bucket 32 * (shift + 1).
+    // `ns >> shift` lies in 32..64, so the values from 2^(shift + 5) on start at bucket 32 * (shift + 1).
     (u64::from(shift) * SUB_BUCKETS + (ns >> shift)) as usize
 }
 
-/// The largest value that the bucket holds.
+/// The inclusive upper bound, in nanoseconds, of the bucket at `index`.
 fn highest_of(index: usize) -> u64 {
     let index = index as u64;
     if index < SUB_BUCKETS {

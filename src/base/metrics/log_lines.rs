@@ -1,4 +1,4 @@
-//! Counts the log lines that did not reach stderr. All threads share the process's log, so any thread may update the count.
+//! Counts the lines of the broker's diagnostic log that did not reach stderr. All threads share that log, so any thread may update the counts.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

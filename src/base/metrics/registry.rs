@@ -14,7 +14,7 @@ pub struct MetricsRegistry {
     budgets: Arc<Budgets>,
 }
 
-/// One part of a budget: its purpose and its limit.
+/// One share of the process's memory or file descriptors: the name of its use, and its limit in bytes or descriptors.
 pub type BudgetPart = (&'static str, u64);
 
 /// How the process divided its file descriptors and memory at startup.
@@ -35,13 +35,13 @@ impl MetricsRegistry {
         }
     }
 
-    /// Must be called only once, at startup.
+    /// Records how the file descriptors were divided. Must be called only once, at startup.
     pub fn set_descriptor_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.descriptors.set(parts).is_ok();
         assert!(is_first, "the descriptor budget is set once");
     }
 
-    /// Must be called only once, at startup.
+    /// Records how the memory was divided. Must be called only once, at startup.
     pub fn set_memory_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.memory.set(parts).is_ok();
         assert!(is_first, "the memory budget is set once");

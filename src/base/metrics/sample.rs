@@ -11,7 +11,7 @@ const REQUESTS_MAX: usize = 8;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ShardSample {
-    /// The traffic of every existing topic of which the shard has hosted a replica since the process started.
+    /// The client traffic of each topic that still exists and has had a replica on this shard since the process started.
     pub traffic: Vec<(TopicId, Traffic)>,
     /// The open replicas.
     pub replicas: Vec<ReplicaSample>,
@@ -40,7 +40,8 @@ pub struct ReplicaSample {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderSample {
-    /// `None` while the previous or the next leader may have a higher high watermark.
+    /// `None` while another leader may have reported a higher high watermark: the previous leader, or a newer one that this broker does not
+    /// know of yet.
     pub high_watermark: Option<Offset>,
     pub is_under_replicated: bool,
     pub is_under_min_isr: bool,
@@ -59,7 +60,7 @@ pub struct TieredSample {
 pub struct GroupSample {
     pub id: Arc<str>,
     pub member_count: usize,
-    /// The committed offsets.
+    /// The group's committed consumer offsets.
     pub offsets: Vec<(TopicPartition, Offset)>,
     /// Up to five members that a rebalance waits for, each by its instance id or else its member id.
     pub blocking_members: Vec<String>,
@@ -75,7 +76,7 @@ pub(super) struct SampleRequests(Mutex<Queue>);
 #[derive(Default)]
 struct Queue {
     replies: Vec<SampleReply>,
-    /// The shard has polled at least once. Until then it is still recovering its logs.
+    /// Whether the shard has checked this queue for sample requests at least once. Until then it is still recovering its logs.
     is_served: bool,
     shard: Option<Waker>,
 }

@@ -59,7 +59,8 @@ impl ShardMetricValues {
         self.gauges[gauge.index()].get()
     }
 
-    /// Only the controller writes this gauge, because a stuck shard could not report its own lag.
+    /// Sets how long this shard has lagged in applying metadata updates. Only the controller's thread writes this gauge, because a stuck shard
+    /// could not report its own lag.
     pub fn set_metadata_lag_ms(&self, lag_ms: u64) {
         self.gauges[Gauge::MetadataLagMs.index()].set(lag_ms);
     }
@@ -76,8 +77,9 @@ impl ShardMetricValues {
         &self.latencies[latency.index()]
     }
 
-    /// Wakes the shard, which collects a sample between its other work and passes it to `reply` on its own thread. `reply` is dropped without
-    /// a call if the shard has not started or has too many requests waiting. A stuck shard never replies, so the caller needs a timeout.
+    /// Requests a sample (the state of the shard's topics, replicas and groups). The shard collects it between its other work and passes it to
+    /// `reply` on its own thread. `reply` is dropped without a call if the shard has not started or has too many requests waiting. A stuck shard
+    /// never replies, so the caller needs a timeout.
     pub fn request_sample(&self, reply: impl FnOnce(Arc<ShardSample>) + Send + 'static) {
         self.sample_requests.push(Box::new(reply));
     }
@@ -193,12 +195,12 @@ impl ShardMetrics {
         self.values.gauges[gauge.index()].subtract(amount);
     }
 
-    /// Completes with the waiting requests for a sample, once there is at least one.
+    /// Waits until `request_sample` has been called at least once, and returns the callbacks of all waiting requests.
     pub async fn sample_requests(&self) -> Vec<SampleReply> {
         poll_fn(|context| self.values.sample_requests.poll_take(context)).await
     }
 
-    /// What was written so far, for tests.
+    /// Read access to the metric values that this shard has recorded, for tests.
     #[doc(hidden)]
     pub fn values(&self) -> &ShardMetricValues {
         &self.values

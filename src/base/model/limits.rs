@@ -7,16 +7,16 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 249;
 /// The alignment for O_DIRECT. Every file position, length and buffer address of a segment write is a multiple of this size.
 pub const PAGE_BYTES: usize = 4096;
 
-/// A crash tears a write only at multiples of this size.
+/// The disk sector size. A crash can leave a write partly done, but only in whole sectors.
 #[doc(hidden)]
 pub const SECTOR_BYTES: u64 = 512;
 
-/// The largest chunk, which is the unit in which the tail of a log is filled, written, cached and sent. When a chunk is full, the log
-/// continues in the next chunk.
+/// The size of the largest chunk. A chunk is an aligned buffer in which the newest batches of a log are collected, and from which they are
+/// written, cached and sent. When a chunk is full, the log continues in the next chunk.
 pub const CHUNK_BYTES_MAX: usize = 512 * 1024;
 
-/// The bounds on how much chunk memory a background thread pre-faults. Within them, it pre-faults as much as has been used so far. If that
-/// memory runs out or the thread gets no CPU, the thread that first uses a page waits for the kernel to zero it.
+/// The lower and upper bound on how much memory a background thread pre-faults for future chunks. Within the bounds, it pre-faults as much
+/// as chunks have used so far. If that memory runs out or the thread gets no CPU, the thread that first uses a page takes the page fault.
 pub const PREFAULT_BYTES_MIN: usize = 32 * 1024 * 1024;
 pub const PREFAULT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -31,7 +31,7 @@ pub const MESH_QUEUE_MESSAGES_MAX: usize = 1024;
 pub const REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX: usize = 32 * 1024 * 1024;
 
 /// The most bytes of received but unanswered requests per shard. At the limit, a connection with nothing in flight may still receive a
-/// request that fits into the smallest buffer, and one connection at a time may finish receiving a larger request.
+/// request that fits into `RECV_BUF_BYTES_MIN`, and one connection at a time may finish receiving a larger request.
 pub const REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
 /// The most bytes of unsent responses per connection, including the responses that its in-flight requests may produce. At the limit the
@@ -42,8 +42,8 @@ pub const REPLY_BYTES_PER_CONNECTION_MAX: usize = 64 * 1024 * 1024;
 /// offsets of a group), and connections whose clients do not read their responses are closed.
 pub const REPLY_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
-/// Memory for the fetch sessions of one shard's connections. At the limit stale sessions are evicted. If none is stale, a new session is
-/// declined, and a session that grows is evicted.
+/// The most memory for the fetch sessions of one shard's connections. At the limit, sessions that have long been unused are evicted. If there
+/// are none, a new session is declined, and a session that grows is evicted.
 pub const FETCH_SESSION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 
 /// The most partitions per topic. More are rejected with INVALID_PARTITIONS.
@@ -52,13 +52,13 @@ pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 /// The smallest receive buffer. Larger buffers are powers of two.
 pub const RECV_BUF_BYTES_MIN: usize = 64 * 1024;
 
-/// The period of retries that no event triggers, such as a send into a full queue.
+/// The interval at which tasks retry work for which no event signals readiness, such as a send into a full queue.
 pub const TICK_MS: u64 = 10;
 
 /// The number of threads per executor for blocking calls. Further calls wait in a queue.
 pub const BLOCKING_THREADS_PER_EXECUTOR: usize = 2;
 
-/// What the memory budget counts for each executor's disk reads outside the cache, such as those of compaction.
+/// The memory that the memory budget sets aside for each executor's disk reads that bypass the cache, such as those of compaction.
 pub const READ_MEMORY_BYTES_PER_EXECUTOR: usize = 8 * 1024 * 1024;
 
 /// The largest decompressed size of a batch that the broker must decompress. Beyond it, a producer gets MESSAGE_TOO_LARGE and a tool fails.
@@ -67,26 +67,27 @@ pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The size of the buffer between a decoder and the code that reads the records.
 pub const DECOMPRESS_BUFFER_BYTES: usize = 16 * 1024;
 
-/// The minimum work charged for one read from a decoder, in decompressed bytes. Each gzip member or zstd frame needs its own decoder,
-/// which costs several microseconds even if the member is tiny.
+/// Decompression work is measured in decompressed bytes, and each read from a decoder counts as at least this many. Each gzip member or
+/// zstd frame needs its own decoder, which costs several microseconds even if the member is tiny.
 pub const DECOMPRESS_READ_WORK_BYTES: usize = 4 * 1024;
 
-/// The work in each step of a batch validation after the first, in checksummed or decompressed bytes. After each step the task yields if
-/// its time slice is over.
+/// A large batch is validated in steps. Each step after the first checksums or decompresses about this many bytes. After each step the task
+/// yields if its time slice is over.
 pub const CHECK_STEP_BYTES: usize = 64 * 1024;
 
-/// The most batch validations per shard that may run beyond their first step at once. The same limit applies to offset lookups by
-/// timestamp. Each holds a codec window, and a lookup also holds its largest record. Further ones wait, and a waiting validation holds
-/// only the received bytes.
+/// The most multi-step validations of large batches that one shard runs concurrently. The same limit applies to offset lookups by
+/// timestamp. Each holds a decompression window (the decoder's history buffer), and a lookup also holds its largest record. Further ones
+/// wait, and a waiting validation holds only the received bytes.
 pub const SLOW_CHECKS_PER_SHARD_MAX: usize = 2;
 
-/// The largest decompressed size of a batch that compaction rewrites, in codec windows, because compaction holds the retained records in
-/// memory. A larger batch stays unchanged. With ample memory, no batch exceeds this limit.
+/// The largest decompressed size of a batch that compaction rewrites, as a multiple of the decompression window size. The limit exists because
+/// compaction holds the retained records in memory. A larger batch stays unchanged. With ample memory, no batch exceeds this limit.
 pub const CLEANED_BATCH_WINDOWS: usize = 4;
 
-/// The most memory that decompression uses per shard, in codec windows. It covers the validations and lookups above, and one compaction
-/// with its window, its largest record and its retained records. A recompression holds two windows, for its decoder and its encoder. The
-/// third window of each validation covers the growth of recompressed batches that are not written yet, which totals at most one window.
+/// The most memory that decompression uses per shard, as a multiple of the decompression window size. Each of the `SLOW_CHECKS_PER_SHARD_MAX`
+/// validations or lookups gets three windows: a recompression holds two, for its decoder and its encoder, and the third covers the growth of
+/// recompressed batches that are not written yet, which totals at most one window. One compaction gets a window for its decoder, one for its
+/// largest record, and `CLEANED_BATCH_WINDOWS` for its retained records.
 pub const DECOMPRESS_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 
@@ -96,10 +97,10 @@ pub const PARTITIONS_PER_CLUSTER_MAX: usize = 100_000;
 /// The most open connections to the admin listener. At the limit further connections wait in the kernel's backlog.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;
 
-/// The first preallocation step beyond a segment's end. Each further step is twice as large.
+/// How much disk space is first preallocated beyond a segment's end. Each further preallocation is twice as large.
 pub const PREPARE_STEP_BYTES_MIN: u64 = 64 * 1024;
 
-/// The largest preallocation step.
+/// The most disk space that is preallocated for a segment at once.
 pub const PREPARE_STEP_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The unit in which a segment is read from disk.

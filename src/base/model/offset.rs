@@ -59,7 +59,8 @@ impl fmt::Display for FilePosition {
     }
 }
 
-/// A position in a log: the next offset, and the segment and file position at which its batch starts or will start.
+/// A position in a log between two batches: the offset of the next record, and the segment (by base offset) and file position at which that
+/// record's batch starts or will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogMark {
     pub segment: Offset,
@@ -76,7 +77,7 @@ impl LogMark {
         }
     }
 
-    /// This mark if it lies before `end`, else `end`.
+    /// Returns whichever of `self` and `end` has the lower offset, or `end` if the offsets are equal.
     #[must_use]
     pub fn at_most(self, end: Self) -> Self {
         if self.offset < end.offset { self } else { end }

@@ -52,7 +52,7 @@ pub struct ScramCredential {
     pub iterations: u32,
 }
 
-/// Omits the salt and the keys.
+/// The `Debug` output omits the salt and the keys, so that they cannot reach a log.
 impl fmt::Debug for ScramCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ScramCredential")

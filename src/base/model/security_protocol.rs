@@ -1,4 +1,4 @@
-//! Kafka's four combinations of encryption and login.
+//! Kafka's four security protocols: PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ impl SecurityProtocol {
         Self::SaslSsl,
     ];
 
-    /// Accepts the name in any case.
+    /// Parses a security protocol's name, ignoring case.
     pub fn parse(name: &str) -> Option<Self> {
         let is_named = |protocol: &Self| protocol.name().eq_ignore_ascii_case(name.trim());
         Self::ALL.into_iter().find(is_named)

@@ -23,7 +23,7 @@ pub struct TlsSettings {
 /// A private key and its certificate chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyStore {
-    /// One PKCS12, JKS or PEM file. Its content decides which.
+    /// One PKCS12, JKS or PEM file. The format is detected from the file's content.
     File {
         path: PathBuf,
         password: Option<Secret>,
@@ -34,7 +34,7 @@ pub enum KeyStore {
         key: PathBuf,
         key_password: Option<Secret>,
     },
-    /// PEM text.
+    /// The certificate chain and the private key as PEM text, given directly in the configs.
     Inline {
         chain: String,
         key: Secret,
@@ -45,12 +45,12 @@ pub enum KeyStore {
 /// The certificates of the trusted CAs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustStore {
-    /// One PKCS12, JKS or PEM file. Its content decides which.
+    /// One PKCS12, JKS or PEM file. The format is detected from the file's content.
     File {
         path: PathBuf,
         password: Option<Secret>,
     },
-    /// PEM text.
+    /// The CA certificates as PEM text, given directly in the config.
     Inline(String),
 }
 

@@ -36,7 +36,7 @@ impl fmt::Display for TransactionalId {
 pub struct CoordinatorEpoch(pub i32);
 
 impl CoordinatorEpoch {
-    /// No marker has been seen.
+    /// The placeholder for a producer of which no transaction marker has been seen yet.
     pub const NONE: Self = Self(-1);
 }
 
@@ -57,7 +57,8 @@ pub enum TransactionOutcome {
 pub enum TransactionFlow {
     /// The client adds partitions to the transaction, and keeps its epoch from one transaction to the next.
     Classic,
-    /// `transaction.version` 2 (KIP-890): leaders add their partitions, and the end of each transaction bumps the epoch.
+    /// `transaction.version` 2 (KIP-890): partition leaders add their partitions to the transaction, and each commit or abort bumps
+    /// the producer epoch.
     V2,
 }
 

@@ -10,7 +10,7 @@ use super::versions::SERVED;
 /// Kafka's UNSUPPORTED_VERSION.
 const UNSUPPORTED_VERSION: i16 = 35;
 
-/// The body for versions 0 to 4, without features.
+/// The ApiVersions response body for versions 0 to 4. It lists the supported APIs, but no supported or finalized features.
 pub fn response() -> ApiVersionsResponse {
     let api_keys = SERVED.iter().map(|api| {
         ApiVersion::default()
@@ -46,7 +46,7 @@ mod tests {
                 response::encode(ApiKey::ApiVersions, version, 7, &super::response()).unwrap();
             assert_eq!(frame.get_i32() as usize, frame.len());
             assert_eq!(frame.get_i32(), 7);
-            // The response header has no tagged fields in any version.
+            // The body follows directly, because the ApiVersions response header has no tagged fields in any version.
             let body = ApiVersionsResponse::decode(&mut frame, version).unwrap();
             assert!(frame.is_empty());
             assert_eq!(body.error_code, 0);

@@ -162,7 +162,7 @@ pub fn head_bytes_max(topics: impl Iterator<Item = (usize, usize)>) -> usize {
 struct Encoder<R> {
     version: i16,
     head: BytesMut,
-    /// Slices of records, each with the position in `head` at which it is inserted.
+    /// The record slices, which are not copied into `head`. Each comes with the position in `head` at which it belongs in the response.
     records: Vec<(usize, R)>,
 }
 
@@ -275,7 +275,7 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         }
     }
 
-    /// Writes the length of an array or byte string. If the length overflows its field, the check of the frame size rejects the response.
+    /// Writes the length of an array or byte string. Overflow is not checked here, because `encode` rejects any frame that is too large.
     fn count(&mut self, count: usize) {
         if self.is_flexible() {
             varint::write(&mut self.head, (count as u32).wrapping_add(1));

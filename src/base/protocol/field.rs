@@ -1,17 +1,17 @@
 //! One field of a Kafka message, as its schema describes it.
 
-/// What a field is made of. Lengths and counts are varints in flexible versions, else 2 bytes (strings) or 4.
+/// The wire type of a field. Lengths and counts are varints in flexible versions. Otherwise they take 2 bytes for strings and 4 for the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Always so many bytes.
+    /// A type of fixed size, such as an integer, a boolean or a UUID.
     Fixed {
         name: &'static str,
         size_bytes: usize,
     },
     String,
-    /// Record batches; on the wire plain bytes.
+    /// Record batches. On the wire they are encoded like `Bytes`.
     Records,
-    /// What clients tell each other through the broker, such as an assignment.
+    /// Opaque bytes, such as a group assignment that one client passes to another through the broker.
     Bytes,
     Array(&'static Kind),
     Struct(&'static [Field]),
@@ -63,7 +63,7 @@ pub struct Field {
     pub until: i16,
     /// The version from which the field may be null.
     pub nullable_since: Option<i16>,
-    /// The field is not in the sequence but among the tagged fields at the struct's end.
+    /// The tag number if this is a tagged field (KIP-482). Such a field is encoded at the end of its struct, not in the regular field order.
     pub tag: Option<u32>,
 }
 
@@ -121,7 +121,7 @@ pub const fn array(name: &'static str, element: &'static Kind) -> Field {
     field(name, Kind::Array(element))
 }
 
-/// A nested struct; nullable ones are behind a byte, negative for null.
+/// A field that holds one nested struct. If the field is nullable, a byte precedes the struct, and a negative value means null.
 pub const fn one(name: &'static str, fields: &'static [Field]) -> Field {
     field(name, Kind::Struct(fields))
 }

@@ -1,9 +1,9 @@
 //! Splits a connection's byte stream into frames.
 
-/// Every request and response starts with its length, which excludes these bytes.
+/// The size of the length prefix with which every request and response starts. The length does not count the prefix itself.
 pub const SIZE_PREFIX_BYTES: usize = 4;
 
-/// Every request starts with an API key, a version and a correlation id.
+/// The smallest valid request length. Every request starts with an API key, a version and a correlation id, which take 8 bytes.
 const FRAME_BYTES_MIN: i32 = 8;
 
 /// The state of the first frame in the received bytes.
@@ -52,7 +52,8 @@ impl std::fmt::Display for Greeting {
 }
 
 impl Greeting {
-    /// Read as a length, each of these prefixes exceeds the frame size limit, so only oversized frames are checked for them.
+    /// Recognizes another protocol by its first four bytes. Read as a Kafka length prefix, each of these exceeds the frame size limit, so this is
+    /// called only for oversized frames.
     fn of(start: [u8; SIZE_PREFIX_BYTES]) -> Option<Self> {
         match &start {
             b"GET " | b"PUT " | b"POST" | b"HEAD" | b"OPTI" | b"DELE" | b"PATC" | b"TRAC"

@@ -1,11 +1,11 @@
 //! The tagged fields (KIP-482) that Corelog adds to Kafka's messages. Other brokers and clients ignore them. The numbers are far above Kafka's own.
 
-/// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is moving to another target, all of them
-/// are rejected with REASSIGNMENT_IN_PROGRESS.
+/// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is already being reassigned to a different
+/// set of replicas, all partitions of the request are rejected with REASSIGNMENT_IN_PROGRESS.
 pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
 
-/// An empty field of a Metadata request. In the response, each partition whose leader waits for a second replica then has a field with this
-/// tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
+/// An empty field of a Metadata request. In the response, each partition that is read-only until a second replica reports its log end then
+/// has a field with this tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
 pub const AWAITED_REPLICAS: i32 = 10_001;
 
 /// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, the offline log directories, and the brokers in a crash loop.
@@ -41,11 +41,11 @@ pub const HOLDS_UP_REBALANCE: i32 = 10_020;
 #[doc(hidden)]
 pub const EXPECTED_LOG_END: i32 = 10_030;
 
-/// A field of a topic in a CreateTopics request, for `corelog topic restore`. Its value names the new topic's id and the manifests that are
-/// already in the store under that id.
+/// A field of a topic in a CreateTopics request, for `corelog topic restore`. Its value names the new topic's id and the partitions' manifests
+/// (lists of tiered segments) that are already in the remote store under that id.
 #[doc(hidden)]
 pub const RESTORED_MANIFESTS: i32 = 10_040;
 
-/// On a partition of a DescribeShareGroupOffsets response. Two big-endian 64-bit integers: the redeliveries, and the records that were
-/// rejected or have reached the delivery limit.
+/// A field of a partition in a DescribeShareGroupOffsets response. Its value is two big-endian 64-bit integers: the number of redeliveries,
+/// and the number of records that were rejected or have reached the delivery limit.
 pub const SHARE_TOTALS: i32 = 10_050;

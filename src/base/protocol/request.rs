@@ -102,7 +102,7 @@ fn served(key: i16, version: i16, correlation_id: i32) -> Result<&'static Served
     }
 }
 
-/// The client id is a non-compact string, even in a flexible header.
+/// Reads the request header's client id. It has a 2-byte length even in a flexible header, where other strings have a varint length.
 fn read_client_id<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, after) = rest.split_first_chunk::<2>()?;
     let length = i16::from_be_bytes(*length);

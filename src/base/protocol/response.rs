@@ -7,8 +7,8 @@ use kafka_protocol::protocol::Encodable;
 use super::frame::SIZE_PREFIX_BYTES;
 use super::versions::codec_version;
 
-/// The codec could not encode a response, because a field is set that the version lacks or a value is too long for its length field.
-/// This is a bug in the broker, not in the client.
+/// The `kafka-protocol` crate could not encode a response, because a field is set that the version lacks or a value is too long for its
+/// length field. This is a bug in the broker, not in the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot encode a response to {key:?} version {version}: {reason}")]
 pub struct ResponseError {

@@ -10,15 +10,15 @@ use super::field::{Field, Kind};
 use super::request_shapes::{RequestShape, shape_of};
 use super::varint;
 
-/// Structs, strings and unknown tagged fields in one request. Each takes more memory than bytes on the wire, so this bounds what a request costs
-/// beyond its own size. More: the connection is closed.
+/// The most structs, strings and unknown tagged fields in one request. Each takes more memory when decoded than bytes on the wire, so this
+/// bounds the memory that a request costs beyond its own size. A request with more closes the connection.
 pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 
-/// Numbers in the arrays of one request. Most are partition indexes, each of which gets a struct in the response. More: the connection is
-/// closed.
+/// The most numbers in all arrays of one request. Most are partition indexes, each of which gets a struct in the response. A request with
+/// more closes the connection.
 const REQUEST_NUMBERS_MAX: usize = 500_000;
 
-/// Why a body is not the request that its header names.
+/// The ways in which a request body can fail to match the schema of the API key and version in its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShapeError {
     #[error("the request is not supported")]
@@ -56,11 +56,11 @@ pub enum ShapeError {
     TooManyElements,
 }
 
-/// A tag and a size.
+/// The smallest encoded size of a tagged field: one byte for its tag and one for its size.
 const TAGGED_FIELD_BYTES_MIN: usize = 2;
 
-/// Checks that `body`, what follows the header of a request, is a request of `key` and `version`. Bytes behind it are let through, as in
-/// Kafka, and nobody reads them: librdkafka 2.15 leaves three behind each of its Metadata requests.
+/// Checks that `body`, the bytes after the request header, is a well-formed request of `key` and `version`. Trailing bytes are ignored, as
+/// in Kafka: librdkafka 2.15 sends three extra bytes at the end of each Metadata request.
 pub fn walk(key: ApiKey, version: i16, body: &[u8]) -> Result<(), ShapeError> {
     count_elements(key, version, body).map(drop)
 }
@@ -76,7 +76,7 @@ pub(super) fn count_elements(key: ApiKey, version: i16, body: &[u8]) -> Result<u
     Ok(REQUEST_ELEMENTS_MAX - walk.elements_left + walk.number_count)
 }
 
-/// The same for a struct that its caller has the shape of, such as a response that a client received.
+/// Like `walk`, but checks `body` against the given `fields` instead of a request's schema. Clients use it for the responses that they receive.
 pub fn walk_fields(
     fields: &'static [Field],
     version: i16,
@@ -94,7 +94,7 @@ pub fn walk_fields(
     walk.fields(fields)
 }
 
-/// Moves past tagged fields, whatever they are.
+/// Advances `rest` past a tagged fields section without interpreting the fields.
 pub fn skip_tagged_fields(rest: &mut &[u8]) -> Result<(), ShapeError> {
     let mut walk = Walk {
         version: 0,
@@ -112,7 +112,7 @@ struct Walk<'a> {
     version: i16,
     is_flexible: bool,
     rest: &'a [u8],
-    /// Structs, strings and unknown tags that may still come. In memory each is larger than on the wire.
+    /// How many more structs, strings and unknown tagged fields are allowed. The limit exists because each is larger in memory than on the wire.
     elements_left: usize,
     number_count: usize,
 }
@@ -129,7 +129,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// The fields of a struct; as deep as the table is.
+    /// Checks the fields of one struct. The recursion into nested structs is bounded by the depth of the schema, not by the input.
     fn fields(&mut self, fields: &'static [Field]) -> Result<(), ShapeError> {
         let version = self.version;
         for field in fields
@@ -215,7 +215,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// A length or a count; `None` is null.
+    /// Reads the length of a string or byte field, or the element count of an array. Returns `None` if the field is null.
     fn length(
         &mut self,
         field: &'static str,
@@ -247,7 +247,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Ends every struct of a flexible version: a count, then tag, size and bytes of each, in the ascending order of the tags (KIP-482).
+    /// Checks the tagged fields that end every struct of a flexible version (KIP-482): a count, then the tag, size and bytes of each field, in
+    /// ascending order of the tags.
     fn tagged_fields(&mut self, fields: &'static [Field]) -> Result<(), ShapeError> {
         let count = varint::read(&mut self.rest).ok_or(ShapeError::TagCutShort)? as usize;
         let remaining_bytes = self.rest.len();
@@ -276,7 +277,8 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// The codec decodes a tag that it knows without looking at its size, so the size must be true.
+    /// Checks that a tagged field from the schema fills exactly its declared size. The `kafka-protocol` crate decodes such a field without
+    /// looking at that size, so a wrong size would make it read other bytes than were checked here.
     fn known_tag(&mut self, field: &'static Field, bytes: &'a [u8]) -> Result<(), ShapeError> {
         let behind = std::mem::replace(&mut self.rest, bytes);
         self.field(field)?;
@@ -287,7 +289,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// The fewest bytes that a value takes in this version.
+    /// The smallest encoded size of a value of type `kind` in the message version being checked.
     fn smallest_bytes(&self, kind: &Kind) -> usize {
         match *kind {
             Kind::Fixed { size_bytes, .. } => size_bytes,

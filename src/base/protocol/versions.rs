@@ -24,7 +24,8 @@ const fn api(key: ApiKey, min: i16, max: i16) -> ServedApi {
 
 /// The version ranges of Kafka 4.x, as far as the `kafka-protocol` crate supports them. Sorted by API key.
 pub const SERVED: &[ServedApi] = &[
-    // Advertised from 0, because librdkafka up to 2.11.0 compresses only if it sees versions 0 to 2. It sends 3 and up (KAFKA-18659).
+    // Advertised from version 0, because librdkafka up to 2.11.0 compresses only if the broker lists versions 0 to 2 (KAFKA-18659). It still
+    // sends version 3 or later.
     ServedApi {
         key: ApiKey::Produce,
         advertised_min: 0,
@@ -107,8 +108,8 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
     SERVED.iter().find(|api| api.key as i16 == key)
 }
 
-/// The version in which the codec reads and writes a message of `version`. A version that the codec lacks can be served if it has the
-/// layout of an earlier one.
+/// The version with which the `kafka-protocol` crate decodes and encodes a message of `version`. A version that the crate lacks can still be
+/// supported if it has the wire layout of an earlier version.
 #[doc(hidden)]
 #[inline]
 pub fn codec_version(key: ApiKey, version: i16) -> i16 {
@@ -117,7 +118,7 @@ pub fn codec_version(key: ApiKey, version: i16) -> i16 {
         // Only the response differs, and its handler adds the new field.
         (ApiKey::DescribeLogDirs, 5) => 4,
         (ApiKey::DescribeShareGroupOffsets, 1) => 0,
-        // Their handlers take the new fields out of the request, and encode the response themselves.
+        // The handlers of these two APIs extract the fields that version 2 adds to the request, and encode the response themselves.
         (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, 2) => 1,
         _ => version,
     }
@@ -234,7 +235,7 @@ mod tests {
     fn the_versions_that_the_consumer_protocol_needs_are_supported() {
         use ApiKey::*;
         for (key, version) in [
-            // librdkafka and franz-go send no other version.
+            // librdkafka and franz-go send only these versions of the three APIs below.
             (ConsumerGroupHeartbeat, 1),
             (OffsetCommit, 9),
             (OffsetFetch, 9),

@@ -14,11 +14,11 @@ use super::varint;
 const RECORD_PREFIX_BYTES_MAX: usize =
     1 + varint::I64_BYTES_MAX + varint::I32_BYTES_MAX + varint::I32_BYTES_MAX;
 
-/// Decompresses and checks the records of a batch. A record that fits into the decompressor's buffer is parsed there. For a larger record,
-/// the walk reads the numeric fields and skips the rest. The walk can pause after any buffer.
+/// Decompresses and checks the records of a batch. A record that fits into the decompressor's buffer is parsed there. Of a larger record,
+/// only the numeric fields are read, and the keys and values are skipped. The caller can pause after any buffer of decompressed data.
 pub(super) struct CompressedWalk<'a> {
     decompressor: Decompressor<'a>,
-    /// The large record that the walk has partly read.
+    /// The partly read record, if the current record is larger than the decompressor's buffer.
     large: Option<LargeRecord>,
 }
 
@@ -31,7 +31,7 @@ struct LargeRecord {
     next: Field,
 }
 
-/// The field after the field that is being skipped.
+/// The next field of a large record to parse, once the bytes of the current key or value have been skipped.
 #[derive(Clone, Copy)]
 enum Field {
     Value,
@@ -159,7 +159,7 @@ impl LargeRecord {
         })
     }
 
-    /// Advances by at most one buffer. Returns true at the end of the record.
+    /// Reads or skips the next part of this record, at most one decompressor buffer. Returns true at the end of the record.
     fn pass(
         &mut self,
         decompressor: &mut Decompressor<'_>,

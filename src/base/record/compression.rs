@@ -53,19 +53,19 @@ impl Codec {
     }
 }
 
-/// The level with which Kafka's lz4 uses the fast compressor. Every other level selects the high-compression one.
+/// The `compression.lz4.level` at which Kafka uses lz4's fast compressor. Every other level selects the high-compression one.
 const LZ4_FAST_LEVEL: i32 = 9;
 
 /// The lowest level at which the lz4 library uses its high-compression compressor.
 const LZ4_HIGH_LEVEL_MIN: i32 = 3;
 
-/// Above this level a full zstd block of 128 KiB takes tens of milliseconds, so blocks are ended early.
+/// Above this zstd level, compressing a full block of 128 KiB blocks the shard for tens of milliseconds, so smaller blocks are flushed.
 const ZSTD_FAST_LEVEL_MAX: i32 = 9;
 
-/// A zstd encoder takes up to this many times its window: the window, and two tables of 8 bytes per byte of it.
+/// A zstd encoder needs up to this many times its window size in memory: the window, and two tables that are each 8 times as large.
 const ZSTD_MEMORY_PER_WINDOW: usize = 17;
 
-/// 64 KiB to 2 MiB. Every broker has the memory to decompress with the larger window.
+/// The smallest and largest zstd window for compression, as powers of two: 64 KiB and 2 MiB. Every broker can decompress with a 2 MiB window.
 const ZSTD_WINDOW_LOGS: (u32, u32) = (16, 21);
 
 /// A codec with its level, on the scale of Kafka's `compression.*.level` configs.
@@ -195,7 +195,8 @@ impl Compressor {
         }
     }
 
-    /// Flushes a slow zstd level, which would otherwise buffer its input and compress it in one long step.
+    /// Ends one compression step. At a slow zstd level this flushes the encoder, which would otherwise buffer the input of several steps and
+    /// compress it all in one long step.
     pub fn end_step(&mut self, compression: Compression) -> io::Result<()> {
         match &mut self.0 {
             Encoder::Zstd(encoder) if compression.is_slow_zstd() => encoder.stream.flush(),

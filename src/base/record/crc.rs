@@ -26,13 +26,13 @@ pub fn crc32c_with_new_head(old: u32, old_head: &[u8], new_head: &[u8], rest_byt
     )
 }
 
-/// Castagnoli's polynomial, bits reversed: bit 31 is the factor of x^0.
+/// Castagnoli's polynomial with its bits reversed: bit 31 is the coefficient of x^0.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
-/// x^0.
+/// The polynomial 1 (x^0) in the bit-reversed form of `POLYNOMIAL`.
 const ONE: u32 = 1 << 31;
 
-/// x^(2^i) modulo the polynomial, for each i up to the bits of the largest batch.
+/// Entry i is x^(2^i) modulo `POLYNOMIAL`. The 3 + 31 entries cover the bit count of the largest batch, which is below 2^31 bytes.
 const POWERS: [u32; 3 + 31] = {
     let mut powers = [ONE >> 1; 3 + 31];
     let mut i = 1;

@@ -2,8 +2,8 @@
 
 use crate::model::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 
-/// The limits for decompressing one batch. A decoder keeps as much output as the codec's window covers, so a batch that decompresses to at
-/// most `window_bytes_max` is never rejected for its window size.
+/// The limits for decompressing one batch. A decoder keeps its most recent output in memory, up to the window size that the compressed
+/// stream declares. So a batch that decompresses to at most `window_bytes_max` is never rejected, however large a window it declares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecompressionLimits {
     /// The limit on the decompressed size of all records in the batch.
@@ -13,7 +13,8 @@ pub struct DecompressionLimits {
 }
 
 impl DecompressionLimits {
-    /// The largest allowed batch, entirely in memory. This suits tools, which read one batch at a time.
+    /// The most generous limits: a batch of the largest allowed size may be held entirely in memory. This suits tools, which read one
+    /// batch at a time.
     pub const WIDEST: Self = Self::up_to(DECOMPRESSED_BATCH_BYTES_MAX);
 
     /// Limits both the decompressed size and the window to the same number of bytes.

@@ -10,16 +10,17 @@ use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
 
-/// The most decoder reads that may return fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has room. Each `DECOMPRESS_READ_WORK_BYTES`
-/// of output allows one more. A batch beyond the limit gets CORRUPT_MESSAGE. No client produces such small parts, and opening them would
-/// cost thousands of times more than their content.
+/// The most short reads per batch: decoder reads that return fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has space. Each
+/// `DECOMPRESS_READ_WORK_BYTES` of output allows one more. A batch beyond the limit gets CORRUPT_MESSAGE. Short reads come from tiny blocks
+/// or frames, which no client produces, and whose setup would cost thousands of times more than their content.
 const SHORT_READS_MAX: usize = 64;
 
 /// The most reads that an lz4 decoder may make without producing output. The decoder consumes a block at a time, and the largest block is
 /// 4 MiB. A batch beyond the limit gets CORRUPT_MESSAGE.
 const LZ4_READS_WITHOUT_OUTPUT_MAX: usize = 1_024;
 
-/// The minimum work charged per byte of compressed input, in decompressed bytes. Even an empty block costs about 30 ns.
+/// Decompression work is measured in decompressed bytes, and each byte of compressed input counts as at least this many. The reason is that
+/// even a block without output costs about 30 ns.
 const WORK_PER_INPUT_BYTE: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -151,7 +152,7 @@ impl<'a> Decompressor<'a> {
         self.decompressed_bytes
     }
 
-    /// The work done so far, in decompressed bytes. Data in many small parts is charged more than its decompressed size.
+    /// The CPU work done so far, measured in decompressed bytes. Data in many small blocks or frames counts for more than its decompressed size.
     pub fn work_bytes(&self) -> usize {
         self.work_bytes
     }

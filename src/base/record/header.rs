@@ -145,7 +145,7 @@ pub struct RecordBatchHeader {
 }
 
 impl RecordBatchHeader {
-    /// A whole batch without records, which stands for `offset_count` offsets that compaction has emptied.
+    /// The header of a complete batch without records. Such a batch covers a gap of `offset_count` offsets whose records compaction has removed.
     pub fn filler(base_offset: Offset, offset_count: i32, leader_epoch: LeaderEpoch) -> Self {
         let header = Self {
             base_offset,

@@ -63,7 +63,7 @@ impl KeptRecords {
             TimestampType::CreateTime => timestamp,
             TimestampType::LogAppendTime => self.header.max_timestamp.0,
         };
-        // attributes 1 | timestamp delta | the other fields, which stay unchanged
+        // Re-encode only the timestamp delta, which follows the record's one attributes byte. The other fields stay unchanged.
         let attributes = encoded[0];
         let mut rest = &encoded[1..];
         varint::read_i64(&mut rest).expect("the record was read from these bytes");
@@ -125,7 +125,7 @@ pub struct BuildingBatch {
 }
 
 impl BuildingBatch {
-    /// Compresses the next `bytes`. Returns true once all records are compressed.
+    /// Compresses up to `bytes` more bytes of the records. Returns true once all records are compressed.
     pub fn step(&mut self, bytes: usize) -> io::Result<bool> {
         let rest = &self.records[self.done_bytes..];
         let piece = &rest[..rest.len().min(bytes)];

@@ -14,7 +14,7 @@ use super::encode::BatchBuilder;
 use super::header::{Attributes, RecordBatchHeader};
 use super::records::{RecordBody, split_record};
 
-/// A larger batch cannot be a marker. A new marker has 78 bytes, and a delete horizon adds up to 9.
+/// An upper bound on the size of a transaction marker's batch. A new marker has 78 bytes, and a delete horizon adds up to 9.
 pub const MARKER_BYTES_MAX: usize = 128;
 
 const ABORT: i16 = 0;
@@ -45,7 +45,7 @@ pub fn may_be_marker(header: &RecordBatchHeader) -> bool {
         && header.size_bytes() <= MARKER_BYTES_MAX
 }
 
-/// `None` if `batch` is not a marker. The CRC is not checked.
+/// Decodes a transaction marker. Returns `None` if `batch` is not one. The CRC is not checked.
 pub fn decode(batch: &[u8]) -> Option<Marker> {
     let header = RecordBatchHeader::parse(batch).ok().filter(may_be_marker)?;
     let mut records = batch.get(RECORD_BATCH_HEADER_BYTES..header.size_bytes())?;
@@ -60,7 +60,7 @@ pub fn decode(batch: &[u8]) -> Option<Marker> {
     })
 }
 
-/// Returns `None` if `key` belongs to another type of control record.
+/// Reads commit or abort from a control record's `key`. Returns `None` for another type of control record.
 pub fn outcome_of(key: &[u8]) -> Option<TransactionOutcome> {
     match i16::from_be_bytes(*key.get(2..)?.first_chunk()?) {
         ABORT => Some(TransactionOutcome::Abort),

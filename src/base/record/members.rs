@@ -14,7 +14,7 @@ const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;
 /// The most input that a zstd decoder may consume without output. The largest zstd block is 128 KiB.
 const ZSTD_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 160 * 1024;
 
-/// The decoder of one member.
+/// The decoder of one member: a single gzip member or zstd frame.
 pub(super) trait Member<'a>: Read + Sized {
     fn open(compressed: &'a [u8]) -> io::Result<Self>;
 
@@ -27,12 +27,12 @@ pub(super) trait Member<'a>: Read + Sized {
 /// Decompresses the members in order. At most `EMPTY_PARTS_MAX` members may be empty, because empty members cost work that the limit on
 /// the output does not bound, and no client produces them.
 pub(super) struct Members<'a, M> {
-    /// `None` after the last member has ended.
+    /// The decoder of the current gzip member or zstd frame. `None` after the last one has ended.
     member: Option<M>,
     rest: &'a [u8],
     is_empty: bool,
     empty_count: usize,
-    /// The largest window of the members so far.
+    /// The largest window size that any gzip member or zstd frame so far has required.
     window_bytes: usize,
     taken_bytes: usize,
 }
@@ -73,7 +73,7 @@ impl<'a, M: Member<'a>> Members<'a, M> {
         Ok(0)
     }
 
-    /// The largest window of the members so far.
+    /// The largest window size that any gzip member or zstd frame so far has required.
     pub fn window_bytes(&self) -> usize {
         self.window_bytes
     }

@@ -4,14 +4,14 @@ use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 
 /// The most compressed bytes that a decoder gets per read. Empty blocks are as small as 10 bits (gzip), 3 bytes (zstd) or 4 bytes (lz4),
-/// so one piece can cost half a millisecond.
+/// so decoding even this much input can take half a millisecond.
 const INPUT_PIECE_BYTES: usize = 16 * 1024;
 
 /// How much input a decoder may consume without producing output. Empty blocks cost time that the decompressed size does not show.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Allowance {
     pub bytes: usize,
-    /// Limits the number of reads, because a decoder that reads one block at a time consumes few bytes per read.
+    /// The most reads without output. A decoder that reads one block at a time consumes few bytes per read, so `bytes` alone would not stop it soon.
     pub reads: usize,
 }
 

@@ -25,7 +25,7 @@ pub struct RecompressionPlan {
     pub target: Compression,
     /// `max.message.bytes`
     pub batch_bytes_max: usize,
-    /// The decoder, the encoder and the growth of the batch may each take one window.
+    /// The memory limits. The decoder, the encoder and the growth of the batch may each take up to `bounds.window_bytes_max`.
     pub bounds: DecompressionLimits,
 }
 
@@ -63,7 +63,7 @@ pub struct Recompression<'a> {
     header: RecordBatchHeader,
     /// The compressor's output starts with `header`.
     compressor: Compressor,
-    /// The CRC of the output up to `summed_to`.
+    /// The CRC of the compressor's output so far, up to the byte position `summed_to`.
     crc: u32,
     summed_to: usize,
 }
@@ -77,7 +77,7 @@ enum Source<'a> {
 }
 
 impl<'a> Recompression<'a> {
-    /// `sent` is the whole batch as it was validated.
+    /// Starts recompressing `sent`, which is the producer's whole batch, exactly as it was validated.
     pub fn begin(plan: RecompressionPlan, sent: &'a [u8]) -> Result<Self, InvalidBatch> {
         if plan.target == Compression::None {
             plan.check_size(RECORD_BATCH_HEADER_BYTES + plan.plain_bytes)?;
@@ -113,7 +113,7 @@ impl<'a> Recompression<'a> {
         })
     }
 
-    /// Converts the next piece. True once all records are converted.
+    /// Recompresses the next piece of the records. Returns true once all records are recompressed.
     pub fn step(&mut self) -> Result<bool, InvalidBatch> {
         let piece_bytes = self.left_bytes.min(self.plan.target.step_bytes());
         let piece = match &mut self.source {
@@ -188,7 +188,7 @@ mod tests {
         records: RecordValidation::Full,
     };
 
-    /// Values are random picks from `word_count` words of 8 bytes.
+    /// Builds a test batch whose record values are random picks from `word_count` words of 8 bytes.
     fn batch(codec: Codec, record_count: i64, word_count: u64) -> Vec<u8> {
         let mut rng = StdRng::seed_from_u64(1);
         let mut builder = BatchBuilder::new().codec(codec).producer(

@@ -87,7 +87,7 @@ impl RecordChecks {
         Ok(())
     }
 
-    /// The largest timestamp, once all records have passed.
+    /// Call this after the last record. Returns the largest record timestamp, or an error if records for a compacted topic had no key.
     pub fn finish(self) -> Result<TimestampMs, InvalidBatch> {
         match self.null_keys {
             indexes if indexes.is_empty() => Ok(self.max_timestamp),

@@ -58,7 +58,7 @@ impl FramedSnappy {
 /// A block up to this size is decompressed at once, in less than half a millisecond. A larger block is decompressed as it is read.
 const BLOCK_AT_ONCE_BYTES_MAX: usize = 256 * 1024;
 
-/// How far a larger block is decompressed ahead of its reader.
+/// How many bytes are decompressed at a time from a block that is larger than `BLOCK_AT_ONCE_BYTES_MAX`.
 const STEP_BYTES: usize = 64 * 1024;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +67,7 @@ pub enum SnappyError {
     Corrupt(String),
     #[error("a block exceeds the decompressed size limit")]
     TooLarge,
-    /// A block must be held in memory as a whole, and this block exceeds the window limit.
+    /// A snappy block must be held in memory as a whole, and this block decompresses to more than `window_bytes_max`.
     #[error("a block exceeds the memory limit")]
     BlockTooLarge,
 }

@@ -58,7 +58,8 @@ pub struct ValidBatch {
 }
 
 impl ValidBatch {
-    /// A batch that [`super::marker::encode`] has built. [`validate`] refuses control batches, because clients must not write them.
+    /// Wraps a transaction marker that [`super::marker::encode`] has built, without validating it. [`validate`] would reject it, because clients
+    /// must not write control batches.
     pub fn of_marker(batch: &[u8]) -> Self {
         let header = RecordBatchHeader::parse(batch).expect("a marker has a header");
         assert!(header.attributes.is_control(), "the batch is a marker");
@@ -172,7 +173,7 @@ pub struct Validation<'a> {
     now: TimestampMs,
     header: RecordBatchHeader,
     stage: Stage<'a>,
-    /// The work done so far, not counting decompression.
+    /// The validation work done so far, measured in checksummed bytes. Decompression is not counted.
     done_bytes: usize,
     plain_bytes: Option<usize>,
 }
@@ -349,7 +350,8 @@ impl<'a> Validation<'a> {
         Ok(walked)
     }
 
-    /// Sets the timestamp type and the max timestamp. A wrong max timestamp is corrected, as in Kafka, because the time index depends on it.
+    /// Sets the timestamp type and the max timestamp in the batch header. If the producer sent a wrong max timestamp, it is corrected as in
+    /// Kafka, because the time index depends on it.
     fn stamped(&self, mut batch: ValidBatch, max_timestamp: TimestampMs) -> ValidBatch {
         let timestamp_type = self.rules.timestamp_type;
         let stored_max = match timestamp_type {
@@ -408,7 +410,7 @@ fn check_header(
     computed: u32,
 ) -> Result<ValidBatch, InvalidBatch> {
     let batch_bytes = header.size_bytes();
-    // The CRC comes before all checks that trust the bytes, so a wrong length is reported as corruption and not as a second batch.
+    // Check the CRC before anything that trusts the bytes, so that a wrong length is reported as corruption and not as a second batch.
     if computed != header.crc {
         return Err(InvalidBatch::Crc {
             declared: header.crc,
@@ -457,7 +459,8 @@ fn check_header(
     })
 }
 
-/// Without a producer id, the epoch and the sequence are ignored: KafkaJS sends 0 for both, and librdkafka and Java send -1.
+/// Validates the header's producer id, epoch and base sequence. Without a producer id, the epoch and the sequence are ignored: KafkaJS sends
+/// 0 for both, and librdkafka and Java send -1.
 fn check_producer(header: &RecordBatchHeader) -> Result<Option<BatchProducer>, InvalidBatch> {
     let RecordBatchHeader {
         producer_id: id,

@@ -1,4 +1,5 @@
-//! Reuses zstd's contexts. Creating one runs `cpuid`, which traps in a virtual machine and costs more than a small batch.
+//! Reuses one zstd decoder and encoder context per thread. Creating a context runs `cpuid`, which traps in a virtual machine and costs more
+//! than processing a small batch.
 
 use std::cell::Cell;
 use std::io;
@@ -8,13 +9,16 @@ use zstd::stream::raw::{
 };
 use zstd::stream::zio::Writer;
 
-/// 128 MiB, the default limit of every client's decoder. A larger window gets CORRUPT_MESSAGE, because no consumer could read it.
+/// The largest accepted zstd window, as a power of two: 128 MiB, the default limit of every client's decoder. A batch with a larger window
+/// gets CORRUPT_MESSAGE, because no consumer could read it.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// A context is freed after a frame with more content. Only the used part of a window is resident, so this limits an idle context.
+/// A context is reused only after a frame with at most this much uncompressed content. Only the used part of a window is resident, so this
+/// bounds the memory of an idle context.
 const REUSED_CONTENT_BYTES_MAX: usize = 1024 * 1024;
 
-/// A higher level has tables of several MiB, and takes so long that a new context does not matter.
+/// The highest compression level at which an encoder is reused. Higher levels have tables of several MiB, and are so slow that the cost of
+/// a new context does not matter.
 const REUSED_LEVEL_MAX: i32 = 3;
 
 thread_local! {
@@ -24,11 +28,11 @@ thread_local! {
 
 struct Context {
     decoder: Decoder<'static>,
-    /// The largest window of its frames.
+    /// The largest window size of any frame that this context has decoded.
     window_bytes: usize,
 }
 
-/// Decodes one frame. When the frame is complete, its context becomes the thread's idle context.
+/// Decodes one zstd frame. When a small frame is complete, its context is kept for this thread's next frame.
 pub(super) struct FrameDecoder {
     context: Option<Context>,
     content_bytes: usize,
@@ -36,10 +40,11 @@ pub(super) struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// The arguments are the window and the content size in the frame's header.
+    /// Creates a decoder for a frame whose header declares the window size `window_bytes` and, optionally, the content size `declared_bytes`.
     pub fn new(window_bytes: usize, declared_bytes: Option<u64>) -> io::Result<Self> {
         let is_within_window = declared_bytes.is_some_and(|bytes| bytes <= window_bytes as u64);
-        // zstd checks a match against its buffer, not against the window. A larger buffer would accept frames that consumers reject.
+        // Reuse the idle context only if its buffer is no larger than this frame needs, or if the whole content fits in the window. zstd checks a
+        // back-reference against its buffer, not against the frame's window, so a larger buffer would accept frames that consumers reject.
         let fits = |idle: &Context| is_within_window || idle.window_bytes <= window_bytes;
         let mut context = match IDLE.take().filter(fits) {
             Some(idle) => idle,
@@ -73,7 +78,8 @@ impl Operation for FrameDecoder {
         let before_bytes = output.pos();
         let wanted_bytes = context.decoder.run(input, output)?;
         self.content_bytes += output.pos() - before_bytes;
-        // If the last block is empty, zstd notices this only when its buffer overflows.
+        // Reject content beyond the declared size here. If the frame's last block is empty, zstd itself notices the excess only when its buffer
+        // overflows.
         if self
             .declared_bytes
             .is_some_and(|bytes| self.content_bytes as u64 > bytes)
@@ -98,7 +104,7 @@ impl Operation for FrameDecoder {
     }
 }
 
-/// Encodes one frame. The context of a small frame of known size becomes the thread's idle encoder.
+/// Encodes one zstd frame. After a small frame of known size, the encoder's context is kept for this thread's next frame.
 pub(super) struct FrameEncoder {
     pub stream: Writer<Vec<u8>, Encoder<'static>>,
     is_reusable: bool,
@@ -112,7 +118,8 @@ impl FrameEncoder {
         })
     }
 
-    /// For exactly `content_bytes`. Only with a known size does zstd shrink its tables to the window.
+    /// Creates an encoder with bounded memory for exactly `content_bytes` of input. zstd shrinks its tables to fit the window only if it knows
+    /// the input size in advance.
     pub fn bounded(
         out: Vec<u8>,
         level: i32,

@@ -1,4 +1,4 @@
-//! Decodes the keys and values that name a schema.
+//! Decodes record keys and values with the schema from the schema registry that their prefix or a record header identifies.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,8 @@ use corelog_registry::CallError;
 use corelog_schema::Decoder;
 use corelog_schema::framing::{self, Part, SchemaName};
 
-/// At the limit the cache is emptied. Binary records without a schema can seem to name any id.
+/// The most entries in the decoder cache, which is emptied at this limit. The cache needs a bound because binary records without a schema can
+/// seem to start with any schema id.
 const CACHED_SCHEMAS_MAX: usize = 1_000;
 
 #[derive(Args, Debug)]
@@ -28,9 +29,9 @@ pub(super) struct DecodeArguments {
 
 pub(super) struct Decoding {
     registry: Registry,
-    /// `None`: values must have a schema, and keys may.
+    /// The parts of a record that `--decode` names. With `None`, values must have a schema, and keys are decoded only if they have one.
     parts: Option<Parts>,
-    /// By subject, because an id belongs to the context of a subject.
+    /// The cached decoders by subject and schema. The subject is part of the key because a schema id is unique only within its subject's context.
     decoders: HashMap<(String, SchemaName), Result<Decoder, Failure>>,
     failure_count: u64,
 }
@@ -42,7 +43,7 @@ pub(super) struct Decoded {
 
 #[derive(Clone)]
 enum Failure {
-    /// The bytes may not be meant to name a schema.
+    /// The bytes name no schema, or one that the registry does not know. They may be plain data that was never encoded with a schema.
     NoSchema(String),
     Undecodable(String),
 }
@@ -66,7 +67,8 @@ impl Decoding {
         self.failure_count
     }
 
-    /// `None`: the part is printed as it is, and a failure has been reported. `Err`: the registry cannot be used.
+    /// Decodes a record's key or value to JSON. Returns `None` if it must be printed as it is: it is null, is not to be decoded, or failed to
+    /// decode, which is reported on stderr. Returns an error if the schema registry cannot be used.
     pub(super) fn decode(
         &mut self,
         at: &TopicPartition,

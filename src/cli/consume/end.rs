@@ -10,10 +10,10 @@ use corelog_client::error::ClientError;
 use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 
-/// A partition ends at the first of these limits that it reaches.
+/// The `--until-*` flags. Consuming a partition stops at the first of these limits that it reaches.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Until {
-    /// The high watermark when reading begins, or under `read_committed` the last stable offset.
+    /// `--until-end`: stop at the high watermark as of the start of reading, or under `read_committed` at the last stable offset.
     pub(super) log_end: bool,
     pub(super) offset: Option<Offset>,
     pub(super) time: Option<TimestampMs>,
@@ -24,7 +24,7 @@ pub(super) struct Until {
 pub(super) struct Ends {
     until: Until,
     offsets: BTreeMap<TopicPartition, Offset>,
-    /// `until.time`, until it has passed and its offsets have been looked up.
+    /// The `--until-time` value while it is still unresolved. Cleared once that time has passed and its offsets have been looked up.
     pending_time: Option<TimestampMs>,
 }
 

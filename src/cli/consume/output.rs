@@ -97,7 +97,7 @@ impl Output {
         self.error.is_none()
     }
 
-    /// The key and the value.
+    /// Decodes the record's key and value with their schemas, and returns them in that order. `None` marks a part that is not decoded.
     fn decode(
         &mut self,
         at: &TopicPartition,
@@ -163,7 +163,8 @@ fn document(at: &TopicPartition, record: &Record<'_>, timestamp_type: TimestampT
     })
 }
 
-/// Inserts the decoded JSON as text, which keeps the order of its fields and the digits of its numbers.
+/// Serializes a record's JSON `document` with its decoded key and value. They are inserted as text rather than parsed again, which keeps the
+/// order of their fields and the digits of their numbers.
 fn with_decoded(document: Value, decoded: [Option<Decoded>; 2]) -> String {
     let fields = document.as_object().into_iter().flatten();
     let mut fields: BTreeMap<String, String> = fields

@@ -14,7 +14,8 @@ pub(super) enum Attempt {
     Retry,
 }
 
-/// Retries for at most `outage_limit`, and within the limit that the cluster's `Wait` has now. None: a signal came.
+/// Retries `step` while the cluster is unavailable: for at most `outage_limit`, and no longer than the current time limit of
+/// `cluster.wait()`. Returns `None` if a signal interrupted it.
 pub(super) fn retry<T>(
     cluster: &mut Cluster,
     outage_limit: Duration,

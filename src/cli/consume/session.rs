@@ -29,7 +29,7 @@ const COMMIT_GRACE: Duration = Duration::from_secs(2);
 /// After a signal or an error, how long leaving the group may take.
 pub(super) const LEAVE_GRACE: Duration = Duration::from_secs(1);
 
-/// Kafka's default for consumers (`auto.commit.interval.ms`).
+/// How often offsets are committed. This is Kafka's default for `auto.commit.interval.ms`.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
 const NOT_COMMITTED: &str =
@@ -46,11 +46,11 @@ pub(super) struct Bounds {
 /// How long each kind of step may wait for the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timeouts {
-    /// One request.
+    /// The timeout for one request.
     pub(super) request: Duration,
-    /// A fetch, heartbeat or commit with all its retries.
+    /// The timeout for a fetch, heartbeat or offset commit, including all its retries.
     pub(super) outage: Duration,
-    /// A rebalance.
+    /// The timeout for joining the group, including the rebalance.
     pub(super) join: Duration,
 }
 
@@ -62,7 +62,7 @@ pub(super) struct Session {
     output: Output,
     timeouts: Timeouts,
     positions: BTreeMap<TopicPartition, Offset>,
-    /// The positions at the last commit, or at the start of the generation.
+    /// Each partition's position at the last offset commit, or at the start of the current group generation.
     committed: BTreeMap<TopicPartition, Offset>,
     ends: Ends,
     /// The order of the partitions in the next fetch. Partitions that returned records move to the end, so that none starves.
@@ -149,13 +149,13 @@ impl Session {
         }
     }
 
-    /// Joins and reads until the end or a signal. The last commit is left to the caller.
+    /// Joins the group and consumes, rejoining after each rebalance, until an exit condition or a signal. The caller does the last offset commit.
     fn generations(
         &mut self,
         cluster: &mut Cluster,
         membership: &mut Membership,
     ) -> Result<(), CliError> {
-        // A cluster that is unavailable from the start is an error, as for every other command.
+        // The first join is not retried as an outage: a cluster that is unavailable from the start is an error, as for every other command.
         cluster.wait().restart(self.timeouts.join, Duration::ZERO);
         let joined = membership.rejoin(cluster);
         if cluster.wait().is_interrupted() {
@@ -180,7 +180,7 @@ impl Session {
         }
     }
 
-    /// Reads until the end, or until the group rebalances.
+    /// Consumes during one group generation. Returns `Flow::End` at an exit condition or a signal, and `Flow::Continue` if the member must rejoin.
     fn generation(
         &mut self,
         cluster: &mut Cluster,
@@ -220,7 +220,8 @@ impl Session {
         }
     }
 
-    /// Commits the records printed since the last commit. Returns false if the member must rejoin, or if a signal came more than `grace` ago.
+    /// Commits the offsets of the records printed since the last commit. After a signal, the commit may still take `grace`. Returns false if it
+    /// did not finish in that time, or if the member must rejoin.
     fn commit(
         &mut self,
         cluster: &mut Cluster,
@@ -249,7 +250,7 @@ impl Session {
         self.retry(cluster, step)
     }
 
-    /// Retries a step within the current limit of the cluster's `Wait`. Returns `None` after a signal.
+    /// Like `retry_through_outage`, but keeps the time limit that the caller has set on `cluster.wait()`. Returns `None` after a signal.
     fn retry<T>(
         &mut self,
         cluster: &mut Cluster,
@@ -330,7 +331,7 @@ impl Session {
             std::thread::sleep(FETCH_WAIT);
             return Ok(Flow::Continue);
         }
-        // A partition that has ended would answer every fetch at once with the same records.
+        // Stop fetching partitions that have reached their end offset. They would answer every fetch at once with the same records.
         self.fetch_order
             .retain(|at| !self.ends.is_reached(at, self.positions[at]));
         let wait = FETCH_WAIT
@@ -376,7 +377,7 @@ impl Session {
                     false => ControlFlow::Break(()),
                 }
             })?;
-            // The record that exceeded the limit was not printed, so the position must not move past it.
+            // If a record was beyond `--max-messages` or an `--until-*` limit, it was not printed, so the position must not move past it.
             let position = match is_over {
                 true => Offset(position.0 - 1),
                 false => position,
@@ -386,7 +387,7 @@ impl Session {
         if !self.output.flush()? {
             return Ok(Flow::End);
         }
-        // Advance the positions only after the flush, so that unprinted records are never committed.
+        // Advance the positions only after stdout is flushed, so that the offsets of unprinted records are never committed.
         self.positions.extend(reached);
         Ok(Flow::Continue)
     }

@@ -47,7 +47,8 @@ impl Start {
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let ends = match self {
-            // An offset within an open transaction is valid, even if it cannot be read yet.
+            // Check an explicit offset against the high watermark, not the last stable offset. An offset within an open transaction is valid, even if
+            // it cannot be read yet.
             Self::Offset(_) => cluster.high_watermarks(partitions)?,
             _ => cluster.offsets(partitions, OffsetAt::Latest)?,
         };

@@ -38,7 +38,7 @@ pub(super) fn run_offsets(arguments: &DeleteOffsetsArguments) -> Result<Outcome,
     changes.finish(arguments.json)
 }
 
-/// `partitions` are sorted.
+/// Deletes a share group's start offsets for the topics of `partitions`, which must be sorted.
 fn delete_start_offsets(
     cluster: &mut Cluster,
     group: &str,

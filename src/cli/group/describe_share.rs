@@ -1,4 +1,5 @@
-//! `corelog group describe` for a share group: members, start offsets, lag, redeliveries and records that were given up.
+//! `corelog group describe` for a share group: members, start offsets, lag, redeliveries, and records that were rejected or reached the
+//! delivery limit.
 
 use std::fmt;
 

@@ -24,9 +24,9 @@ struct Listed {
     #[serde(rename = "type")]
     group_type: String,
     protocol_type: String,
-    /// In records. `null`: the committed offsets or an end offset could not be read.
+    /// The group's total lag in records. `null` if the committed offsets or an end offset could not be read.
     lag: Option<i64>,
-    /// Only share groups have these fields.
+    /// The counts of redeliveries and of records that were rejected or reached the delivery limit. Only share groups have them.
     #[serde(flatten)]
     totals: Option<Totals>,
 }
@@ -63,7 +63,8 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
                 group.group,
                 group.state,
                 group.group_type,
-                // A group that only commits has no protocol. An empty cell would shift the lag for a script that splits at spaces.
+                // A group that only commits offsets has no protocol type. Print "-", because an empty cell would shift the lag column for a
+                // script that splits at spaces.
                 Some(group.protocol_type)
                     .filter(|name| !name.is_empty())
                     .unwrap_or_else(|| "-".to_owned()),
@@ -75,7 +76,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// The list is useful without the lag, so an error only leaves the lag unknown and is reported on stderr.
+/// Fills in each group's lag. An error is only reported on stderr and leaves the lag unknown, because the list is useful without it.
 fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
     let mut first_error = None;
     let mut committed = BTreeMap::new();

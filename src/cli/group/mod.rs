@@ -178,7 +178,7 @@ impl TargetArguments {
     }
 }
 
-/// A table cell.
+/// Formats an optional number as a table cell, with "-" for `None`.
 fn number(number: Option<i64>) -> String {
     number.map_or("-".to_owned(), |number| number.to_string())
 }

@@ -42,7 +42,7 @@ struct Span {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum GroupKind {
     Consumer,
-    /// Its start offsets take the place of committed offsets.
+    /// A share group. Its share-partition start offsets are reset in place of committed offsets.
     Share,
 }
 
@@ -93,7 +93,8 @@ pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// Refuses a group with members, which would overwrite the new offsets. The reset creates a group that does not exist.
+/// Returns whether the group is a consumer group or a share group. Fails if it has members, because they would overwrite the new offsets.
+/// A group that does not exist is accepted, because the reset creates it.
 fn kind_of_empty_group(
     cluster: &mut Cluster,
     arguments: &ResetArguments,

@@ -1,4 +1,4 @@
-//! The sets of characters that Java's classes stand for.
+//! The sets of characters that the character classes of Java's regular expressions match.
 
 use std::fmt;
 
@@ -49,7 +49,7 @@ impl CharacterSet {
         self.0.extend(other.0);
     }
 
-    /// Java's `(?i)` affects only ASCII letters.
+    /// Adds the other case of each ASCII letter in the set. Java's `(?i)` flag affects only ASCII letters.
     pub fn in_both_cases(mut self) -> Self {
         for lower in 'a'..='z' {
             let cases = [lower, lower.to_ascii_uppercase()];
@@ -80,7 +80,7 @@ impl CharacterSet {
     }
 }
 
-/// The syntax of `regex_lite`.
+/// Formats the set as a character class in the syntax of the `regex_lite` crate.
 impl fmt::Display for CharacterSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {

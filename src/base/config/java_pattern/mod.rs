@@ -22,19 +22,19 @@ pub struct JavaPattern {
     has_dollar: bool,
 }
 
-/// A text for which Java's result cannot be reproduced. Callers must deny access.
+/// An input for which Java's match result cannot be reproduced. Patterns are used in security checks, so callers must then deny access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedText {
-    /// Java's `$` also matches before a final line terminator.
+    /// The input ends in a line terminator and the pattern has a `$`. Java's `$` also matches before a final line terminator, and ours does not.
     #[error("it ends in a line break, and the pattern has a $")]
     FinalLineBreak,
-    /// Java continues the search between the two UTF-16 units of that character.
+    /// An empty match precedes a character above U+FFFF. Java would continue the search between the two UTF-16 code units of that character.
     #[error("the pattern matches the empty text before a character above U+FFFF")]
     SplitCharacter,
 }
 
 impl JavaPattern {
-    /// The error names the construct that is invalid or not supported.
+    /// Compiles a pattern in Java's syntax. The error names the construct that is invalid or not supported.
     pub fn compile(pattern: &str) -> Result<Self, String> {
         let translation = Translation::of(pattern)?;
         let compile = |text: &str| Regex::new(text).map_err(|error| error.to_string());
@@ -65,7 +65,7 @@ impl JavaPattern {
             return Ok(None);
         }
         let (mut result, mut copied_to, mut search_from) = (String::new(), 0, 0);
-        // The iterators of regex_lite skip an empty match that follows another match. Java does not.
+        // Search by hand, because the iterators of `regex_lite` skip an empty match that directly follows another match, and Java does not.
         while let Some(groups) = self.anywhere.captures_at(text, search_from) {
             let found = groups.get(0).expect("group 0 is the match").range();
             result.push_str(&text[copied_to..found.start]);

@@ -1,10 +1,10 @@
-//! The replacement text of a mapping rule: `$1`, `${name}`, and a backslash before a literal character.
+//! The replacement text of a principal mapping rule: `$1`, `${name}`, and a backslash before a literal character.
 
 use regex_lite::Captures;
 
 use super::JavaPattern;
 
-/// Kafka parses all digits after a `$` as an int.
+/// The most digits allowed after a `$`. Kafka parses all of them as one Java `int`, which more digits could overflow.
 const REFERENCE_DIGITS_MAX: usize = 9;
 
 pub struct Replacement(Vec<Piece>);
@@ -15,10 +15,10 @@ enum Piece {
 }
 
 impl Replacement {
-    /// Refuses every text for which Kafka throws an exception once the rule matches.
+    /// Parses a replacement text. Rejects every text for which Kafka would throw an exception once the rule matches.
     ///
-    /// Kafka keeps a reference to a missing group as text, by inserting a backslash. That works only if the pattern has a group, and only
-    /// for one such reference that has no backslash yet.
+    /// Kafka treats a reference to a capturing group that does not exist as literal text, by escaping its `$` with a backslash. That works only
+    /// if the pattern has at least one group, and only for one such reference, which must not be escaped already.
     pub fn parse(text: &str, pattern: &JavaPattern) -> Result<Self, String> {
         let group_count = pattern.group_names.len();
         let mut keeps_missing_group = group_count > 0;
@@ -30,7 +30,7 @@ impl Replacement {
             }
             let rest = characters.as_str();
             let digits = &rest[..rest.bytes().take_while(u8::is_ascii_digit).count()];
-            // As many digits count as name a group.
+            // As in Java, take the longest prefix of the digits that is a valid group number. Any further digits are literal text.
             let numbered = (1..=digits.len()).rev().find_map(|length| {
                 let group: usize = digits[..length].parse().ok()?;
                 (group <= group_count).then_some((group, length))

@@ -2,7 +2,7 @@
 
 use super::character_set::{CharacterSet, LINE_TERMINATORS};
 
-/// Deeper groups or classes are refused, which bounds the recursion.
+/// The deepest allowed nesting of groups or character classes. It bounds the parser's recursion.
 const DEPTH_MAX: usize = 16;
 
 #[derive(Default)]
@@ -19,16 +19,16 @@ struct Flags {
     dot_matches_all: bool,
 }
 
-/// What decides whether Java repeats a part of a pattern as other engines do.
+/// The properties of a subpattern that decide whether Java and `regex_lite` give the same result when a quantifier repeats it.
 #[derive(Clone, Copy, Default)]
 struct Shape {
     needs_character: bool,
-    /// It has an alternative or a variable count. Java repeats a group without a choice in a faster way, which differs in its captures.
+    /// The subpattern has an alternation or a variable repeat count. Java repeats a group that has neither on a fast path, whose captures differ.
     has_choice: bool,
-    /// It is a capturing group.
+    /// The subpattern is itself a capturing group.
     is_capture: bool,
     has_inner_capture: bool,
-    /// It has a capturing group that Java repeats in the faster way.
+    /// The subpattern contains a capturing group that Java repeats on its fast path (see `has_choice`).
     has_fast_capture: bool,
 }
 
@@ -106,7 +106,7 @@ impl<'a> Parser<'a> {
         Ok(next)
     }
 
-    /// Also skips `end`.
+    /// Consumes and returns the text before the next `end`, and also consumes `end`.
     fn take_until(&mut self, end: char) -> Result<&'a str, String> {
         let split = self.rest.split_once(end);
         let (taken, rest) = split.ok_or_else(|| format!("a {end} is missing"))?;
@@ -114,7 +114,7 @@ impl<'a> Parser<'a> {
         Ok(taken)
     }
 
-    /// Stops at a `)` or at the end.
+    /// Translates a sequence of alternatives separated by `|`. Stops at a `)` or at the end of the pattern.
     fn alternatives(&mut self, depth: usize) -> Result<Shape, String> {
         let (mut shape, mut all_need_character) = (Shape::default(), true);
         loop {
@@ -136,7 +136,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns `None` for an anchor or for flags, which take no quantifier here.
+    /// Translates one character, class, group or anchor. Returns `None` for an anchor or inline flags, after which no quantifier is accepted.
     fn atom(&mut self, depth: usize) -> Result<Option<Shape>, String> {
         for (java, own) in [("^", '^'), (r"\A", '^'), (r"\z", '$')] {
             if self.skip(java) {
@@ -255,7 +255,7 @@ impl<'a> Parser<'a> {
             if !atom.needs_character {
                 return Err("a repeated group must match at least one character".into());
             }
-            // Java would keep the capture of an abandoned or an earlier repetition.
+            // Reject these patterns: Java would keep the text captured in a backtracked or an earlier repetition, and `regex_lite` would not.
             if atom.has_fast_capture || (atom.has_inner_capture && !atom.has_choice) {
                 return Err("a capturing group of fixed length inside a repeated group is not supported; write (?:...)".into());
             }
@@ -271,7 +271,7 @@ impl<'a> Parser<'a> {
         Ok(atom)
     }
 
-    /// Starts after the `[`. A `-` is a range only between two characters, and a `[` always opens a nested class.
+    /// Parses a character class, starting after its `[`. A `-` is a range only between two characters, and a `[` always opens a nested class.
     fn class(&mut self, depth: usize) -> Result<CharacterSet, String> {
         if depth > DEPTH_MAX {
             return Err(format!("it is nested more than {DEPTH_MAX} deep"));
@@ -305,7 +305,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A literal character, or the escape that `first` starts.
+    /// Parses the literal character `first` or, if `first` is a backslash, the escape sequence that it starts.
     fn element(&mut self, first: char) -> Result<Element, String> {
         if first != '\\' {
             return Ok(Element::Character(first));
@@ -354,7 +354,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// `N`, `N,` or `N,M`, with a maximum of at least 1.
+/// Parses the inside of a `{...}` quantifier (`N`, `N,` or `N,M`) into its minimum and maximum. A maximum must be at least 1.
 fn parse_counts(counts: &str) -> Option<(u32, Option<u32>)> {
     let number = |digits: &str| digits.parse().ok().filter(|_| !digits.starts_with('+'));
     let (min, max) = counts.split_once(',').unwrap_or((counts, counts));

@@ -1,4 +1,4 @@
-//! Finds the journal that belongs to a path on the command line.
+//! Finds the journal (the shards' write-ahead log) of the data directory or partition directory that a `corelog log` command names.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub(super) struct LogJournal {
 }
 
 impl LogJournal {
-    /// `dir` is a data directory or a partition's directory. A partition outside a data directory has an empty journal.
+    /// Reads the journal for `dir`, which is a data directory or a partition's directory. A partition outside a data directory has an empty journal.
     pub(super) fn around(dir: &Path) -> Result<Self, LogFilesError> {
         let named = named(dir)?;
         let partition = partition_in(&named)?;
@@ -30,7 +30,7 @@ impl LogJournal {
         })
     }
 
-    /// The directories that were found, or the named partition if its only segment is in the journal.
+    /// Returns the partition directories to read: `found`, or the named partition if `found` is empty and its only segment is still in the journal.
     pub(super) fn partitions(&self, found: Vec<PathBuf>) -> Result<Vec<PathBuf>, FileError> {
         Ok(match &self.only {
             Some((_, dir)) if found.is_empty() && self.overlay(dir)?.segments().count() > 0 => {
@@ -48,7 +48,7 @@ impl LogJournal {
         )
     }
 
-    /// The journal losses that can affect the partitions under the path.
+    /// The damaged journal files that may have lost acknowledged records of the partitions under the command's path.
     pub(super) fn losses(&self) -> impl Iterator<Item = &JournalLoss> {
         self.view.losses().iter().filter(|loss| {
             self.only.as_ref().is_none_or(|(partition, _)| {

@@ -40,7 +40,8 @@ fn try_declare(directory: &Path) -> Result<Declaration, String> {
     check_unused(directory)?;
     let file = directory.join(REPLACED_FILE);
     atomic_file::replace(&file, &[]).map_err(|error| error.to_string())?;
-    // Only root can do this. It matters only in a sticky directory, where the broker can remove just its own files.
+    // Give the file to the directory's owner. Ignore errors: only root can do this, and it matters only in a directory with the sticky bit,
+    // where the broker can remove only its own files.
     let _ = chown(&file, Some(found.uid()), Some(found.gid()));
 
     let mut warnings = Vec::new();

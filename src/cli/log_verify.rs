@@ -24,11 +24,11 @@ pub(super) struct VerifyReport {
     partitions: u64,
     segments: u64,
     batches: u64,
-    /// How many of `batches` are only in the journal.
+    /// How many of `batches` are only in the journal (the shards' write-ahead log), and not yet in a segment file.
     journal_batches: u64,
     records: u64,
     bytes: u64,
-    /// The copies of moving replicas. They are incomplete by nature, and are not read.
+    /// The number of future replicas (`-future` directories of moves between log directories). They are incomplete, so they are not verified.
     skipped_future_replicas: usize,
     problems: Vec<ReportedProblem>,
 }
@@ -36,15 +36,15 @@ pub(super) struct VerifyReport {
 #[derive(Debug, Serialize)]
 struct ReportedProblem {
     path: String,
-    /// In bytes from the file's start.
+    /// The byte position of the problem in the file.
     position: u64,
     /// `None` where the problem concerns no record.
     offset: Option<i64>,
     problem: String,
 }
 
-/// Verifies the partitions or the segment at each path. Of several paths, one that cannot be read is a problem and no error, so that a
-/// failed disk does not hide the state of the others.
+/// Verifies the partitions or the segment at each path. If there are several paths, an unreadable path is listed in the report instead of
+/// failing the command, so that a failed disk does not hide the state of the other disks.
 pub(super) fn verify(paths: &[PathBuf], records: bool) -> Result<VerifyReport, LogFilesError> {
     let mut report = VerifyReport::default();
     for path in paths {

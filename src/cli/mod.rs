@@ -76,7 +76,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// clap repeats an invalid argument as it is, and a script may have passed a name from the network.
+/// Prints clap's usage error with control characters escaped. clap echoes an invalid argument verbatim, and a script may have passed an
+/// untrusted name.
 fn refuse_arguments(error: &clap::Error) -> ExitCode {
     let is_plain = env::args_os().all(|word| !word.to_string_lossy().contains(controls_terminal));
     if is_plain || !error.use_stderr() {

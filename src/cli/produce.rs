@@ -189,7 +189,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
             .delivery_timeout
             .unwrap_or(arguments.cluster.timeout_or(DELIVERY_TIMEOUT_DEFAULT)),
     };
-    // The first attempt may take --timeout, even if there is no time for retries.
+    // Allow the first attempt the full --timeout, even if --delivery-timeout is shorter.
     let limit = delivery.timeout.max(arguments.cluster.timeout());
     cluster.wait().restart(limit, Duration::ZERO);
     let mut batches = Batches::new(
@@ -265,7 +265,7 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
     }
 }
 
-/// Counts the acknowledged records in `acked_count`, which is also valid after an error.
+/// Sends all input lines as records. Counts the acknowledged records in `acked_count`, which is also valid after an error.
 fn send_all(
     cluster: &mut Cluster,
     delivery: &Delivery,

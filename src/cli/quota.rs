@@ -88,7 +88,7 @@ pub(super) struct RateArguments {
     connection_creation_rate: Option<u64>,
 }
 
-/// One entity, as `corelog quota list --json` prints it. A `null` name is the default.
+/// One quota entity, as `corelog quota list --json` prints it. A `null` name stands for the default entity.
 #[derive(Serialize)]
 struct Listed {
     entity: QuotaEntity,
@@ -167,7 +167,7 @@ fn list(common: &CommonArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// For example `user=alice,client-id=<default>`.
+/// Formats a quota entity, for example as `user=alice,client-id=<default>`.
 fn label(entity: &QuotaEntity) -> String {
     let parts = entity.iter().rev();
     let parts =

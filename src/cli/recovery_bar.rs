@@ -118,7 +118,7 @@ impl Progress for RecoveryBar {
         *drawn_at = Some(Instant::now());
         let scanned_bytes = self.found.scanned_bytes.load(Ordering::Relaxed);
         let bar = bar(done_count, all_count, scanned_bytes, started.elapsed());
-        // Through the log queue: a paused terminal must not stall recovery.
+        // Print through the queue of log lines, not directly to stderr: a paused terminal must not stall recovery.
         logging::print(format!("{ERASE_LINE}{bar}").as_bytes());
     }
 

@@ -1,4 +1,4 @@
-//! The schema registry as `corelog schema`, `corelog produce` and `corelog consume` reach it.
+//! The schema registry client of `corelog schema`, `corelog produce` and `corelog consume`, with failover between URLs.
 
 use std::env;
 use std::thread;
@@ -39,12 +39,12 @@ pub(super) struct Registry {
     clients: Vec<Client>,
     current: usize,
     timeout: Duration,
-    /// A registry that never answered is probably the wrong address, so only one that has answered is waited for.
+    /// Whether any URL has answered yet. Until then `retry` does not wait and try again, because the address is probably wrong.
     has_answered: bool,
 }
 
 impl RegistryFlag {
-    /// The variable does not count: it must not change what `produce` and `consume` do.
+    /// Whether the registry flag was given. `CORELOG_SCHEMA_REGISTRY` does not count: it must not make `produce` and `consume` start to use schemas.
     pub(super) fn is_given(&self) -> bool {
         self.registry.is_some()
     }
@@ -100,17 +100,18 @@ impl Registry {
         self.call(Method::Get, path, None)
     }
 
-    /// `subject` chooses the context of an id.
+    /// Fetches a schema by its id or GUID. `subject` selects the schema context in which an id is looked up.
     pub(super) fn schema(&mut self, name: SchemaName, subject: &str) -> Result<Schema, CallError> {
         self.retry(|client| client.schema(name, Some(subject)))
     }
 
-    /// Follows the references of a version.
+    /// Builds the schema of a subject version (the registry's JSON response), fetching the schemas that it references.
     pub(super) fn resolve(&mut self, version: &Value) -> Result<Schema, CallError> {
         self.retry(|client| client.resolve(version))
     }
 
-    /// Tries each URL, and then waits out a start or a failover for as long as the timeout allows.
+    /// Runs `attempt` on each URL until one is available. If the registry has answered before, keeps retrying until `timeout`, to outlast its
+    /// startup or a failover.
     fn retry<T>(
         &mut self,
         attempt: impl Fn(&Client) -> Result<T, CallError>,
@@ -138,7 +139,7 @@ impl Registry {
     }
 }
 
-/// `None` is the latest version.
+/// The REST path of a subject's version. `None` means the latest version.
 pub(super) fn version_path(subject: &str, version: Option<i32>) -> String {
     let version = version.map_or("latest".to_owned(), |number| number.to_string());
     format!("/subjects/{}/versions/{version}", path_segment(subject))

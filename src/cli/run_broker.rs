@@ -119,7 +119,7 @@ fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     }
     let failed: Vec<String> = report
         .with_status(Status::Fail)
-        // The start reports this one itself.
+        // Ignore the check of the log directories as a set: `Broker::start` repeats it and reports the error itself.
         .filter(|finding| finding.check != preflight::LOG_DIRS)
         .map(ToString::to_string)
         .collect();
@@ -128,7 +128,7 @@ fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     }
     let mut flags = format!("--data {}", shell_word(&joined(&config.log_dirs())));
     if config.has_several_directories() {
-        // The checks of several directories depend on these.
+        // Add node.id and metadata.log.dir to the suggested preflight command, because the checks of several log directories depend on them.
         flags += &format!(" --set node.id={}", config.node_id);
         if let Some(home) = config.metadata_log_dir() {
             flags += &format!(
@@ -140,7 +140,7 @@ fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     Err(CliError::Preflight(failed.join("\n"), flags))
 }
 
-/// In the form of `log.dirs`.
+/// Joins the paths with commas, as in `log.dirs`.
 fn joined(dirs: &[PathBuf]) -> String {
     let dirs: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
     dirs.join(",")

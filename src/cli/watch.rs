@@ -17,8 +17,8 @@ use corelog_client::error::ClientError;
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
-/// Runs until a signal arrives, stdout is closed, or the cluster refuses the query. Once the first query has succeeded, an outage is only
-/// reported. JSON has one line for each result.
+/// Runs `query` every `interval` and prints each result, as one line if `as_json` is set. Stops when a signal arrives, stdout is closed, or the
+/// cluster rejects the query. Once the first query has succeeded, an outage is reported and does not end the loop.
 pub(super) fn watch<T: Serialize + Display>(
     target: &ClusterArguments,
     interval: Duration,

@@ -51,7 +51,7 @@ impl Cluster {
         Self::connect_supervised(addresses, options, Wait::default())
     }
 
-    /// Like `connect`, and `wait` limits this step and every later one.
+    /// Like `connect`, but `wait` sets a time limit for connecting and for every later operation of the client.
     pub fn connect_supervised(
         addresses: &[String],
         options: ClientOptions,
@@ -103,8 +103,8 @@ impl Cluster {
         self.isolation
     }
 
-    /// Under `ReadCommitted`, fetches and offset lookups end at the last stable offset, fetches hide aborted records, and `committed`
-    /// waits for offsets that a transaction is about to change.
+    /// Sets `isolation.level`. Under `ReadCommitted`, fetches and offset lookups end at the last stable offset, and fetches hide aborted
+    /// records. Reading a group's committed offsets then also waits for pending transactional offset commits.
     pub fn set_isolation(&mut self, isolation: IsolationLevel) {
         self.isolation = isolation;
     }
@@ -113,7 +113,7 @@ impl Cluster {
         &self.wait
     }
 
-    /// Runs `work` under one time limit.
+    /// Runs `work`, with all its requests and retries, under a single time limit (one step of `Wait`).
     pub(super) fn step<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, ClientError>,
@@ -316,7 +316,7 @@ impl Cluster {
         let address = metadata
             .controller
             .and_then(|node| metadata.address_of(node))
-            // Metadata names a dead controller until the next election. Any broker forwards admin requests, so fall back to the contact.
+            // Metadata names a dead controller until the next election. Any broker forwards admin requests, so fall back to the contact broker.
             .filter(|address| self.at(address).is_ok())
             .map_or_else(|| self.contact(), str::to_owned);
         self.controller = Some(address.clone());

@@ -18,11 +18,12 @@ use corelog_base::protocol::own_tags::AWAITED_REPLICAS;
 use corelog_metadata::health;
 use corelog_metadata::health::detailed::{ClusterState, PartitionState, TopicState};
 
-/// A voter is down if the controller heard from it this much earlier than from the most recent node. Comparing two timestamps of one
-/// response keeps the client's clock out of it.
+/// A voter counts as down if its last fetch timestamp in DescribeQuorum is more than this much older than the newest one of any node. Comparing
+/// two timestamps of one response makes the check independent of the client's clock.
 const VOTER_SILENCE_MAX_MS: i64 = 2000;
 
-/// After this long, every voter has either been heard or been silent for too long, unless the broker's clock has gone back.
+/// The longest wait to learn which voters are up. By then, each voter has either sent a new heartbeat or exceeded `VOTER_SILENCE_MAX_MS`, unless
+/// the broker's clock has gone back.
 const VOTER_WAIT_MAX: Duration = Duration::from_secs(3);
 const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -35,7 +36,8 @@ impl Cluster {
         self.detailed_cluster_state().map(Into::into)
     }
 
-    /// Like `cluster_state`, and with the replicas that unverified leaders wait for.
+    /// Like `cluster_state`, but also lists the replicas that each unverified leader waits for. Such a leader has restarted after an unclean
+    /// shutdown, and accepts no writes until a second replica returns.
     #[doc(hidden)]
     pub fn detailed_cluster_state(&mut self) -> Result<ClusterState, ClientError> {
         let (described, voters) = self.describe_with_voters()?;
@@ -107,8 +109,9 @@ impl Cluster {
         Ok(brokers)
     }
 
-    /// Also returns whether each voter is up. A broker that exits is fenced at once, but a node that is only a controller leaves no such
-    /// trace. Such a voter must be heard after this call began, or a rolling restart would take a node that has just exited for running.
+    /// Describes the cluster, and returns whether each voter is up. A broker that exits is fenced at once, but a controller-only node is never
+    /// fenced. So this waits for a new heartbeat from each such voter. Otherwise a rolling restart would count a node that has just exited as
+    /// running.
     fn describe_with_voters(
         &mut self,
     ) -> Result<(DescribedCluster, BTreeMap<NodeId, bool>), ClientError> {
@@ -137,7 +140,8 @@ impl Cluster {
         }
     }
 
-    /// An unverified leader is alone in its ISR, so a healthy cluster gets no further request.
+    /// Fills in `awaited`: the replicas that a leader waits for after an unclean shutdown, before it accepts writes. Such a leader is alone in
+    /// its ISR, so the extra Metadata request is sent only if some replicated partition has an ISR of one.
     fn add_awaited_replicas(&mut self, topics: &mut [TopicState]) -> Result<(), ClientError> {
         let is_alone =
             |partition: &PartitionState| partition.isr.len() == 1 && partition.replicas.len() > 1;
@@ -173,7 +177,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The default `min.insync.replicas` depends on each partition's replication factor, but DescribeConfigs has only that of partition 0.
+    /// Recomputes the default `min.insync.replicas` for a topic whose partitions differ in replication factor. The default depends on that
+    /// factor, but DescribeConfigs reports only the value for partition 0.
     fn correct_default_min_isr(&mut self, topic: &mut TopicState) -> Result<(), ClientError> {
         let mut pairs = topic.partitions.windows(2);
         if pairs.all(|pair| pair[0].replicas.len() == pair[1].replicas.len()) {

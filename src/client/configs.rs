@@ -53,7 +53,7 @@ impl std::fmt::Display for Resource {
 struct Target {
     type_id: i8,
     name: String,
-    /// The broker to ask, if only one knows the configs.
+    /// The broker that must receive the request, for a broker's own configs. `None` if any broker can answer.
     node: Option<NodeId>,
     about: String,
 }
@@ -194,8 +194,8 @@ impl Cluster {
         self.describe_target(&Target::of_group(group))
     }
 
-    /// The sorted ids of the groups that may have configs of their own. Kafka before 4.1 cannot list them, so there these are the existing
-    /// groups of the consumer protocol.
+    /// The sorted ids of the groups that may have group configs. Kafka before 4.1 cannot list those, so on such a cluster this returns all
+    /// groups that use the KIP-848 consumer protocol.
     #[doc(hidden)]
     pub fn configured_groups(&mut self) -> Result<Vec<String>, ClientError> {
         let request =
@@ -372,7 +372,7 @@ impl Cluster {
         self.selected_configs(resources, names, is_own)
     }
 
-    /// Like `own_configs`, for the values whose source `is_wanted`.
+    /// Like `own_configs`, but returns the configs for whose `ConfigSource` `is_wanted` returns true.
     pub(super) fn selected_configs(
         &mut self,
         resources: &[Resource],

@@ -24,7 +24,8 @@ pub use nonblocking::NonblockingConnection;
 use socket::{connect, drain, fill};
 use stream::Stream;
 
-/// The largest response that the client accepts. The greeting of another protocol typically parses as a size of about a gigabyte.
+/// The largest response that the client accepts. This also detects a server of another protocol, whose first bytes typically parse as a frame
+/// size of about a gigabyte.
 const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// The most structs, strings and unknown tagged fields that the client decodes in one response. This is enough for a million partitions.
@@ -152,7 +153,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// For a caller that sends and reads on the socket itself. A TLS connection needs `into_nonblocking`.
+    /// Returns the socket in nonblocking mode, for a caller that writes and reads frames itself. Fails with TLS: use `into_nonblocking` for that.
     pub fn into_nonblocking_stream(self) -> Result<TcpStream, ClientError> {
         self.set_nonblocking(true)?;
         match self.stream {
@@ -223,8 +224,8 @@ impl Connection {
         self.receive_late_response::<R>(sent, wait)
     }
 
-    /// Like `call`, for a response of a version that the codec lacks. The request must have the same bytes in all versions. Returns the
-    /// version, and a body that has the shape of that version.
+    /// Like `call`, for a response version that the `kafka-protocol` crate cannot decode. The request must encode to the same bytes in all
+    /// versions. Returns the negotiated version and the raw response body, which has been validated against that version's schema.
     pub(super) fn call_undecoded<R: Request>(
         &mut self,
         request: &R,
@@ -299,7 +300,7 @@ impl Connection {
         Ok(Bytes::from(frame))
     }
 
-    /// Checks the header of a response and the shape of its body.
+    /// Checks a response's header, validates its body against the API's schema, and returns the body.
     fn checked_body(&self, key: ApiKey, sent: Sent, mut body: Bytes) -> Result<Bytes, ClientError> {
         let api = supported_api(key);
         let header_version = api.key.response_header_version(sent.version);
@@ -401,8 +402,8 @@ impl Connection {
         Ok(Sent::new(correlation_id, version))
     }
 
-    /// Reads the next frame, without its size, into the start of `buffer` and returns its length. The buffer
-    /// only grows, so that its memory is cleared once and not for every frame.
+    /// Reads the next frame, without its size prefix, into the start of `buffer`, and returns its length. The buffer never shrinks, so that its
+    /// memory is zeroed once and not for every frame.
     pub fn receive(&mut self, buffer: &mut Vec<u8>) -> Result<usize, ClientError> {
         self.receive_within(buffer, self.options.response_timeout)
     }
@@ -433,7 +434,7 @@ impl Connection {
         self.refuse_tls_alert(size)?;
         let size_bytes = frame_size(size).map_err(|reason| self.protocol(reason))?;
         if buffer.capacity() < size_bytes {
-            // The allocator clears memory faster than `resize` does.
+            // Allocate a new buffer, because the allocator zeroes memory faster than `resize` does.
             *buffer = vec![0; size_bytes];
         } else if buffer.len() < size_bytes {
             buffer.resize(size_bytes, 0);

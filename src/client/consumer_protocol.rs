@@ -39,7 +39,7 @@ pub fn decode_subscription(bytes: &[u8]) -> Result<Vec<String>, CutShort> {
     Ok(topics)
 }
 
-/// `partitions` must be sorted by topic.
+/// Encodes a member's assignment without user data. `partitions` must be sorted by topic.
 pub fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
     let assignment = Assignment {
         partitions: partitions.to_vec(),
@@ -58,7 +58,7 @@ pub fn decode_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>, CutShort> 
 pub struct Assignment {
     /// Ordered by topic.
     pub partitions: Vec<TopicPartition>,
-    /// Whatever the assignor adds. Truncated user data reads as none.
+    /// The assignor's opaque user data. It decodes as `None` if it is truncated.
     pub user_data: Option<Vec<u8>>,
 }
 

@@ -19,18 +19,18 @@ use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::protocol::own_tags::{FILE_SYSTEM, RESERVED_BYTES};
 
-/// Longer lists are sent in several requests.
+/// The most partitions in one AlterReplicaLogDirs request. Longer lists are sent in several requests.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
     pub path: String,
     pub is_offline: bool,
-    /// False until [`mark_cordoned`] has been called.
+    /// Whether `cordoned.log.dirs` covers this directory. Always false until [`mark_cordoned`] has been called.
     pub is_cordoned: bool,
     /// The space of the directory's file system. `None` if the broker does not report it.
     pub space: Option<DiskSpace>,
-    /// Equal for the directories of one broker that share a file system. Kafka does not report it.
+    /// An id of the directory's file system, to tell which directories of one broker share one. `None` from Apache Kafka, which does not report it.
     pub file_system: Option<u64>,
     pub replica_sizes: BTreeMap<TopicPartition, u64>,
     /// The replicas that are moving into this directory, each with the bytes copied so far.
@@ -38,7 +38,7 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// If the result has the blocks that the file system reserves, the total leaves them out.
+    /// Converts a DescribeLogDirs result. If Corelog reports the bytes that the file system reserves, they are subtracted from the total size.
     pub(super) fn from_wire(result: &DescribeLogDirsResult) -> Self {
         let tagged = |tag| {
             let value = result.unknown_tagged_fields.get(&tag)?;
@@ -81,7 +81,7 @@ impl Directory {
         !self.is_offline && !self.is_cordoned
     }
 
-    /// Whether `path` names this directory. A relative path starts in the broker's working directory, so it matches by its end.
+    /// Whether `path` names this directory. A relative path is matched as a suffix, because it is relative to the broker's working directory.
     pub fn has_path(&self, path: &str) -> bool {
         let (own, path) = (Path::new(&self.path), Path::new(path));
         let normal = absolute_path(&Path::new("/").join(path));
@@ -91,7 +91,7 @@ impl Directory {
         }
     }
 
-    /// From 0 to 1. `None` for an offline directory.
+    /// The used fraction of the directory's file system, from 0 to 1. `None` if the directory is offline or its space is unknown.
     pub fn used_ratio(&self) -> Option<f64> {
         let space = self.space.filter(|_| !self.is_offline)?;
         Some(1.0 - space.usable_bytes as f64 / space.total_bytes.max(1) as f64)
@@ -103,7 +103,7 @@ impl Directory {
     }
 }
 
-/// `configs` are those of the broker that has these directories.
+/// Sets `is_cordoned` on each directory from `cordoned.log.dirs` in `configs`, which must be the configs of the directories' broker.
 pub fn mark_cordoned(directories: &mut [Directory], configs: &[ConfigEntry]) {
     let entry = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);
     let list = entry.and_then(|entry| entry.value.as_deref());
@@ -111,7 +111,8 @@ pub fn mark_cordoned(directories: &mut [Directory], configs: &[ConfigEntry]) {
 }
 
 fn mark_listed(directories: &mut [Directory], list: &str) {
-    // Only a broker with one directory accepts a relative path, and only its own. An absolute path may have left `log.dirs` since.
+    // If the broker has one log directory, any relative path means that directory, because the broker accepts no other relative path. An
+    // absolute path must still match, because it may have been removed from `log.dirs` since it was cordoned.
     let is_only = directories.len() == 1;
     for directory in directories {
         let mut paths = list.split(',').map(str::trim).filter(|it| !it.is_empty());
@@ -129,7 +130,7 @@ pub fn one_per_file_system<'a>(
     directories.filter(move |directory| directory.file_system.is_none_or(|id| seen.insert(id)))
 }
 
-/// The sum over the file systems of the online directories. If all directories are offline, nothing is usable.
+/// Sums the space of the online directories, counting each file system once. If all directories are offline, sums those, with no usable bytes.
 pub(super) fn total_space(directories: &[Directory]) -> Option<DiskSpace> {
     let is_all_offline = directories.iter().all(|directory| directory.is_offline);
     let counted = (directories.iter()).filter(|directory| is_all_offline || !directory.is_offline);
@@ -145,7 +146,7 @@ pub(super) fn asking_for_reserve() -> DescribeLogDirsRequest {
 }
 
 impl Cluster {
-    /// In the order of the broker's `log.dirs`. The used share of each equals that of `df`.
+    /// Describes the broker's log directories, in the order of its `log.dirs`. The used fraction of each matches what `df` shows.
     #[doc(hidden)]
     pub fn directories(&mut self, broker: &Broker) -> Result<Vec<Directory>, ClientError> {
         let results = self.log_dir_results(broker, asking_for_reserve().with_topics(None))?;
@@ -174,8 +175,8 @@ impl Cluster {
         })
     }
 
-    /// Starts to move each replica to the directory with the given path. A replica's own directory cancels its move. Returns the moves
-    /// that the broker has rejected. After an error, it is safe to send all moves again.
+    /// Starts to move each replica to the log directory with the given path (AlterReplicaLogDirs). Naming a replica's current directory cancels
+    /// its move. Returns the moves that the broker has rejected. After an error, it is safe to send all moves again.
     #[doc(hidden)]
     pub fn move_to_directories(
         &mut self,

@@ -147,7 +147,7 @@ impl ClientError {
 fn connect_prefix(address: &str, failure: Option<&SecurityFailure>) -> String {
     match failure {
         None => format!("cannot reach a broker at {address}: "),
-        // Invalid settings are found before any address is tried.
+        // No prefix with an address: invalid security settings are detected before any address is tried.
         Some(SecurityFailure::Settings(_)) => String::new(),
         Some(_) => format!("cannot connect to {address}: "),
     }
@@ -280,7 +280,7 @@ impl std::fmt::Display for ErrorCode {
             Some(ResponseError::Unknown(code)) => return write!(f, "error code {code}"),
             Some(error) => format!("{error:?}"),
         };
-        // The codec's names are in CamelCase, and Kafka's are in SCREAMING_SNAKE_CASE.
+        // The `kafka-protocol` crate names errors in CamelCase. Convert that to Kafka's SCREAMING_SNAKE_CASE.
         for (index, letter) in name.chars().enumerate() {
             if letter.is_ascii_uppercase() && index > 0 {
                 f.write_str("_")?;

@@ -54,7 +54,7 @@ impl Cluster {
         Ok(fetched)
     }
 
-    /// Like `fetch`, without backing off. Also returns the retriable error of a partition that is missing from the answer.
+    /// Like `fetch`, but does not sleep after a retriable error. If a partition is missing from the result because of one, also returns that error.
     pub fn fetch_with_delay(
         &mut self,
         positions: &BTreeMap<TopicPartition, Offset>,
@@ -169,7 +169,7 @@ impl Cluster {
         offset: Offset,
     ) -> Result<Option<RecordBatchHeader>, ClientError> {
         let positions = BTreeMap::from([(at.clone(), offset)]);
-        // A broker sends the first batch even if it exceeds the limit.
+        // Limit the fetch to 1 byte. A broker always sends the first batch, so this returns exactly one.
         let request = request(&positions, &[at], Duration::ZERO, 1).with_max_bytes(1);
         self.ask(&leader.address, |broker| {
             let response = broker.call(&request)?;
@@ -194,7 +194,7 @@ impl Cluster {
 }
 
 impl Fetched {
-    /// For a share group, where the broker leaves out aborted records and reports no high watermark.
+    /// Wraps the batches of a ShareFetch response. There the broker itself filters aborted records, and reports no high watermark.
     pub(super) fn of_batches(at: TopicPartition, records: Bytes) -> Self {
         Self {
             at,
@@ -213,7 +213,7 @@ impl Fetched {
         self.records.len()
     }
 
-    /// The headers of the whole batches.
+    /// The headers of the complete batches. A truncated last batch is skipped.
     #[doc(hidden)]
     pub fn headers(&self) -> impl Iterator<Item = RecordBatchHeader> {
         let mut rest: &[u8] = &self.records;

@@ -36,7 +36,7 @@ pub struct MemberSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Versions {
     Newest,
-    /// The last versions without compact encodings, so that a benchmark sends the same requests to every broker.
+    /// The highest API versions before flexible versions (KIP-482), so that a benchmark sends the same requests to every broker.
     NotFlexible,
 }
 
@@ -62,7 +62,8 @@ impl GroupMember {
         self.identity.as_ref()
     }
 
-    /// Waits until all members have joined. Returns the members if this member is the leader, and none otherwise.
+    /// Sends JoinGroup and waits until all members have joined. Returns their subscriptions if this member is the group leader, and otherwise an
+    /// empty list.
     pub fn join(&mut self, coordinator: &mut Connection) -> Result<Vec<Subscriber>, ClientError> {
         let settings = &self.settings;
         let protocol = JoinGroupRequestProtocol::default()
@@ -97,13 +98,13 @@ impl GroupMember {
         let subscribers = joined.members.iter().map(|member| Subscriber {
             member_id: member.member_id.to_string(),
             instance_id: member.group_instance_id.as_ref().map(|id| id.to_string()),
-            // An unreadable subscription must not keep the other members from getting their partitions.
+            // Treat an undecodable subscription as empty, so that the other members still get their partitions.
             topics: decode_subscription(&member.metadata).unwrap_or_default(),
         });
         Ok(subscribers.collect())
     }
 
-    /// Sends the leader's `assignments` by member id, and returns this member's assignment.
+    /// Sends SyncGroup, and returns this member's assignment. The group leader passes all members' `assignments`, by member id.
     pub fn sync(
         &self,
         coordinator: &mut Connection,
@@ -142,7 +143,7 @@ impl GroupMember {
         self.refuse_error(coordinator, ApiKey::Heartbeat, response.error_code)
     }
 
-    /// Starts a rebalance at once, so that the other members do not wait for the session timeout. The next `join` gets a new id.
+    /// Sends LeaveGroup, so that the other members rebalance at once and do not wait for the session timeout. The next `join` gets a new member id.
     pub fn leave(&mut self, coordinator: &mut Connection) -> Result<(), ClientError> {
         let Some(identity) = self.identity.take() else {
             return Ok(());
@@ -179,7 +180,7 @@ impl GroupMember {
         let api = supported_api(key);
         let max = match self.settings.versions {
             Versions::Newest => api.max,
-            // Version 3 reports a member's error only in a list.
+            // Stay below LeaveGroup version 3, which reports a member's error only in the per-member list and not in the top-level error code.
             Versions::NotFlexible if key == ApiKey::LeaveGroup => 2,
             Versions::NotFlexible => api.flexible_since - 1,
         };

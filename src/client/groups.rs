@@ -364,7 +364,7 @@ impl Cluster {
     }
 }
 
-/// `members` are the ids and the tagged fields.
+/// Returns the ids of the members that Corelog has tagged as holding up a rebalance. `members` yields each member's id and tagged fields.
 fn blockers<'a>(
     members: impl Iterator<Item = (&'a str, &'a BTreeMap<i32, Bytes>)>,
 ) -> BTreeSet<String> {

@@ -32,7 +32,7 @@ pub struct HeartbeatMember {
     assignor: &'static str,
     /// How long the coordinator waits for this member to revoke partitions.
     rebalance_timeout: Duration,
-    /// Its generation is the member epoch.
+    /// The member id, and the member epoch in the `generation` field.
     identity: Committer,
     assigned: Assigned,
     heartbeat_interval: Duration,
@@ -68,13 +68,13 @@ impl HeartbeatMember {
         &self.assigned
     }
 
-    /// The coordinator sets this in each response.
+    /// The heartbeat interval from the coordinator's latest response.
     pub fn heartbeat_interval(&self) -> Duration {
         self.heartbeat_interval
     }
 
-    /// Joins if needed, and acknowledges assignments until the coordinator has no newer one. That releases every other partition, so the
-    /// caller must have stopped reading and committed first.
+    /// Joins if needed, and acknowledges assignments until the coordinator has no newer one. That gives up every partition that is not in the
+    /// new assignment, so the caller must first stop reading those partitions and commit their offsets.
     pub fn reconcile(&mut self, coordinator: &mut Connection) -> Result<(), ClientError> {
         loop {
             let owned = self.assigned.iter().map(|(topic, partitions)| {
@@ -95,7 +95,7 @@ impl HeartbeatMember {
         }
     }
 
-    /// Returns whether the assignment has changed. The member then still owns its old partitions, until [`Self::reconcile`].
+    /// Sends a heartbeat, and returns whether the assignment has changed. If so, the member still owns its old partitions until [`Self::reconcile`].
     pub fn heartbeat(&mut self, coordinator: &mut Connection) -> Result<bool, ClientError> {
         self.exchange(coordinator, &self.request(self.identity.generation))
     }
@@ -149,7 +149,7 @@ impl HeartbeatMember {
             .with_member_epoch(member_epoch)
     }
 
-    /// Returns whether the assignment has changed.
+    /// Sends a ConsumerGroupHeartbeat and applies the response. Returns whether the assignment has changed.
     fn exchange(
         &mut self,
         coordinator: &mut Connection,

@@ -17,7 +17,7 @@ pub fn wire_code(isolation: IsolationLevel) -> i8 {
 /// Decides which batches of one partition in one Fetch response the application sees.
 #[derive(Clone, Debug, Default)]
 pub struct TransactionFilter {
-    /// The aborted transactions that have not begun yet. The next to begin is last.
+    /// The aborted transactions whose first offset has not been reached yet, sorted by descending first offset.
     ahead: Vec<(ProducerId, Offset)>,
     /// The producers whose current transaction is aborted.
     aborted: BTreeSet<ProducerId>,

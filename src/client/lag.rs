@@ -37,7 +37,7 @@ pub struct MemberLag {
     pub host: String,
     pub partitions: usize,
     pub lag: i64,
-    /// The group waits for this member to rejoin or to revoke partitions.
+    /// Whether a rebalance is waiting for this member to rejoin or to revoke partitions.
     pub holds_up_rebalance: bool,
 }
 
@@ -45,9 +45,9 @@ pub struct MemberLag {
 pub struct PartitionLag {
     pub topic: String,
     pub partition: i32,
-    /// `null`: nothing is committed.
+    /// The group's committed offset. `null` if it has none.
     pub committed: Option<i64>,
-    /// `null`: the topic is gone, or the partition has no leader.
+    /// The partition's end offset. `null` if the topic has been deleted or the partition has no leader.
     pub end_offset: Option<i64>,
     /// Records after the committed offset; `null` if either offset is unknown.
     pub lag: Option<i64>,
@@ -149,8 +149,8 @@ pub fn ends(
     Ok(ends)
 }
 
-/// The lag over all committed partitions that still exist. `None` if one of them has no leader, because a partial sum would hide lag.
-/// Also `None` without a committed offset: a consumer that is stuck on its first record has not caught up.
+/// The total lag of the existing partitions that have a committed offset. `None` if one of them has no leader, because a partial sum would hide
+/// lag. Also `None` if the group has no committed offset at all: a consumer that is stuck on its first record must not show a lag of 0.
 pub fn total(committed: &BTreeMap<TopicPartition, Offset>, ends: &Ends) -> Option<i64> {
     if committed.is_empty() {
         return None;

@@ -18,7 +18,7 @@ use corelog_metadata::health::detailed::StoreFault;
 pub struct LogDirs {
     /// The size of each replica in bytes.
     pub replica_sizes: BTreeMap<TopicPartition, u64>,
-    /// `None` if the broker does not report it.
+    /// The broker's total and usable disk space. `None` if the broker does not report it.
     pub space: Option<DiskSpace>,
 }
 
@@ -38,7 +38,7 @@ pub struct Tiers {
     /// The size of the sealed segments that are not in the remote store yet.
     pub upload_lag_bytes: u64,
     pub local_start: Offset,
-    /// Only a leader reports a stall.
+    /// How long the uploads to the remote store have been stalled, if they are. Only the partition's leader reports this.
     pub upload_stall: Option<Duration>,
 }
 
@@ -80,7 +80,7 @@ impl Cluster {
         self.log_dirs_with_tiers(broker, &request)
     }
 
-    /// Whether a topic is tiered, or objects remain to be deleted. Releases up to 0.2.0 say no.
+    /// Whether the cluster needs a remote store: a topic is tiered, or objects remain to be deleted. Always false for brokers up to release 0.2.0.
     #[doc(hidden)]
     pub fn needs_store(&mut self) -> Result<bool, ClientError> {
         let response = self.ask(&self.contact(), |connection| {
@@ -98,7 +98,7 @@ impl Cluster {
         Ok(value.and_then(|value| StoreFault::decode(&String::from_utf8_lossy(value))))
     }
 
-    /// The space leaves out offline directories. If all are offline, none of it is usable.
+    /// Returns the broker's replica sizes and disk space. The space excludes offline log directories. If all are offline, no bytes are usable.
     pub fn describe_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
         self.log_dirs(broker, &DescribeLogDirsRequest::default().with_topics(None))
     }

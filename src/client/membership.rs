@@ -83,7 +83,8 @@ impl Membership {
             cluster
                 .wait()
                 .set_purpose(format!("to join group '{}'", self.group()));
-            // A coordinator that cannot store the assignment accepts every JoinGroup and fails every SyncGroup.
+            // Limit how long transient errors are retried. A coordinator that cannot store the assignment accepts every JoinGroup and fails
+            // every SyncGroup, so the loop would never end.
             let mut failing_since = None;
             loop {
                 let error = match self.join_once(cluster) {
@@ -142,7 +143,7 @@ impl Membership {
         cluster: &mut Cluster,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<AssignmentStatus, ClientError> {
-        // An empty group would accept a commit without a member id, and so undo what an operator has set.
+        // Never commit without a member id. An empty group would accept that commit, which could overwrite offsets that an operator has just reset.
         match self.member.identity() {
             None => Ok(AssignmentStatus::MustRejoin),
             Some(committer) => {
@@ -173,7 +174,7 @@ impl Membership {
     }
 }
 
-/// Each member's partitions. Only the leader has `subscribers`.
+/// Assigns the partitions to all members with the range assignor. `subscribers` is empty unless this member is the group leader.
 fn assign_all(
     cluster: &mut Cluster,
     subscribers: &[Subscriber],

@@ -20,7 +20,8 @@ use corelog_base::protocol::own_tags::NODE_FAULTS;
 use corelog_metadata::DirectoryId;
 use corelog_metadata::health::NodeFault;
 
-/// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
+/// How much the last heartbeat time that DescribeQuorum reports for a stopped node can vary between responses. It varies with the age of the
+/// status report that the responding broker has from the controller.
 #[doc(hidden)]
 pub const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 

@@ -43,7 +43,7 @@ const LATEST_TIERED_TIMESTAMP: i64 = -5;
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TierOffsets {
-    /// Empty if the remote store has no record from the log start on.
+    /// The offsets that are in the remote store. Empty if it has no record at or after the log start offset.
     pub remote: Range<Offset>,
     pub local_start: Offset,
 }
@@ -95,7 +95,7 @@ impl Cluster {
         })
     }
 
-    /// Asks one broker once. A partition for which that broker returns an error or no offset is left out.
+    /// Like `offsets`, but asks only `broker` and does not retry. A partition for which that broker returns an error or no offset is left out.
     pub fn offsets_on(
         &mut self,
         broker: &Broker,
@@ -107,7 +107,8 @@ impl Cluster {
         Ok(offsets)
     }
 
-    /// Like `offsets_on`. The leader needs no access to the store for these offsets.
+    /// Asks `leader` once for each partition's remote offset range and local log start offset. Partitions with an error are left out. The leader
+    /// can answer even while the remote store is down.
     #[doc(hidden)]
     pub fn tier_offsets_on(
         &mut self,
@@ -131,7 +132,7 @@ impl Cluster {
         Ok(offsets.collect())
     }
 
-    /// A partition without such an offset has -1.
+    /// Sends ListOffsets to one broker. Leaves out partitions with an error, and returns -1 for a partition that has no offset for `timestamp`.
     fn listed_on(
         &mut self,
         broker: &Broker,

@@ -36,7 +36,7 @@ pub struct OpenTransaction {
 }
 
 impl Cluster {
-    /// Sorted by partition and first offset.
+    /// Lists the open transactions in `partitions` with DescribeProducers, sorted by partition and first offset.
     pub fn open_transactions(
         &mut self,
         partitions: &[TopicPartition],
@@ -53,13 +53,13 @@ impl Cluster {
         })
     }
 
-    /// The transactions of `suspects` that hang. The caller needs the right to describe all transactional ids, because brokers leave the
-    /// others out of their lists.
+    /// Returns those `suspects` that are hanging. The caller needs Describe on all transactional ids, because ListTransactions silently omits
+    /// the ids that it may not describe.
     pub fn hanging_transactions(
         &mut self,
         mut suspects: Vec<OpenTransaction>,
     ) -> Result<Vec<OpenTransaction>, ClientError> {
-        // A coordinator that moves while the brokers are asked one by one is missing from that round.
+        // Check twice. The brokers are asked one by one, so a single round can miss a coordinator that moves between them.
         for _round in 0..2 {
             if suspects.is_empty() {
                 break;
@@ -77,7 +77,7 @@ impl Cluster {
             }
             suspects
                 .retain(|open| !coordinated.contains(&(open.producer_id, open.partition.clone())));
-            // A transaction that completed before its coordinator was asked has its marker by now.
+            // Ask the partition leaders again. A transaction that completed before its coordinator was asked is no longer open there.
             let mut partitions: Vec<_> =
                 suspects.iter().map(|open| open.partition.clone()).collect();
             partitions.dedup();
@@ -113,8 +113,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Writes an abort marker into one partition without asking the coordinator. This breaks the atomicity of a transaction that does
-    /// not hang.
+    /// Writes an abort marker into one partition, bypassing the coordinator. Use this only for a hanging transaction: for any other, it breaks
+    /// atomicity.
     pub fn abort_in_partition(&mut self, open: &OpenTransaction) -> Result<(), ClientError> {
         let topic = WritableTxnMarkerTopic::default()
             .with_name(topic_name(&open.partition.topic))

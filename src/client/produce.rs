@@ -56,7 +56,7 @@ impl Delivery {
     /// Returns `Ok(error)` if the delivery settings allow resending the batch after this error, and `Err(error)` otherwise.
     fn retriable(&self, error: ClientError) -> Result<ClientError, ClientError> {
         let is_open = match error.code() {
-            // A resent batch would still be out of order.
+            // Do not retry, because a resent batch would still be out of order.
             Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => return Err(error),
             Some(code) => code.leaves_open_whether_written(),
             None => !matches!(
@@ -113,8 +113,8 @@ impl Cluster {
         self.step(|cluster| cluster.deliver(delivery, batches, on_ack, report))
     }
 
-    /// Appends the batch with `acks=all`, only if the partition's log ends at `end`. Otherwise Corelog answers OFFSET_OUT_OF_RANGE.
-    /// Sends it once.
+    /// A conditional append, which is a Corelog extension: appends the batch with `acks=all` only if the partition's log end offset is `end`.
+    /// Otherwise the broker answers OFFSET_OUT_OF_RANGE. Does not retry.
     #[doc(hidden)]
     pub fn produce_at(
         &mut self,

@@ -9,10 +9,10 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::Cluster;
 use super::error::ClientError;
 
-/// The names by entity type: `user`, `client-id` or `ip`. `None` is the default of that type.
+/// A quota entity: maps each entity type (`user`, `client-id` or `ip`) to a name. `None` stands for the default entity of that type.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
-/// The values by key, such as `producer_byte_rate`.
+/// An entity's quotas, by quota key, such as `producer_byte_rate`.
 pub type QuotaValues = BTreeMap<String, f64>;
 
 impl Cluster {

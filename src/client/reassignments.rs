@@ -16,7 +16,7 @@ use super::metadata::{TopicPartition, by_topic, topic_name};
 use corelog_base::model::NodeId;
 use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 
-/// Longer lists are sent in several requests, which keeps each metadata change small.
+/// The most partitions in one AlterPartitionReassignments request. Longer lists are split, which keeps each metadata change small.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
 
 /// A reassignment in progress.
@@ -70,8 +70,8 @@ impl Cluster {
         Ok(listed)
     }
 
-    /// Returns the partitions whose change the cluster has rejected. The other changes are committed. After an error, any of the changes
-    /// may have been committed, and it is safe to send them again.
+    /// Starts or cancels reassignments. Returns the partitions whose change the cluster has rejected; the other changes are committed to the
+    /// metadata log. After an error, any of the changes may have taken effect, and it is safe to send them again.
     pub fn alter_reassignments(
         &mut self,
         changes: &[ReassignmentChange],
@@ -79,8 +79,8 @@ impl Cluster {
         self.reassign(changes, &BTreeMap::new())
     }
 
-    /// Like `alter_reassignments`, but if one partition is moving to another target, Corelog rejects all changes of the same request with
-    /// REASSIGNMENT_IN_PROGRESS. Kafka replaces the target.
+    /// Like `alter_reassignments`, but if one partition is already moving to another target, Corelog rejects all changes of that request with
+    /// REASSIGNMENT_IN_PROGRESS. Apache Kafka replaces the target instead.
     pub fn start_reassignments(
         &mut self,
         changes: &[ReassignmentChange],

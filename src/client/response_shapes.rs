@@ -1,7 +1,8 @@
 //! Lists the APIs that the client supports, with the version range and response schema of each.
 //!
-//! The codec allocates as many elements as an array declares. So the client validates a response against its shape before decoding it, as
-//! the broker does with requests. A version range ends before the request would need a different form, such as topic ids or batched groups.
+//! The `kafka-protocol` crate allocates as many elements as an array declares. So the client validates a response against its schema (its
+//! "shape") before decoding it, as the broker does with requests. Each version range ends before the first version whose request has a different
+//! structure, such as topic ids or batched groups.
 
 use kafka_protocol::messages::ApiKey;
 
@@ -17,7 +18,7 @@ pub struct SupportedApi {
     pub fields: &'static [Field],
 }
 
-/// In the order of the keys. After a change, run `scripts/generate-message-shapes`.
+/// The APIs and version ranges that the client supports, sorted by API key. After a change, run `scripts/generate-message-shapes`.
 pub const SUPPORTED_APIS: &[SupportedApi] = &[
     api(ApiKey::Produce, 3, 12),
     api(ApiKey::Fetch, 4, 12),
@@ -73,7 +74,7 @@ pub const SUPPORTED_APIS: &[SupportedApi] = &[
     api(ApiKey::ShareAcknowledge, 1, 1),
     api(ApiKey::AddRaftVoter, 0, 0),
     api(ApiKey::RemoveRaftVoter, 0, 0),
-    // The codec lacks version 1, so `share_offsets` reads this response itself.
+    // The `kafka-protocol` crate lacks version 1, so `share_offsets` decodes this response itself.
     api(ApiKey::DescribeShareGroupOffsets, 0, 1),
     api(ApiKey::AlterShareGroupOffsets, 0, 0),
     api(ApiKey::DeleteShareGroupOffsets, 0, 0),
@@ -81,7 +82,7 @@ pub const SUPPORTED_APIS: &[SupportedApi] = &[
 
 const RESPONSE_SHAPES: &[SupportedApi] = include!("response_shapes.in");
 
-/// A generated row, which covers all of Kafka's versions.
+/// Builds one entry of the generated file `response_shapes.in`. It covers all versions, and `api` narrows it to those that the client supports.
 const fn shape(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> SupportedApi {
     SupportedApi {
         key,

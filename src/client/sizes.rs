@@ -30,7 +30,7 @@ impl ReplicaSizes {
         Some(replicas.find(|(node, _)| *node == broker)?.1)
     }
 
-    /// `None` if no broker reported a replica of one of the partitions.
+    /// Adds up the sizes of `partitions`. `None` if no broker reported a replica of one of them.
     pub fn of(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Option<TopicSize> {
         let (mut size_bytes, mut replicated_bytes) = (0u64, 0u64);
         for name in partitions {

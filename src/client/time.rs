@@ -8,7 +8,7 @@ use jiff::{SpanRelativeTo, Timestamp};
 
 use corelog_base::model::TimestampMs;
 
-/// `500ms`, `10s`, `1m30s`, `2h`, `7d`.
+/// Parses a duration such as `500ms`, `10s`, `1m30s`, `2h` or `7d`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let span: jiff::Span = text
         .parse()
@@ -19,7 +19,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "a duration must not be negative or use units larger than days".to_owned())
 }
 
-/// A duration that is not zero.
+/// Like `parse_duration`, but rejects zero.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text)?;
     match timeout.is_zero() {

@@ -23,10 +23,10 @@ pub const OPEN_STATES: [&str; 4] = [
     "PrepareEpochFence",
 ];
 
-/// The transactional ids in one DescribeTransactions request. More are sent in further requests.
+/// The most transactional ids in one DescribeTransactions request. More are sent in further requests.
 const DESCRIBED_PER_REQUEST_MAX: usize = 1_000;
 
-/// How long the client waits before it asks whether an abort has completed.
+/// The backoff before InitProducerId is retried after CONCURRENT_TRANSACTIONS, while the fenced producer's transaction is still ending.
 const ABORT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// FindCoordinator's key type for a transactional id.
@@ -99,7 +99,7 @@ impl Cluster {
         })
     }
 
-    /// An id that does not exist is refused with TRANSACTIONAL_ID_NOT_FOUND.
+    /// Describes one transactional id. Fails with TRANSACTIONAL_ID_NOT_FOUND if it does not exist.
     pub fn transaction(&mut self, id: &str) -> Result<Transaction, ClientError> {
         let request = DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![TransactionalId(text(id))]);
@@ -201,7 +201,7 @@ fn transactions_on(
         let response =
             broker.call(&DescribeTransactionsRequest::default().with_transactional_ids(ids))?;
         for described in &response.transaction_states {
-            // The id has expired since it was listed.
+            // Skip a transactional id that has expired since ListTransactions returned it.
             if described.error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND.0 {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! One time limit over everything that a step of a command waits for: name resolution, connections, responses and retries.
+//! A single time limit for each client operation (a "step"), which covers all its waiting: name resolution, connections, responses and retries.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::sleep;
@@ -6,17 +6,18 @@ use std::time::{Duration, Instant};
 
 use super::error::ClientError;
 
-/// How long a supervised client blocks before it checks its deadline again.
+/// How long a client with a time limit blocks on a socket before it checks its deadline and the interrupt flag again.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A shorter wait is not reported.
+/// How long an operation runs before the client first reports what it is waiting for.
 const FIRST_REPORT_AFTER: Duration = Duration::from_secs(2);
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Supervises a client: limits each step, reports what a slow step waits for, and lets another thread interrupt it.
+/// Supervises a client: sets a time limit for each step, reports what a slow step waits for, and lets another thread interrupt it.
 ///
-/// A step is the outermost operation, such as creating a topic or joining a group, with all its requests and retries. A step that gets no
-/// final answer leaves the clock running, so a command that continues with further steps still ends within one limit.
+/// A step is one top-level operation, such as creating a topic or joining a group, with all its requests and retries. The timer resets only when
+/// a step succeeds or fails with a non-retriable error. So a command that continues after a timeout or an outage still ends within one time
+/// limit.
 ///
 /// The default value supervises nothing: only the timeouts of `ClientOptions` apply.
 #[derive(Clone, Debug, Default)]
@@ -34,12 +35,12 @@ struct State {
     grace: Duration,
 }
 
-/// The time since the last final answer, and what happened in it.
+/// The timer of the running step, and the facts for reporting a slow step. It is reset when a step succeeds or fails with a non-retriable error.
 #[derive(Debug)]
 struct Clock {
     since: Instant,
     report_at: Instant,
-    /// Completes "waiting for ...".
+    /// What the client is waiting for, as text that follows "waiting for" in a report.
     awaited: String,
     purpose: Option<String>,
     last_error: Option<String>,
@@ -74,7 +75,7 @@ impl Wait {
         self.0.is_some()
     }
 
-    /// Gives the following steps `limit` each, or `grace` after an interrupt, whatever happened to earlier steps.
+    /// Resets the timer, even if earlier steps have timed out. Each following step may take `limit`, or `grace` after an interrupt.
     pub fn restart(&self, limit: Duration, grace: Duration) {
         if let Some(mut state) = self.state() {
             assert_eq!(state.depth, 0, "the limit changes between steps only");
@@ -110,17 +111,17 @@ impl Wait {
         result
     }
 
-    /// `awaited` completes "waiting for ...".
+    /// Records what the client now waits for. In the report of a slow operation, the text follows "waiting for".
     pub(super) fn awaits(&self, awaited: impl FnOnce() -> String) {
         self.with_clock(|clock| clock.awaited = awaited());
     }
 
-    /// Says what the requests of this step are for, as "to join group 'g'".
+    /// Records the purpose of the running operation for the report of a slow step, for example "to join group 'g'".
     pub(super) fn set_purpose(&self, purpose: String) {
         self.with_clock(|clock| clock.purpose = Some(purpose));
     }
 
-    /// None: there is no limit.
+    /// The time that is left for the running step. `None` if there is no time limit.
     pub(super) fn remaining(&self) -> Option<Duration> {
         self.state()?.remaining()
     }
@@ -134,7 +135,7 @@ impl Wait {
         is_over
     }
 
-    /// Sleeps before a retry. False: the step is out of time.
+    /// Sleeps for `delay` before a retry. Returns false if the running step is out of time, so that the caller must not retry.
     pub(super) fn back_off(&self, error: &ClientError, delay: Duration) -> bool {
         if self.is_over() {
             return false;
@@ -149,7 +150,7 @@ impl Wait {
         !self.is_over()
     }
 
-    /// Writes outside the lock, so that a blocked stderr cannot block an interrupt.
+    /// Reports the text that `line` returns, if any. It is written outside the lock, so that a blocked stderr cannot block `interrupt`.
     fn report(&self, line: impl FnOnce(&mut State) -> Option<String>) {
         let due = self
             .state()

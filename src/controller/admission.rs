@@ -22,17 +22,18 @@ use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterId, MetadataImage, QuorumRole};
 use corelog_peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
-/// How long an answer or a refusal stays valid. A node that could form a cluster alone also waits this long for a refusal.
+/// How long another node's answer to a heartbeat, or its refusal of this node, stays valid. A node that could form a cluster alone first waits
+/// this long for a refusal.
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
-    /// In ascending order. Empty until every bootstrap server is identified.
+    /// The node ids of the initial voters, in ascending order. Empty until a controller has answered at every bootstrap server address.
     voters: Vec<NodeId>,
-    /// Empty if the voters are configured by id. Excludes this node's own addresses.
+    /// What is known about each address in `controller.quorum.bootstrap.servers`, except this node's own. Empty if the voters are configured by id.
     bootstrap_servers: BTreeMap<HostPort, BootstrapServer>,
     /// The addresses of the voters or bootstrap servers, excluding this node's own.
     addresses: Vec<HostPort>,
-    /// Other nodes have until this time to refuse this node. A node without any cluster config does not wait.
+    /// Until this time, the node waits for other nodes to refuse it before it proceeds alone. A node without any cluster config does not wait.
     listens_until: Monotonic,
     /// A node of an existing cluster has contacted this node as if it were a member.
     is_called: bool,
@@ -55,11 +56,11 @@ struct Refused {
     last_at: Monotonic,
 }
 
-/// The state of this node that decides whether a refusal is fatal.
+/// The facts about this node that decide whether it must exit when another node refuses its connection.
 #[derive(Clone, Copy)]
 pub(super) struct Standing {
     pub is_starting: bool,
-    /// This node is empty, or is the only voter of its cluster.
+    /// This node has no metadata yet, or is the only voter of its cluster.
     pub is_alone: bool,
     pub follows_leader: bool,
     /// The number of voters in this node's image.
@@ -145,11 +146,11 @@ impl Admission {
         let voters: Option<BTreeSet<NodeId>> =
             named.chain([me.may_vote.then_some(me.node)]).collect();
         self.voters = voters.into_iter().flatten().collect();
-        // The earlier answers agreed to a different set of voters.
+        // Forget which voters answered that they are empty, because those answers were for a different set of voters.
         self.empty_voters.clear();
     }
 
-    /// Returns a log message that says what this empty node is waiting for.
+    /// Returns a log message that says what this node, which has no metadata yet, is waiting for.
     pub fn awaited(&self, me: &Identity, now: Monotonic) -> String {
         let list = |items: Vec<String>| items.join(", ");
         let waiting = "waiting for a controller to admit this empty node";
@@ -180,7 +181,7 @@ impl Admission {
         )
     }
 
-    /// Returns an empty node's answer to a heartbeat.
+    /// Returns the answer to a heartbeat while this node is empty (has no metadata). It lists the voters that this node expects.
     pub fn answer(&self, asker: &Identity) -> HeartbeatAnswer {
         HeartbeatAnswer::Empty {
             asker_incarnation: asker.incarnation,
@@ -204,8 +205,8 @@ impl Admission {
         }
     }
 
-    /// Adds the caller to the addresses that this empty node asks for admission, if its config names no other voter. This node may have
-    /// been the first node of a cluster that has grown since.
+    /// Handles contact from a member of an existing cluster. If this empty node's config names no other voter, it asks the caller for admission
+    /// instead of forming a new cluster. It may have been the first node of a cluster that has grown since.
     pub fn on_called_by_cluster(&mut self, caller: &Identity) {
         if self.voters.len() == 1
             && self.addresses.len() < MEMBERS_MAX
@@ -237,8 +238,8 @@ impl Admission {
             .collect()
     }
 
-    /// Returns the first image of a new cluster, if this empty node should form the cluster now. The cluster starts at the highest level
-    /// that all voters support and none has pinned.
+    /// Returns the first metadata image of a new cluster, if this empty node should form the cluster now. The cluster starts at the highest
+    /// cluster level (metadata version) that all voters support and that no voter's config holds back.
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
         let has_asked = self.voters.len() > 1
             || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
@@ -266,8 +267,8 @@ impl Admission {
             || now >= self.listens_until && self.current_refusals(now).count() == 0
     }
 
-    /// Records a refusal, and returns an error if this node must exit. A single stray node at a voter's address does not prevent the
-    /// members of a cluster from starting.
+    /// Records that the node at `by` has refused this node's connection, and returns an error if this node must exit. A single stray node at a
+    /// voter's address does not prevent the members of a cluster from starting.
     pub fn on_refused(
         &mut self,
         by: &HostPort,
@@ -294,7 +295,8 @@ impl Admission {
             },
         );
         let ends = match refusal {
-            // Nodes may disagree on which of the two processes is the member, so give them time to catch up.
+            // Two processes use this node id. Other nodes may disagree on which one is the member, so exit only once the refusal has lasted for
+            // `PRESENCE`.
             Refusal::NodeIdInUse { .. } => {
                 now.since(since) > PRESENCE && (standing.is_starting || !standing.is_alone)
             }

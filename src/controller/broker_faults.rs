@@ -13,7 +13,7 @@ use corelog_metadata::{BrokerFault, ClusterLevel, Ending, NodeRecord, Nodes, Reg
 
 const CRASH_LOOP_FROM: u32 = 3;
 
-/// A run is stable once the broker has been unfenced for `self.healing.delay.ms`, within these limits.
+/// A broker's run counts as stable once it has been unfenced for `self.healing.delay.ms`, clamped to between these two durations.
 const STABLE_RUN_MIN: Duration = Duration::from_secs(10);
 const STABLE_RUN_MAX: Duration = Duration::from_secs(30);
 
@@ -30,7 +30,7 @@ struct Runs {
 }
 
 impl BrokerFaults {
-    /// Returns a record for each broker whose fault differs from the one in `nodes`.
+    /// Returns a `FaultChanged` record for each broker whose current fault differs from the one that the metadata (`nodes`) has.
     pub fn changes(
         &mut self,
         nodes: &Nodes,
@@ -38,7 +38,8 @@ impl BrokerFaults {
         healing_delay: Duration,
         now: Monotonic,
     ) -> Vec<NodeRecord> {
-        // A single node has no use for the records, and its faulty disk would have to store them.
+        // Record no faults below the cluster level that has these records, or in a single-node cluster. A single node has no use for them, and
+        // its faulty disk would have to store them.
         if !nodes.level().allows(ClusterLevel::DiskFaults) || nodes.members().count() == 1 {
             return Vec::new();
         }
@@ -79,7 +80,8 @@ impl Runs {
     }
 }
 
-/// A hang counts only once the broker has stepped aside. While all disks hang, a new entry would leave every broker with outdated metadata.
+/// The disk fault that `broker` currently reports. A hung disk counts only once the broker has asked to be fenced. That never happens while all
+/// disks hang, when a new metadata entry would leave every broker with outdated metadata.
 fn disk_fault(broker: &Registration, contacts: &Contacts, now: Monotonic) -> Option<BrokerFault> {
     let contact = contacts.get(broker.node);
     let contact = contact.filter(|contact| contact.identity.incarnation == broker.incarnation)?;

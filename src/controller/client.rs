@@ -8,7 +8,7 @@ use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_io::mesh::ForeignSendError;
 
-/// Enqueues a command for the controller's thread.
+/// A function that enqueues a command for the controller's thread.
 type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>>;
 
 /// A handle to the controller. Each shard has its own, and clones are cheap.
@@ -25,7 +25,8 @@ pub struct ControllerClient {
 pub struct ControllerGone;
 
 impl ControllerClient {
-    /// The number of connections also bounds the commands in flight, because each connection has at most one admin request in flight.
+    /// Wraps the function that enqueues commands. The number of client connections also bounds the commands in flight, because each connection
+    /// has at most one admin request in flight.
     pub fn new(
         send: impl Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>> + 'static,
     ) -> Self {

@@ -65,7 +65,8 @@ pub enum ControllerCommand {
         petitions: Vec<PartitionRequest>,
         reply: Reply<()>,
     },
-    /// Commits of remote logs, and finished deletions. The reply carries no result: the sender reads that from the metadata.
+    /// Tiered storage requests: record a partition's new manifest, or the end of a deletion from the remote store. The reply carries no result:
+    /// the sender reads that from the metadata.
     #[doc(hidden)]
     ChangeRemoteLogs {
         requests: Vec<RemoteRequest>,
@@ -75,8 +76,8 @@ pub enum ControllerCommand {
     AllocateProducerId {
         reply: Reply<Result<ProducerId, ProducerIdError>>,
     },
-    /// Registers a new incarnation of a broker, which starts fenced. `broker` reports how an earlier incarnation ended and carries that
-    /// incarnation's broker epoch. The reply is the new broker epoch.
+    /// Registers a new incarnation of a broker, which starts fenced. `broker` says how an earlier incarnation ended (such as a clean shutdown or
+    /// a power loss) and carries that incarnation's broker epoch. The reply is the new broker epoch.
     Register {
         broker: Box<Registration>,
         reply: Reply<Result<BrokerEpoch, NotStored>>,
@@ -86,7 +87,7 @@ pub enum ControllerCommand {
         change: MemberChange,
         reply: Reply<Result<(), MemberError>>,
     },
-    /// Raises the cluster level at the operator's request. Succeeds without a change if the cluster is at that level.
+    /// Raises the cluster level (metadata version) at the operator's request. Succeeds without a change if the cluster is already at that level.
     RaiseLevel {
         level: u16,
         validate_only: bool,
@@ -96,7 +97,7 @@ pub enum ControllerCommand {
         acls: Vec<Acl>,
         reply: SecurityReply<()>,
     },
-    /// The result for a filter lists the ACLs that it deleted.
+    /// Deletes the ACLs that match the filters. The result for each filter lists the ACLs that it deleted.
     DeleteAcls {
         filters: Vec<AclFilter>,
         reply: SecurityReply<Vec<Arc<Acl>>>,
@@ -110,14 +111,14 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: SecurityReply<()>,
     },
-    /// Catches up with the active controller, and records `identity` if it follows the current one. The reply is the resulting image, or
-    /// `None` if the outcome is unknown.
+    /// Catches up with the active controller, and records `identity` (the cluster's claim on its remote store) if it is a valid successor of the
+    /// recorded one. The reply is the resulting metadata image, or `None` if the outcome is unknown.
     #[doc(hidden)]
     UpdateStoreIdentity {
         identity: Option<Box<StoreIdentity>>,
         reply: Reply<Option<Arc<MetadataImage>>>,
     },
-    /// Records the state of this broker's log directories, if the metadata has another.
+    /// Records this broker's log directories and offline replicas in the metadata, unless the metadata already has the same report.
     #[doc(hidden)]
     ReportLogDirs {
         report: Box<LogDirReport>,
@@ -125,7 +126,8 @@ pub enum ControllerCommand {
     },
 }
 
-/// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
+/// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected, because validating them would block the
+/// thread that runs Raft for too long.
 pub(super) const COMMAND_ITEMS_MAX: usize = 10_000;
 
 impl ControllerCommand {
@@ -139,7 +141,8 @@ impl ControllerCommand {
             Self::DeleteAcls { filters, .. } => filters.len(),
             Self::AlterScramCredentials { changes, .. } => changes.len(),
             Self::AlterClientQuotas { changes, .. } => changes.len(),
-            // Partitions are cheap to plan, and the cluster's partition count bounds their number.
+            // These count as one item, even with a list of partitions: partitions are cheap to plan, and the cluster's partition count bounds
+            // their number.
             Self::ElectLeaders { .. }
             | Self::RestoreTopic { .. }
             | Self::Reassign { .. }
@@ -219,8 +222,8 @@ impl ControllerCommand {
 pub enum Election {
     /// Asks the leader to transfer leadership to the preferred leader.
     Preferred,
-    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR. If it has an unverified
-    /// leader, ends that leader's wait for a second replica.
+    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR. If its leader is read-only after an
+    /// unclean shutdown until a second replica returns, ends that wait.
     Unclean,
     /// Makes the next replica in the ISR the leader immediately, in a new leader epoch.
     Next,
@@ -234,7 +237,7 @@ pub struct Reassignment {
     /// The new replicas, with the preferred leader first. `None` cancels the reassignment in progress.
     pub target: Option<Vec<NodeId>>,
     pub may_change_replication_factor: bool,
-    /// Whether the target may replace that of a reassignment in progress, as in Kafka. If not, such a conflict rejects the whole request.
+    /// Whether `target` may replace the target of a reassignment in progress, as in Kafka. If not, such a conflict rejects the whole request.
     pub may_replace: bool,
 }
 
@@ -256,13 +259,13 @@ pub struct NewTopic {
     pub settings: Vec<(String, Option<String>)>,
 }
 
-/// A new topic whose remote logs are already in the store, under its id.
+/// A topic to create from data that is already in the remote store of tiered storage, under the topic id `id`.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoredTopic {
     pub topic: NewTopic,
     pub id: TopicId,
-    /// Each partition must be below the topic's partition count.
+    /// The manifest and offset range of each partition's remote log. Each partition index must be below the topic's partition count.
     pub pointers: Vec<(PartitionIndex, RemotePointer)>,
 }
 
@@ -321,9 +324,9 @@ pub enum SettingsChange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScramChange {
     pub user: String,
-    /// `None` deletes the credential, which must exist.
+    /// The new credential for each mechanism. `None` deletes the credential, which must exist.
     pub credentials: Vec<(ScramMechanism, Option<ScramCredential>)>,
-    /// The change does nothing if the cluster has ever had a SCRAM credential, so a deleted initial user stays deleted.
+    /// Set for a bootstrap user. The change then does nothing if the cluster has ever had a SCRAM credential, so a deleted user stays deleted.
     pub is_initial: bool,
 }
 
@@ -331,7 +334,7 @@ pub struct ScramChange {
 #[derive(Clone, Debug, PartialEq)]
 pub struct QuotaChange {
     pub entity: QuotaEntity,
-    /// `None` removes the key.
+    /// The new value for each quota key. `None` removes that quota.
     pub values: Vec<(String, Option<f64>)>,
 }
 

@@ -19,13 +19,13 @@ const DUPLICATE_OVERLAP_MIN: Duration = Duration::from_millis(500);
 /// At this limit, the contact that has been silent longest is evicted.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
 
-/// The minimum interval between two images sent to the same node.
+/// The minimum interval between two `Welcome` messages to the same node. Each carries a whole metadata image.
 const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Contacts {
     by_node: BTreeMap<NodeId, Contact>,
-    /// The incarnation that this node last reached at each address. Holds at most `CONTACTS_MAX` entries.
+    /// For each peer address, the incarnation of the process that this node last connected to there. Holds at most `CONTACTS_MAX` entries.
     listeners: BTreeMap<HostPort, u128>,
     heartbeat_gap_max: Duration,
 }
@@ -41,9 +41,9 @@ pub(super) struct Contact {
     /// The incarnation of another process that claims the same node id, and when that process was first heard.
     rival: Option<(u128, Monotonic)>,
     welcome_at: Monotonic,
-    /// The latest report and its arrival time.
+    /// The node's latest report of a stalled or failed disk, and its arrival time.
     disk_trouble: Option<(DiskTrouble, Monotonic)>,
-    /// The longest of the recently reported stalls, and its arrival time.
+    /// The longest disk stall that the node has recently reported, and when that report arrived.
     longest_stall: (Duration, Monotonic),
 }
 
@@ -52,14 +52,14 @@ impl Contact {
         !self.is_gone && now.since(self.heard_at) < PRESENCE
     }
 
-    /// A node repeats its report for as long as the trouble lasts.
+    /// The node's current report of a stalled or failed disk. A report expires after `PRESENCE`, because a node repeats it while the problem lasts.
     pub fn disk_trouble(&self, now: Monotonic) -> Option<&DiskTrouble> {
         let (trouble, at) = self.disk_trouble.as_ref()?;
         (!self.is_gone && now.since(*at) < PRESENCE).then_some(trouble)
     }
 
-    /// A stall counts for `PRESENCE` after its last report, even if the node has reported a shorter one since. Disks that stalled together
-    /// recover at slightly different times, and the last one must not look as if it had stalled alone.
+    /// The longest disk stall that the node has reported within `PRESENCE`, even if it has reported a shorter one since. Disks that stalled
+    /// together recover at slightly different times, and the last one must not look as if it had stalled alone.
     pub fn recent_stall(&self, now: Monotonic) -> Option<Duration> {
         let latest = Duration::from_millis(self.disk_trouble(now)?.stall_ms);
         Some(latest.max(self.longest_stall_at(now)))
@@ -90,8 +90,8 @@ impl Contact {
 }
 
 impl Contacts {
-    /// Records a message from `new` and returns whether to handle the message. A process is ignored, and later refused, while another
-    /// process with its node id may be running. `nodes` comes from this node's image.
+    /// Records a message from the process `new`, and returns whether to handle the message. While another process with the same node id may be
+    /// running, `new` is first ignored and later refused. `nodes` is the membership in this node's metadata image.
     pub fn hear(
         &mut self,
         new: &Identity,
@@ -212,7 +212,7 @@ impl Contacts {
         self.listeners.get(&process.address) == Some(&process.incarnation)
     }
 
-    /// Whether `node` may be sent an image now. If so, records the image as sent.
+    /// Whether `node` may be sent a metadata image now, which is limited to one per `WELCOME_INTERVAL`. If so, starts the next interval.
     pub fn take_welcome(&mut self, node: NodeId, now: Monotonic) -> bool {
         let due = self
             .by_node

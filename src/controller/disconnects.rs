@@ -19,7 +19,7 @@ pub const ELECTION_EXPECTED_WITHIN: Duration = Duration::from_millis(750);
 pub struct Disconnects(Arc<Mutex<BTreeMap<NodeId, (BrokerEpoch, Monotonic)>>>);
 
 impl Disconnects {
-    /// Records a disconnect from an unfenced broker. The other connections to the same process close too, but do not extend the time.
+    /// Records a disconnect from an unfenced broker. Its other connections close too, but those do not restart the `ELECTION_EXPECTED_WITHIN` period.
     pub fn on_disconnected(&self, node: NodeId, epoch: BrokerEpoch, now: Monotonic) {
         let mut all = self.lock();
         let is_new = all.get(&node).is_none_or(|(known, since)| {

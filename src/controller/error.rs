@@ -66,7 +66,7 @@ pub enum NotStored {
     Level(#[from] LevelViolation),
 }
 
-/// Why the cluster level does not change.
+/// Why a request to raise the cluster level (metadata version) fails.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum LevelError {
     #[error("the cluster is at level {0}, and the level is never lowered")]
@@ -291,7 +291,7 @@ pub enum ReassignmentError {
     NotStored(#[from] NotStored),
 }
 
-/// Why an ACL, a SCRAM credential or a client quota does not change.
+/// Why a change to an ACL, a SCRAM credential or a client quota fails.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum SecurityChangeError {
     #[error(

@@ -4,7 +4,7 @@
 //! Rules:
 //! - Every shard receives the same updates, in version order.
 //! - Changes that cannot be sent yet are merged into one update, so a stuck shard does not cause memory use to grow.
-//! - Meanwhile the shards receive previews, one at a time, so that leadership changes never wait for directory operations.
+//! - Meanwhile the shards receive previews (the newest image, for roles only), one at a time, so leader changes never wait for directory operations.
 //! - A topic is held back while a shard may still have a deleted topic of the same name, because both use the same directory paths.
 //! - A reply is sent when every shard has applied an image that contains its change, or after `FOLLOW_METADATA_MS`.
 
@@ -28,18 +28,18 @@ const WAITING_REPLIES_MAX: usize = 16 * 1024;
 
 pub struct MetadataFeed {
     shard_count: u16,
-    /// The controller's image.
+    /// The controller's newest metadata image, which may not have been sent to the shards yet.
     newest: Arc<MetadataImage>,
     /// The image in the last update, whose version is `version`.
     sent: Arc<MetadataImage>,
     version: MetadataVersion,
-    /// The image from which the last preview was made.
+    /// The image from which `next_preview` last built a preview for the shards.
     previewed: Arc<MetadataImage>,
     /// The number of shards that have not acknowledged the last preview.
     preview_missing_count: u16,
     /// Updates that some shard has not applied, oldest first.
     in_flight: VecDeque<InFlight>,
-    /// Oldest first.
+    /// The replies to clients that wait for the shards to apply an update, oldest first.
     replies: VecDeque<WaitingReply>,
 }
 
@@ -55,7 +55,8 @@ struct WaitingReply {
     first_version: MetadataVersion,
     /// The first update that is certain to contain the change. `None` until that update is sent.
     version: Option<MetadataVersion>,
-    /// The topics that were created before this reply was queued and are still held back. `None` until the first attempt to send.
+    /// The new topics, created before this reply was queued, that are still withheld from the shards because a deleted topic of the same name
+    /// may still exist there. `None` until the first attempt to send an update.
     held: Option<Vec<TopicId>>,
     followed: Followed,
     since: Monotonic,
@@ -118,7 +119,7 @@ impl MetadataFeed {
             .map(|it| it.id)
             .collect();
         if !held.is_empty() {
-            // Send all other changes now, in an image without the held topics.
+            // Withhold the new topics that reuse the name of a topic that is still being deleted. Send all other changes now.
             image = without_topics(&image, held.iter().copied());
             delta = image.delta_since(&self.sent);
             // Send the update even if only the image version changed, because a shard's lease depends on that version.
@@ -160,7 +161,7 @@ impl MetadataFeed {
         Some(without_topics(&self.newest, unsent))
     }
 
-    /// One shard has acknowledged the last preview.
+    /// Records that one shard has acknowledged the last image from `next_preview`.
     pub fn on_previewed(&mut self) {
         self.preview_missing_count -= 1;
     }
@@ -222,8 +223,8 @@ impl MetadataFeed {
         oldest.map_or(Duration::ZERO, |it| now.since(it.sent_at))
     }
 
-    /// Records that everything offered has been sent, except the `held` topics. A reply does not wait for topics that were created after
-    /// it.
+    /// Updates the waiting replies after all changes have been sent to the shards, except for the withheld topics in `held`. A reply does not
+    /// wait for topics that were created after it was queued.
     fn note_sent_but(&mut self, held: &[TopicId]) {
         let still_held: FxHashSet<_> = held.iter().collect();
         for waiting in self.replies.iter_mut().filter(|it| it.version.is_none()) {

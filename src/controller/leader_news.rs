@@ -1,4 +1,4 @@
-//! Keeps the latest report from the Raft leader and uses it to estimate how stale this node's image is.
+//! Keeps the latest status report from the Raft leader, and uses it to estimate how stale this node's metadata image is.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use corelog_peer::LeaderReport;
 
 pub(super) struct LeaderNews {
     report: LeaderReport,
-    /// The oldest reported version that this node has not applied yet, and when it was reported.
+    /// The oldest metadata version that the leader has reported and this node has not applied yet, and when it was reported.
     awaited: Option<(ImageVersion, Monotonic)>,
     current_at: Monotonic,
 }

@@ -41,9 +41,10 @@ pub(super) struct Leadership {
     proposals: Proposals,
     faults: BrokerFaults,
     healer: Healer,
-    /// `None` after a pause of this process, because all voters may have been paused too.
+    /// The voters' reports of when they last heard from each broker. `None` after a pause of this process, because all voters may have been
+    /// paused too.
     witnesses: Option<Witnesses>,
-    /// The last logged reason why the cluster level does not rise.
+    /// The last logged reason why the cluster level (metadata version) cannot be raised, so that the same reason is not logged again.
     level_held_by: String,
 }
 
@@ -101,7 +102,7 @@ impl Leadership {
             return Ok(());
         }
         self.track_lagging_brokers(quorum, now);
-        // Faults come first, because they decide what a fenced broker keeps.
+        // Record broker faults before fencing. A broker that is fenced for a hung disk stays the leader of the partitions that have no other replica.
         let (nodes, delay) = (quorum.image().nodes(), basis.config.healing.delay);
         let mut duties = self.faults.changes(nodes, contacts, delay, now);
         duties.extend(self.duties(quorum, contacts, now));
@@ -150,7 +151,7 @@ impl Leadership {
         }
     }
 
-    /// Returns the record that raises the cluster to the highest level for which all members are ready.
+    /// Returns the record that raises the cluster level (metadata version) to the highest one for which all members are ready, if it can rise.
     fn next_level(
         &mut self,
         nodes: &Nodes,
@@ -165,7 +166,7 @@ impl Leadership {
             let highest = (next..=ClusterLevel::NEWEST.number()).rfind(is_ready);
             return highest.map(NodeRecord::FeatureLevelFinalized);
         };
-        // A new leader has not heard from every member yet.
+        // Log the reason only once this node has led for `PRESENCE`. Before that, it has not heard from every member yet.
         if now.since(self.listening_since) >= PRESENCE && reason.to_string() != self.level_held_by {
             tracing::info!("the cluster stays at level {level}: {reason}");
             self.level_held_by = reason.to_string();
@@ -237,7 +238,8 @@ impl Leadership {
         nodes: &Nodes,
         now: Monotonic,
     ) -> bool {
-        // Compare incarnations, because a later incarnation of the broker that this node has never heard from may hold a lease.
+        // End the session at once if the broker's process has exited. It must be the registered incarnation, because a later one that this node
+        // has never heard from may hold a lease.
         if contact.is_some_and(|it| it.is_gone && it.identity.incarnation == broker.incarnation) {
             return false;
         }
@@ -262,7 +264,7 @@ impl Leadership {
         contact
             .heartbeat
             .filter(|(_, at)| *at >= self.listening_since && contact.is_present(now))?;
-        // Give a process that is still running at the member's registered address time to object.
+        // Before accepting a new address for a member, wait `PRESENCE`, so that a process still running at the old address can be noticed.
         let has_waited = new.node == self.me
             || contact
                 .heard_at

@@ -30,7 +30,7 @@ pub(super) struct Lease {
     answers: BTreeMap<NodeId, (u64, Monotonic)>,
     of_leader: (u64, Grant),
     grant: Grant,
-    /// Heartbeats that were sent until this time earn no lease.
+    /// When this broker last gave up its lease. Heartbeats that were sent up to that time do not start a new lease.
     given_up_at: Option<Monotonic>,
 }
 

@@ -1,4 +1,4 @@
-//! Decides whether the cluster level may rise, from the levels that the running nodes announce.
+//! Decides whether the cluster level (metadata version) may rise, from the supported levels that the running nodes announce.
 //!
 //! Announcements are not stored. A member that is down may return with any release, so the level rises only while every member is running.
 
@@ -57,7 +57,8 @@ impl Announcements {
         Ok(())
     }
 
-    /// Plans an operator's request for `level`, which overrides all pins. There is no record if the cluster is already at that level.
+    /// Returns the record for an operator's request to raise the cluster level to `level`, or `None` if the cluster is already there. Such a
+    /// request overrides every node's `cluster.level.pin`.
     pub fn plan_request(
         &self,
         nodes: &Nodes,
@@ -91,7 +92,8 @@ impl Announcements {
     }
 }
 
-/// The refusal for a process that does not support `level`. Release e9d3564 understands this kind of refusal and exits with its text.
+/// Builds the refusal for a node that does not support the cluster's `level`. It uses `Refusal::NoPlace`, because even the old release e9d3564
+/// decodes that variant and exits with its text.
 pub(super) fn refusal_of(process: &Identity, level: ClusterLevel) -> Refusal {
     Refusal::NoPlace(format!(
         "the cluster is at level {level}, but node {} supports only {}; run a release that supports level {level}",

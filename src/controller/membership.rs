@@ -31,7 +31,7 @@ use corelog_peer::{
 /// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
 const SUSPEND_AFTER_FAILURE: Duration = Duration::from_millis(500);
 
-/// A gap this long between two ticks means that this process was paused, not that the other nodes were silent.
+/// A gap this long between two timer ticks means that this process was paused. The gap then does not count as silence of the other nodes.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
 
 pub(super) struct Membership {
@@ -43,9 +43,9 @@ pub(super) struct Membership {
     news: LeaderNews,
     lease: Lease,
     ticked_at: Monotonic,
-    /// Raft is suspended until this time. Set when a sole voter starts or a save fails, and cleared by the next successful save.
+    /// Raft is suspended until this time. Set when a sole voter starts or a metadata log write fails, and cleared by the next successful write.
     suspended_until: Option<Monotonic>,
-    /// The data directory is an outdated copy. The node exits once its new directory id is saved.
+    /// The data directory is an outdated copy, such as a restored backup. The node exits once it has saved a new directory id.
     has_outdated_directory: bool,
 }
 
@@ -57,7 +57,8 @@ impl Membership {
         now: Monotonic,
     ) -> Result<Self, ControllerError> {
         let quorum = Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms);
-        // A sole voter cannot be outvoted, so it first waits to hear whether the cluster has grown beyond what its data directory records.
+        // Suspend Raft briefly on a sole voter, which would otherwise elect itself at once. Its data directory may be outdated, so it first
+        // listens for other nodes that show that the cluster has grown since.
         let listens = quorum.is_only_voter() && !config.cluster.is_single;
         Ok(Self {
             quorum,
@@ -114,7 +115,7 @@ impl Membership {
         }
     }
 
-    /// `None` unless this node is the active controller.
+    /// The self-healing state machine, with the cluster's nodes. `None` unless this node is the active controller.
     pub fn healer(&mut self) -> Option<(&mut Healer, &Nodes)> {
         Some((self.leadership.as_mut()?.healer(), self.basis.image.nodes()))
     }
@@ -133,7 +134,7 @@ impl Membership {
         }
     }
 
-    /// Returns the time at which the lease would have ended.
+    /// Ends this broker's lease now. Returns the time at which it would have expired.
     pub fn give_up_lease(&mut self, now: Monotonic) -> Monotonic {
         self.lease.give_up(now)
     }
@@ -259,8 +260,8 @@ impl Membership {
         self.quorum.on_saved(snapshot_index)
     }
 
-    /// Restarts Raft from the durable state, as after a crash. If the failure is permanent, the node can never follow the other nodes again
-    /// and exits. A single-node cluster continues to serve its current metadata instead.
+    /// Handles a failed write to the metadata log: restarts Raft from the durable state, as after a crash. If the failure is permanent, the node
+    /// can never replicate metadata again, so it exits. A single-node cluster continues to serve its current metadata instead.
     pub fn on_save_failed(
         &mut self,
         failure: SaveFailure,
@@ -302,7 +303,8 @@ impl Membership {
         }
     }
 
-    /// Does all work that is possible without waiting.
+    /// Handles Raft's events and advances the queued commands and the leader's work, as far as possible without waiting. Adds the effects to
+    /// `actions`.
     pub fn advance(
         &mut self,
         me: &Identity,
@@ -348,7 +350,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Holds after `advance`. `Controller` lists the invariants.
+    /// Asserts the invariants that are listed on `Controller`. They hold after each call of `advance`.
     pub fn assert_invariants(&self) {
         self.quorum.assert_invariants();
         debug_assert!(
@@ -430,7 +432,7 @@ impl Membership {
     }
 }
 
-/// Logs each change of the level, the controller, a member or a broker. A single-node cluster logs only the level.
+/// Logs each change of the cluster level, the active controller, a member or a broker. A single-node cluster logs only the cluster level.
 fn log_changes(before: &Nodes, after: &Nodes) {
     if before.level() != after.level() {
         tracing::info!("the cluster is now at level {}", after.level());

@@ -1,6 +1,7 @@
-//! Queues the changes that members have proposed to the Raft leader, and decides whose turn it is.
+//! Queues the metadata changes that members have proposed to the Raft leader, and decides whose change is appended next.
 //!
-//! Each appended entry makes all other proposals stale. Without turns, the node that replans fastest would always win.
+//! A proposal is valid only for the image version that it was planned on, so each appended entry makes all other proposals stale. The leader
+//! therefore waits a limited time (a "turn") for the first node in the queue to plan again. Otherwise the fastest node would always win.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,8 +12,8 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::ImageVersion;
 use corelog_peer::Proposal;
 
-/// How long the other nodes wait for the node at the head of the queue to replan. A node that misses its turn is assumed to have a slow
-/// disk and gets longer turns.
+/// How long the leader waits for the first node in the queue to resend its stale proposal, indexed by `missed_count`. A node that misses the
+/// deadline is assumed to have a slow disk, and gets longer the next time.
 const TURNS_MS: [u64; 3] = [250, 1_000, 3_000];
 
 #[derive(Default)]
@@ -25,7 +26,7 @@ pub(super) struct Proposals {
 
 #[derive(Default)]
 struct PastTurns {
-    /// The checksum of the proposal that used the node's last turn. The node resends that proposal until it sees the outcome.
+    /// The checksum of the node's last proposal that left the queue, to ignore duplicates. The node resends a proposal until it sees the outcome.
     last: Option<u32>,
     missed_count: usize,
 }
@@ -45,12 +46,12 @@ impl Proposals {
         }
     }
 
-    /// Restarts the timeout of the current turn, because the leader is appending an entry of its own first.
+    /// Restarts the wait for the first node in the queue. The leader is appending an entry of its own, so that node must plan again.
     pub fn restart_turn(&mut self) {
         self.turn_ends_at = None;
     }
 
-    /// Drops the stale proposals of the nodes that cannot plan again, so that no other node waits for their turns.
+    /// Drops the stale proposals of the nodes that cannot plan again, so that they do not hold up the queue.
     pub fn drop_stale(&mut self, version: ImageVersion, cannot_replan: impl Fn(NodeId) -> bool) {
         let is_dropped = |(node, proposal): &(NodeId, Proposal)| {
             proposal.based_on != version && cannot_replan(*node)
@@ -61,7 +62,8 @@ impl Proposals {
         self.queue.retain(|queued| !is_dropped(queued));
     }
 
-    /// Returns the change to append after `version`, if it has arrived.
+    /// Returns the next change to append after `version`. Returns `None` if the queue is empty, or while its first node still has time to
+    /// replace a stale proposal.
     pub fn take(&mut self, version: ImageVersion, now: Monotonic) -> Option<(NodeId, Vec<u8>)> {
         loop {
             let (node, proposal) = self.queue.front()?;

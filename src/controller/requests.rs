@@ -31,7 +31,7 @@ const RESEND_AFTER: Duration = Duration::from_millis(250);
 /// At this limit, further commands wait in the queue from the shards.
 const QUEUED_MAX: usize = 1024;
 
-/// The requests about remote logs that share one change. Further requests start another command.
+/// Tiered storage requests are merged into one metadata change until it has this many. Further requests start another command.
 const REMOTE_REQUESTS_MAX: usize = 256;
 
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub(super) struct Requests {
     queue: VecDeque<(ControllerCommand, Monotonic)>,
     /// The progress of the first command in `queue`.
     step: Step,
-    /// Another change was appended ahead of this node's proposal. The leader still holds the stale proposal and reserves a turn for it.
+    /// Another change was appended ahead of this node's proposal. The Raft leader now waits for this node to replace or withdraw the stale proposal.
     was_overtaken: bool,
     send_at: Monotonic,
     progressed_at: Monotonic,
@@ -114,7 +114,8 @@ impl Requests {
         }
     }
 
-    /// The requests of all shards that arrive during one change are merged into the next one.
+    /// Queues tiered storage requests. The requests that arrive from all shards while a metadata change is in flight are merged into one later
+    /// change.
     fn push_remote_requests(
         &mut self,
         mut more: Vec<RemoteRequest>,
@@ -170,7 +171,8 @@ impl Requests {
                 Step::New if self.planner.needs_no_controller(command) => {
                     self.conclude(basis, Ok(basis.image.clone()), now)
                 }
-                // Partition changes are derived from this image or an older one, so there is no need to catch up first.
+                // Skip the ReadIndex step for partition and tiered storage changes. They are derived from this image or an older one, so
+                // catching up is not needed.
                 Step::New
                     if matches!(
                         command,
@@ -207,7 +209,8 @@ impl Requests {
         }
     }
 
-    /// See `QuorumEvent::Applied`.
+    /// Resolves the pending proposal once a new image is applied. `change` is the id of the applied change: this node's own means success, and
+    /// another means planning again. `None` means a snapshot, which leaves the outcome unknown.
     pub fn on_applied(&mut self, image: &Arc<MetadataImage>, change: Option<u64>, now: Monotonic) {
         let Step::Proposed { id, basis, .. } = &self.step else {
             return;
@@ -221,8 +224,8 @@ impl Requests {
         }
     }
 
-    /// Handles a failed save on a sole voter. If a change was being saved, only that command fails, because a smaller change may still fit
-    /// on the disk. Otherwise no change will fit, so all queued commands fail.
+    /// Handles a failed metadata log write on a sole voter. If the write had a command's change, only that command fails, because a smaller
+    /// change may still fit on the disk. Otherwise no change will fit, so all queued commands fail.
     pub fn on_not_stored(&mut self, why: &NotStored, basis: &Basis, now: Monotonic) {
         let count = if matches!(self.step, Step::Proposed { .. }) {
             1

@@ -56,7 +56,7 @@ pub struct Controller {
 
 enum Stage {
     Empty(NodeState),
-    /// The node is saving its first image.
+    /// The node has just formed or joined a cluster, and is writing its first metadata image to disk.
     Entering(Save, Arc<MetadataImage>),
     Member(Box<Membership>),
 }
@@ -183,7 +183,7 @@ impl Controller {
             return TICK;
         };
         membership.tick(now);
-        // A single node has no timeouts to watch, and wake-ups are most of its idle CPU cost.
+        // A single-node cluster ticks less often: it has no timeouts to watch, and wake-ups are most of its idle CPU cost.
         if membership.nodes().members().count() == 1 {
             HEARTBEAT_INTERVAL
         } else {
@@ -288,7 +288,8 @@ impl Controller {
         if let Some(view) = self.view(now) {
             self.watch.show(view);
         }
-        // Every message leaves through here. A message above the cluster level is dropped, because a receiver might not decode it.
+        // Every message leaves through here. Drop those that the cluster level (metadata version) does not allow, because a receiver might not
+        // decode them.
         let level = self
             .membership()
             .map_or(ClusterLevel::OLDEST, |member| member.nodes().level());
@@ -318,7 +319,7 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), Refusal> {
         let image = self.quorum().map(|it| it.image().clone());
-        // Only the leader refuses a node that is too new, because this node's image may be behind.
+        // Refuse a node whose release is too old for the cluster level. Only the leader refuses one that is too new, because this image may be stale.
         if let Some(image) = &image
             && from.levels.newest < image.level().number()
         {
@@ -352,7 +353,7 @@ impl Controller {
         }
         match (message, &mut self.stage) {
             (PeerMessage::Heartbeat(heartbeat), _) => self.on_heartbeat(from, heartbeat, now)?,
-            // Ignore all other messages from an empty node.
+            // Ignore all other messages from a node that has not joined a cluster yet.
             _ if from.cluster.is_none() => {}
             (
                 PeerMessage::HeartbeatAnswer(
@@ -407,7 +408,7 @@ impl Controller {
                 if quorum.leads() {
                     member_for(from, nodes)?;
                 }
-                // The leader sends an empty node its first image. While no leader is known, as before the first election, any node does.
+                // The leader sends a joining node its first metadata image. While no leader is known, as before the first election, any member does.
                 let welcomes =
                     from.cluster.is_none() && (quorum.leads() || quorum.leader().is_none());
                 if welcomes
@@ -504,7 +505,7 @@ impl Controller {
             .unwrap_or_default();
         self.heartbeat.sent_ns = now.as_ns();
         if let Stage::Member(it) = &mut self.stage {
-            // Recovery keeps the disk busy with operations that are not tracked.
+            // Skip the check for a hung disk during startup, because log recovery keeps the disk busy with operations that the check does not see.
             if !self.is_starting {
                 let (contacts, actions) = (&mut self.contacts, &mut self.actions);
                 self.disk.check(&self.me, it, contacts, now, actions);
@@ -548,7 +549,7 @@ impl Controller {
     }
 
     fn log_startup_wait(&mut self, now: Monotonic) {
-        // A registered broker that does not serve yet is recovering its logs, and recovery reports its own progress.
+        // Log no wait while the broker is registered but not serving yet: it is recovering its logs, and recovery reports its own progress.
         if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
             self.waiting_logged_at = now;
         }

@@ -25,7 +25,7 @@ pub struct ClusterView {
     pub image: Arc<MetadataImage>,
     /// The time since `image` was last known to be up to date with the leader.
     pub image_age: Duration,
-    /// The latest report from the leader.
+    /// The Raft leader's latest status report, with each member's replication progress.
     pub report: LeaderReport,
     /// The longest gap between two consecutive heartbeats of a broker that was serving throughout.
     pub heartbeat_gap_max: Duration,
@@ -53,7 +53,7 @@ pub struct ClusterWatch {
 }
 
 impl ClusterWatch {
-    /// The default has no TLS.
+    /// Creates a `ClusterWatch` with the TLS state of the listeners and the transport between nodes. `ClusterWatch::default` has no TLS.
     pub fn with_tls(listeners: Vec<Arc<ServerTls>>, peer_transport: PeerTransport) -> Self {
         Self {
             listener_tls: listeners.into(),

@@ -17,15 +17,15 @@ pub(super) struct Witnesses {
 }
 
 impl Witnesses {
-    /// Records the first report of `voter`. The voter must be in the leader's term, so that it can no longer help an earlier leader grant a
-    /// lease.
+    /// Records when `voter` last heard from each node. Only its first report is kept. The voter must already be in this leader's term, so that
+    /// it can no longer help an earlier leader grant a lease.
     pub fn hear(&mut self, voter: NodeId, silences_ms: &[(NodeId, u64)], now: Monotonic) {
         self.reports
             .entry(voter)
             .or_insert_with(|| (now, silences_ms.iter().copied().take(MEMBERS_MAX).collect()));
     }
 
-    /// Returns the minimum age of any heartbeat for which an earlier leader may have granted `broker` a lease.
+    /// Returns a lower bound on the time since the last heartbeat of `broker` for which an earlier Raft leader may have granted it a lease.
     pub fn silence_of(&self, broker: NodeId, nodes: &Nodes, now: Monotonic) -> Duration {
         let known_to = |voter| {
             let (at, silences_ms) = self.reports.get(&voter)?;

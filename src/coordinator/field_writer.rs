@@ -80,7 +80,7 @@ impl FieldWriter {
         self.out.put_slice(id.as_bytes());
     }
 
-    /// `None` is a null array.
+    /// Writes the length of a compact array. `None` writes a null array.
     pub fn compact_count(&mut self, count: Option<usize>) {
         varint::write(&mut self.out, count.map_or(0, |count| count as u32 + 1));
     }

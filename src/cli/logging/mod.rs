@@ -1,4 +1,4 @@
-//! The broker's stderr: log lines, the recovery bar, panic messages and the final error.
+//! The broker's stderr: log lines, the progress bar of log recovery, panic messages and the final error.
 //!
 //! Every thread only appends to a bounded queue, and one thread writes the queue out. A full disk, a closed pipe or a reader that has
 //! stopped reading therefore costs log lines, which are counted, and never ends or stalls a shard.
@@ -36,8 +36,8 @@ const QUEUE_BYTES_MAX: usize = 1024 * 1024;
 /// How long an exit or a panic waits for the queue to be written. Lines still queued then are lost.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// glommio warns there when the locked-memory limit is too low to register its read buffers with the kernel. The broker does not use
-/// those buffers, so there is nothing for an operator to do. The module logs no other warning.
+/// A log filter that hides glommio's warning that the locked-memory limit is too low to register its read buffers with the kernel. The broker
+/// does not use those buffers, so there is nothing for an operator to do. That glommio module logs no other warning.
 const QUIET_BUFFER_REGISTRATION: &str = "glommio::sys::uring=error";
 
 static QUEUE: LineQueue = LineQueue::new(QUEUE_BYTES_MAX);
@@ -47,7 +47,7 @@ static RATE_LIMIT: OnceLock<RateLimit> = OnceLock::new();
 
 /// Starts the thread that writes to stderr. From here on no other thread of the process may write there directly.
 pub(super) fn start_writer() -> io::Result<()> {
-    // A log file that reaches `ulimit -f` must fail the write; by default the signal ends the process.
+    // Catch SIGXFSZ, so that a write to a file that has reached `ulimit -f` returns an error. By default the signal kills the process.
     signal_hook::flag::register(SIGXFSZ, Arc::default())?;
     let rate_limit = RateLimit::default();
     let of_writer = rate_limit.clone();
@@ -70,7 +70,7 @@ pub(super) fn start(format: LogFormat) {
         let quiet = QUIET_BUFFER_REGISTRATION.parse();
         filter = filter.add_directive(quiet.expect("the directive is well-formed"));
     }
-    // Its lines about retries name no object, and the broker logs each call that finally fails.
+    // Silence the `object_store` crate: its lines about retries name no object, and the broker logs each call that finally fails.
     if !directives.contains("object_store") {
         let quiet = "object_store=off".parse();
         filter = filter.add_directive(quiet.expect("the directive is well-formed"));
@@ -104,7 +104,7 @@ pub(super) fn print(text: &[u8]) {
     }
 }
 
-/// To be called before the process exits, with its error message if it has one. In a broker this waits at most `FLUSH_WAIT_MAX`.
+/// Flushes stderr and prints `error`, if any. Call this before the process exits. In a broker it waits at most `FLUSH_WAIT_MAX`.
 pub(super) fn finish(error: Option<&str>) {
     let line = error.map(|error| format!("corelog: {error}\n"));
     let Some(rate_limit) = RATE_LIMIT.get() else {
@@ -126,7 +126,7 @@ pub(super) fn report_suppressed() {
     }
 }
 
-/// Replaces the standard hook, which would block on a stalled stderr and so keep a broker with a dead shard alive.
+/// The panic hook. It replaces the standard hook, which would block on a stalled stderr and so keep a broker with a dead shard alive.
 fn report_panic(panic: &PanicHookInfo<'_>) {
     let thread = thread::current();
     let name = thread.name().unwrap_or("unnamed");
@@ -221,7 +221,7 @@ mod tests {
         let mut child = Command::new(env::current_exe().unwrap())
             .args(["--nocapture", "a_shard_that_logs_and_panics"])
             .env(CHILD, line_count.to_string())
-            // On a busy machine the watchdog would report the blocked shard, and so add a line to the counts.
+            // Silence the shard watchdog. On a busy machine it would report the blocked shard, and that extra line would change the line counts.
             .env(EnvFilter::DEFAULT_ENV, "info,corelog::io=off")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -8,7 +8,7 @@ use rustix::io::{Errno, Result};
 /// Writes to the descriptor directly: a blocked write must not hold the lock of `std::io::Stderr`.
 pub(super) struct Output<F> {
     file: F,
-    /// A write failed in the middle of a line, as on a disk that has just filled up.
+    /// True if the last write failed in the middle of a line, as on a disk that has just filled up. The next line then starts with a line feed.
     is_mid_line: bool,
 }
 
@@ -20,7 +20,7 @@ impl<F: AsFd> Output<F> {
         }
     }
 
-    /// Blocks for as long as the reader does not read.
+    /// Writes one line. Blocks for as long as the process at the other end of the descriptor does not read.
     pub(super) fn write_line(&mut self, line: &[u8]) -> Result<()> {
         if self.is_mid_line {
             self.write_all(b"\n")?;

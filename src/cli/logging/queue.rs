@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Its lock is never held during a write, so a blocked writer blocks no other thread.
+/// A queue of log lines, bounded in bytes. Its lock is never held during a write, so a blocked writer thread blocks no other thread.
 pub(super) struct LineQueue {
     bytes_max: usize,
     state: Mutex<State>,
@@ -31,7 +31,7 @@ impl LineQueue {
         }
     }
 
-    /// False if the line does not fit.
+    /// Queues a line. Returns false if that would exceed `bytes_max`.
     pub(super) fn try_push(&self, line: &[u8]) -> bool {
         self.push(line, self.bytes_max)
     }

@@ -22,7 +22,7 @@ const WARNING_BURST: u32 = 10;
 /// Errors get a larger burst than warnings, because they name the partitions and files that an operator must repair.
 const ERROR_BURST: u32 = 50;
 
-/// Clones share their state, which has at most one entry per logging statement in the program.
+/// The `tracing` layer that suppresses repeated lines. Clones share their state, which has at most one entry per logging statement in the program.
 #[derive(Clone, Default)]
 pub(super) struct RateLimit(Arc<Mutex<HashMap<Identifier, Statement>>>);
 
@@ -39,7 +39,7 @@ struct Suppressed {
 }
 
 impl RateLimit {
-    /// To be called once per `PERIOD`.
+    /// Refills the burst of each statement that had no line suppressed by one line, and logs the suppressed counts. Call this once per `PERIOD`.
     pub(super) fn end_period(&self) {
         self.lock().retain(|_, statement| {
             if statement.suppressed.is_none() {
@@ -100,7 +100,7 @@ fn text_of(event: &Event<'_>) -> String {
     let mut text = String::new();
     event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
         let space = if text.is_empty() { "" } else { " " };
-        // A field that fails to format leaves the text shorter.
+        // Ignore formatting errors: the text then just lacks that field's value.
         let _ = match field.name() {
             "message" => write!(text, "{space}{value:?}"),
             name => write!(text, "{space}{name}={value:?}"),

@@ -4,7 +4,7 @@
 /// The public path of the crate `corelog_writer`, after `corelog::`.
 const WRITER_PATH: &str = "shard::write";
 
-/// Adds directives with the crates' names after each `RUST_LOG` directive that has a public path.
+/// Translates `RUST_LOG`: after each directive with a public path (`corelog::storage`), adds the same directive for the crate (`corelog_storage`).
 pub(super) fn with_crate_names(directives: &str) -> String {
     let mut all = Vec::new();
     for directive in directives.split(',') {
@@ -19,13 +19,15 @@ pub(super) fn with_crate_names(directives: &str) -> String {
 
 fn in_writer(directive: &str) -> Option<String> {
     match directive.strip_prefix("shard") {
-        // A directive matches by prefix, and the longer one wins. So this one yields to that for `shard::write`.
+        // A directive for all of `shard` also covers the writer crate. Directives match by prefix and the longest wins, so use `write` here: an
+        // explicit directive for `shard::write`, which becomes `writer`, then takes precedence.
         Some(level) if !level.starts_with("::") => Some(format!("write{level}")),
         _ => Some(format!("writer{}", directive.strip_prefix(WRITER_PATH)?)),
     }
 }
 
-/// Rewrites the target of a JSON log line. The target is the last field, and quotes inside values are escaped, so no value can match.
+/// Replaces the crate name in the `target` field of a JSON log line with the public path. The search cannot match inside a value, because
+/// `target` is the last field and quotes inside values are escaped.
 pub(super) fn with_public_target(line: &str) -> String {
     let Some((before, path)) = line.rsplit_once(r#""target":"corelog_"#) else {
         return line.to_owned();

@@ -15,7 +15,7 @@ use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_io::net;
 use corelog_sasl::Authenticator;
 
-/// Stands for a value that DescribeConfigs does not return.
+/// A placeholder for a sensitive config value, which DescribeConfigs does not return.
 const HIDDEN: &str = "hidden";
 const TOKEN_KEYS: [&str; 2] = ["delegation.token.secret.key", "delegation.token.master.key"];
 const EDIT: &str =
@@ -62,10 +62,12 @@ pub(super) fn check_described(
         let name = &entry.name;
         let value = match entry.value.as_deref() {
             Some(value) => value,
-            // Kafka gives log.retention.ms the source of log.retention.hours, but no value.
+            // Skip a config that has no value. For example, if log.retention.hours is set, Kafka also reports log.retention.ms as set, with a
+            // null value.
             None if !entry.is_sensitive => continue,
             None if is_value_decisive(name) => {
-                // Corelog accepts Kafka's values for a config that it implements, such as super.users.
+                // If Corelog implements the config, such as super.users, it accepts any value that Kafka does, so the hidden value cannot cause
+                // a refusal.
                 let is_implemented = BROKER_SETTINGS.iter().any(|setting| setting.name == name);
                 let verdict = if is_implemented {
                     Verdict::Differs
@@ -102,7 +104,7 @@ pub(super) fn check_described(
     compare_defaults(entries, broker_count, findings);
 }
 
-/// Whether Corelog knows the config and accepts only some values. It accepts any password.
+/// Whether the config's value decides if Corelog accepts it, so that a hidden value cannot be checked. False for passwords and unknown configs.
 fn is_value_decisive(name: &str) -> bool {
     ResourceKind::Broker.check_name(name).is_ok() && load_one(name, HIDDEN).is_err()
 }

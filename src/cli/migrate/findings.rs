@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::cli::escape::printable;
 
-/// The text names this many subjects of a finding, and counts the rest.
+/// The text output lists at most this many subjects (topics, groups and so on) of one finding, and only counts the rest.
 const SUBJECTS_SHOWN_MAX: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -38,7 +38,7 @@ struct Finding {
     remedy: String,
 }
 
-/// Subjects with the same problem share one finding. The most serious findings come first.
+/// All findings of a check, the most serious first. Subjects (topics, groups and so on) with the same problem share one finding.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     subjects: BTreeMap<Finding, BTreeSet<String>>,
@@ -85,7 +85,7 @@ impl Findings {
             .insert(subject.to_owned());
     }
 
-    /// Refuses `subject` if its `amount` of `what` exceeds one of Corelog's limits.
+    /// Adds a `Refused` finding for `subject` if `amount` exceeds Corelog's `limit`. `what` names the things counted, such as "partitions".
     pub(super) fn limit(
         &mut self,
         area: Area,

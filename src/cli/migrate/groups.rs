@@ -8,7 +8,7 @@ use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::groups::ListedGroup;
 use corelog_coordinator::group::GROUP_NAME_BYTES_MAX;
 
-/// Corelog has these features, or they concern only the brokers.
+/// The Kafka feature flags that need no finding: Corelog has the feature, or it does not affect clients.
 const FEATURES_WITHOUT_LOSS: [&str; 6] = [
     "corelog.level",
     "eligible.leader.replicas.version",
@@ -18,7 +18,7 @@ const FEATURES_WITHOUT_LOSS: [&str; 6] = [
     "transaction.version",
 ];
 
-/// The next level adds dead-letter topics.
+/// The highest `share.version` that Corelog supports. The next level adds dead-letter topics.
 const SHARE_VERSION_MAX: i16 = 1;
 
 const START_OFFSETS_PROBLEM: &str = "MirrorMaker 2 does not copy the start offsets of share groups, and by default a new share \

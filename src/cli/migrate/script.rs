@@ -21,7 +21,7 @@ pub(super) struct Script {
     lines: Vec<String>,
 }
 
-/// Fails unless everything can be read, because a partial script would look complete.
+/// Returns the script for this cluster. Fails unless everything can be read, because a partial script would look complete.
 pub(super) fn of_cluster(cluster: &mut Cluster) -> Result<String, CliError> {
     let mut script = Script::default();
     let metadata = cluster.metadata(Topics::All)?;
@@ -99,7 +99,7 @@ impl Script {
         }
     }
 
-    /// Denials come first, so that no principal has more access in between than at the end.
+    /// Adds a command for each ACL. Deny ACLs come first, so that no principal has more access while the script runs than at its end.
     pub(super) fn add_acls(&mut self, acls: &[Acl]) {
         let (denials, grants): (Vec<&Acl>, Vec<&Acl>) = acls
             .iter()
@@ -131,7 +131,7 @@ impl Script {
 
     fn command(&mut self, subcommand: &str, flags: &[String]) {
         let line = format!("corelog {subcommand} {} \"$@\"", flags.join(" "));
-        // The output escapes control characters, so the command would name something else.
+        // Skip a command with control characters. They would be printed escaped, so the command would refer to a different name.
         if line.contains(controls_terminal) {
             self.skip(&line);
         } else {
@@ -156,7 +156,8 @@ impl fmt::Display for Script {
     }
 }
 
-/// Throttles name the source's brokers, and Kafka refuses Corelog's own configs.
+/// Whether a topic config can be copied to another cluster. Throttled replica lists cannot, because they name the source cluster's brokers. Nor
+/// can configs that only Corelog has, because Kafka rejects them.
 fn is_portable(name: &str) -> bool {
     let is_own = TOPIC_SETTINGS
         .iter()
@@ -164,7 +165,7 @@ fn is_portable(name: &str) -> bool {
     !is_own && !name.ends_with(".throttled.replicas")
 }
 
-/// `None` if `corelog acl add` cannot express the ACL.
+/// Returns the flags of `corelog acl add` for this ACL, or `None` if that command cannot express it.
 fn acl_flags(acl: &Acl) -> Option<Vec<String>> {
     acl.host.parse::<HostPattern>().ok()?;
     let is_prefixed = acl.pattern_type == PatternType::Prefixed;
@@ -186,7 +187,7 @@ fn acl_flags(acl: &Acl) -> Option<Vec<String>> {
     Some(flags)
 }
 
-/// With `=`, a value may start with a hyphen.
+/// Formats `--name=value`. Unlike `--name value`, this form allows a value that starts with a hyphen.
 fn flag(name: &str, value: &str) -> String {
     format!("--{name}={}", shell_word(value))
 }

@@ -54,7 +54,7 @@ pub(super) fn check_cluster(
     Ok(())
 }
 
-/// A cluster without an authorizer has no ACLs.
+/// Lists all ACLs. The list is empty if the cluster has no authorizer.
 pub(super) fn acls(cluster: &mut Cluster) -> Result<Vec<Acl>, ClientError> {
     match cluster.acls(&AclFilter::default()) {
         Err(error) if error.code() == Some(SECURITY_DISABLED) => Ok(Vec::new()),
@@ -158,8 +158,8 @@ fn find_hidden(cluster: &mut Cluster, metadata: &ClusterMetadata, findings: &mut
     }
 }
 
-/// Metadata and ListGroups silently omit what the principal may not describe. DescribeLogDirs names all topics, and needs Describe
-/// on the cluster, which also makes ListGroups complete.
+/// Returns the topics that the principal may not describe. Metadata and ListGroups silently omit such resources, but DescribeLogDirs names all
+/// topics. It needs Describe on the cluster, so its success also proves that ListGroups is complete.
 pub(super) fn hidden_topics(
     cluster: &mut Cluster,
     metadata: &ClusterMetadata,
@@ -175,7 +175,7 @@ pub(super) fn hidden_topics(
     if unlisted.is_empty() {
         return Ok(Vec::new());
     }
-    // A topic that was just created or deleted is unlisted too, but is not denied.
+    // Ask for the missing topics by name, and keep those that are denied. A topic that was just created or deleted is also missing from `metadata`.
     let named = cluster
         .metadata(Topics::Named(&Vec::from_iter(unlisted)))?
         .topics;

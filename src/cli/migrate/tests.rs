@@ -1,4 +1,4 @@
-//! The verdicts and the script, on answers that Kafka gives.
+//! Tests the findings of `migrate check` and the output of `migrate script`, using responses like Kafka's.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use corelog_client::acls::{Acl, Operation, PatternType, Permission, ResourceType
 use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::groups::ListedGroup;
 
-/// A name without `=value` is a hidden config.
+/// Builds DescribeConfigs entries from `name=value` strings. A name without `=value` is a sensitive config, whose value is hidden.
 fn entries(source: ConfigSource, configs: &[&str]) -> Vec<ConfigEntry> {
     let entry = |config: &&str| ConfigEntry {
         name: config.split('=').next().unwrap().into(),
@@ -37,7 +37,7 @@ fn acl(resource_type: ResourceType, name: &str, permission: Permission) -> Acl {
     }
 }
 
-/// The findings are exactly these: a verdict and a part of the text, for each.
+/// Asserts that there is exactly one finding for each `expected` pair of a verdict and a substring of the finding's text.
 fn assert_findings(findings: &Findings, expected: &[(&str, &str)]) {
     let text = findings.to_string();
     let found: Vec<&str> = text

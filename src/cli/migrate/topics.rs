@@ -7,17 +7,18 @@ use corelog_base::model::limits::{DECOMPRESSED_BATCH_BYTES_MAX, PARTITIONS_PER_C
 use corelog_client::configs::{ConfigEntry, ConfigSource};
 use corelog_client::metadata::TopicMetadata;
 
-/// Kafka does not mark this topic of tiered storage as internal.
+/// Kafka's metadata topic for tiered storage. It counts as internal here, although Kafka does not mark it so.
 const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
 
-/// The default of `max.request.size` in MirrorMaker's producer, and the batch overhead that Kafka's `max.message.bytes` adds to it.
+/// The largest `max.message.bytes` that MirrorMaker copies by default: its producer's `max.request.size` of 1 MiB, plus 12 bytes of batch overhead.
 const MIRRORED_BYTES_MAX: usize = 1024 * 1024 + 12;
 
 pub(super) fn is_internal(topic: &TopicMetadata) -> bool {
     topic.is_internal || topic.name == REMOTE_LOG_METADATA
 }
 
-/// MirrorMaker's default `topics.exclude`, and the names that its replication policy treats as internal or renames.
+/// Whether MirrorMaker copies this topic under the same name. False for its default `topics.exclude`, and for the names that its replication
+/// policy treats as internal or renames.
 pub(super) fn is_mirrored(topic: &str) -> bool {
     let is_mirror_state = topic.ends_with("heartbeats")
         || topic.ends_with(".checkpoints.internal")

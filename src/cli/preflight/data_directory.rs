@@ -47,8 +47,8 @@ enum Kind {
     Remote,
 }
 
-/// `high_watermark` is the fraction of used disk space at which a broker starts to reject produce requests. `check_log_file` receives a
-/// writable directory on the same file system.
+/// Runs the checks of the data directory `data`. `high_watermark` is `log.dirs.high.watermark`, the used fraction of the disk at which a broker
+/// starts to reject produce requests. `check_log_file` receives a writable directory on the same file system.
 pub(super) fn checks(
     data: &Path,
     high_watermark: f64,

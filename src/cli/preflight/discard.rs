@@ -9,7 +9,7 @@ use corelog_metadata::health::shell_word;
 
 const DISCARD: &str = "discard";
 
-/// `directory` exists. There is no finding if its mount is unknown.
+/// Checks the mount of `directory`, which must exist. Returns `None` if the mount cannot be determined.
 pub(super) fn check(directory: &Path) -> Option<Finding> {
     let mountinfo = fs::read("/proc/self/mountinfo").ok()?;
     let mountinfo = String::from_utf8_lossy(&mountinfo);
@@ -49,7 +49,8 @@ struct Mount<'a> {
 }
 
 impl<'a> Mount<'a> {
-    /// Searches by path, because a container has many mounts of one device, such as `/etc/hosts`.
+    /// Finds the mount that contains `directory`. Matches by path, not by device, because a container mounts one device many times, as for
+    /// `/etc/hosts`.
     fn of(directory: &Path, mountinfo: &'a str) -> Option<Self> {
         let mounts = mountinfo.lines().filter_map(|line| {
             let (mount, file_system) = line.split_once(" - ")?;

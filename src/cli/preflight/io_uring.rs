@@ -39,7 +39,7 @@ const OPERATIONS: [(&str, u8); 23] = [
 
 const RING_ENTRIES: u32 = 8;
 
-/// Sets up a ring and probes which operations the kernel supports.
+/// Sets up an io_uring instance and probes which operations the kernel supports.
 pub(super) fn rings_and_operations() -> Finding {
     let ring = match IoUring::new(RING_ENTRIES) {
         Ok(ring) => ring,
@@ -96,7 +96,7 @@ const ALLOW_IN_POD: &str = "the pod's seccomp profile blocks io_uring. With the 
      or --set seccomp.type=Unconfined (needs a namespace without the baseline or restricted policy). \
      Without the chart, set securityContext.seccompProfile";
 
-/// At boot, the file whose name sorts last wins.
+/// The command that enables io_uring permanently. The file name starts with `zz` because, at boot, the sysctl file that sorts last wins.
 const ENABLE: &str = "echo kernel.io_uring_disabled=0 | sudo tee /etc/sysctl.d/zz-corelog.conf && \
      sudo sysctl -p /etc/sysctl.d/zz-corelog.conf";
 
@@ -104,7 +104,7 @@ const ENABLE: &str = "echo kernel.io_uring_disabled=0 | sudo tee /etc/sysctl.d/z
 #[derive(Clone, Copy)]
 struct Surroundings {
     is_in_pod: bool,
-    /// `kernel.io_uring_disabled` is 1 or 2. Kernels before 6.6 lack it.
+    /// Whether the sysctl `kernel.io_uring_disabled` is 1 or 2. Kernels before 6.6 lack that sysctl.
     is_disabled: bool,
 }
 

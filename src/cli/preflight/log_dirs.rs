@@ -1,6 +1,7 @@
-//! Preflight checks of a node with several directories.
+//! Preflight checks of a node with several log directories, or a separate `metadata.log.dir`.
 //!
-//! Only the home directory can keep a broker from starting. A directory that may be an unmounted disk is neither created nor written to.
+//! Of the individual directories, only the home directory (the one with the metadata log) can keep a broker from starting. A directory that may
+//! be an unmounted disk is neither created nor written to.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +14,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::{absolute_path, find_overlap};
 use corelog_shard::log_dirs::{LogDirsError, find_home, offline_at_start};
 
-/// The check of the directories as a set. A starting broker repeats it under its locks.
+/// The name of the check that looks at all log directories together. A starting broker repeats that check once it has locked the directories.
 pub(in crate::cli) const LOG_DIRS: &str = "log directories";
 
 const OFFLINE: &str = "offline directory";
@@ -64,7 +65,7 @@ pub(super) fn checks(
     findings
 }
 
-/// Makes `config.log_dir` the home directory, and returns the directories that will be offline, each with the reason.
+/// Sets `config.log_dir` to the directory of the metadata log. Returns the directories that will be offline at startup, each with the reason.
 fn survey(config: &mut BrokerConfig) -> Result<BTreeMap<PathBuf, String>, LogDirsError> {
     let mut all = config.log_dirs();
     all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));

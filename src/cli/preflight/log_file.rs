@@ -1,4 +1,4 @@
-//! Uses a file in the data directory the way a shard uses a segment: on an executor, through `LogFile`.
+//! Preflight check that writes and reads a test file in the data directory as a shard would a segment: on an executor, through `LogFile`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ struct Trial {
     is_read_back: bool,
 }
 
-/// io_uring must have passed its check: glommio panics or exits where it is missing.
+/// Writes and reads back a test file in `directory`. Call this only if the io_uring check has passed: without io_uring, glommio panics or exits.
 pub(super) fn check(directory: &Path) -> Finding {
     let path = directory.join(format!(".corelog-preflight-{}", uuid::Uuid::new_v4()));
     let trial = match executor::spawn("preflight", Core::Unpinned, move || try_file(path)) {

@@ -46,7 +46,7 @@ fn version_text((major, minor): (u32, u32)) -> String {
     format!("{major}.{minor}")
 }
 
-/// Reports the algorithm without judging it. The choice changes throughput by a third on some machines, but in either direction.
+/// Reports the TCP congestion control algorithm, always as OK. The choice changes throughput by a third on some machines, but in either direction.
 pub(super) fn congestion_control() -> Finding {
     const CHECK: &str = "congestion control";
     match fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control") {

@@ -26,7 +26,7 @@ pub fn run(data: &Path, config: &BrokerConfig) -> Report {
     Report::new(data, check_machine(data, config))
 }
 
-/// Also checks the remote store. A starting broker does not, because it must start while the store is down.
+/// Like `run`, but also checks the remote store of tiered storage. A starting broker skips that check, because it must start while the store is down.
 pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
     let mut findings = check_machine(&config.log_dir, config);
     findings.extend(config.remote_store().as_ref().map(remote_store::check));
@@ -34,7 +34,7 @@ pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
 }
 
 fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
-    // These checks run first, because they raise the limits that the other checks run under.
+    // These checks run first, because they raise the resource limits (`ulimit`) that the other checks run under.
     let locked_memory = resource_limits::locked_memory();
     let open_files = resource_limits::open_files(config);
     let rings = io_uring::rings_and_operations();

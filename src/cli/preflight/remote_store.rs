@@ -36,7 +36,7 @@ pub(super) fn check(address: &StoreAddress) -> Finding {
         block_on(try_requests(&store, address)).map_err(|error| error.to_string())
     });
     for folder in new_folders {
-        // The broker may run as another user, so it must create its directory itself.
+        // Remove the directories that this check created. The broker may run as another user, so it must create them itself.
         let _ = std::fs::remove_dir(folder);
     }
     let elapsed_ms = started.elapsed().as_millis();
@@ -58,7 +58,8 @@ pub(super) fn check(address: &StoreAddress) -> Finding {
     }
 }
 
-/// `None` for a directory, which has no checksums.
+/// Tries the requests that a broker makes, and returns how the store treats an upload with a wrong checksum. Returns `None` if the store is a
+/// directory, which has no checksums.
 async fn try_requests(
     store: &Store,
     address: &StoreAddress,

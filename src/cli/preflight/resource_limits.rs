@@ -9,7 +9,7 @@ use corelog_broker::descriptor_budget::DescriptorBudget;
 use corelog_broker::memory_budget::MemoryBudget;
 use corelog_broker::shard_count;
 
-/// The locked memory that an executor requires for its rings.
+/// The locked memory that a shard's executor requires for its io_uring rings.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
 
 /// Each connection and each open log file uses one file descriptor.

@@ -62,19 +62,19 @@ impl Batches {
         }
     }
 
-    /// Restricts records without a key to the partitions in `led`, unless `led` is empty.
+    /// Restricts records without a key to `led`, the partitions that have a leader. Does nothing if `led` is empty.
     pub(super) fn prefer(&mut self, led: Vec<i32>) {
         if !led.is_empty() {
             self.for_keyless = led;
         }
     }
 
-    /// Whether the open batches must be sent first. A large record could otherwise push its batch over `max.message.bytes`.
+    /// Whether the open batches must be sent before `record` is added. A large record could otherwise push its batch over `max.message.bytes`.
     pub(super) fn must_precede(&self, record: &InputRecord) -> bool {
         self.oldest.is_some() && record.payload_bytes() >= BATCH_BYTES
     }
 
-    /// An error completes the sentence "line N ...".
+    /// Adds the record to its partition's batch. The caller prefixes an error message with "line N".
     pub(super) fn push(&mut self, record: &InputRecord) -> Result<(), String> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         let partition = match (self.chosen.or(record.partition), key) {

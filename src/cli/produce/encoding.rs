@@ -34,7 +34,7 @@ pub(super) struct EncodeArguments {
     registry: RegistryFlag,
 }
 
-/// Without schema flags, it changes nothing.
+/// The schema encoders for the key and the value. It is empty, and leaves records unchanged, if no schema flag was given.
 #[derive(Default)]
 pub(super) struct Encoding(Vec<PartEncoder>);
 
@@ -116,10 +116,10 @@ impl Encoding {
         self.0.iter().map(|encoder| encoder.part).collect()
     }
 
-    /// A null key or value stays null. An error completes the sentence "line N ...".
+    /// Encodes the record's JSON key or value with its schema. A null key or value stays null. The caller prefixes an error message with "line N".
     pub(super) fn apply(&self, record: &mut InputRecord) -> Result<(), String> {
         for PartEncoder { part, id, encoder } in &self.0 {
-            // In a copied record, this header would name the source's schema.
+            // Remove the schema id header. In a record copied from another topic, it would still name the original schema.
             record
                 .headers
                 .retain(|(name, _)| name != part.header().as_bytes());

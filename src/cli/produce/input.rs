@@ -15,7 +15,7 @@ use corelog_base::checked_json;
 use corelog_base::model::TimestampMs;
 use corelog_schema::framing::Part;
 
-/// The fields that `corelog consume --json` prints. The target decides `topic`, `offset` and `timestamp_type`, so they are ignored.
+/// The fields that `corelog consume --json` prints. `topic`, `offset` and `timestamp_type` are ignored, because the destination topic sets them.
 const FIELDS: [&str; 8] = [
     "topic",
     "partition",
@@ -27,7 +27,7 @@ const FIELDS: [&str; 8] = [
     "headers",
 ];
 
-/// A warning names this many fields, and counts the rest.
+/// A warning about unknown or missing JSON fields lists at most this many, and only counts the rest.
 const FIELDS_NAMED_MAX: usize = 8;
 const SENT_AS_TEXT: &str = "so each whole line is sent as a value without a key";
 const CHOICE: &str =
@@ -38,7 +38,7 @@ pub(super) type Header = (Vec<u8>, Option<Vec<u8>>);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct InputRecord {
     pub(super) partition: Option<i32>,
-    /// `None`: the current time.
+    /// `None` means the current time.
     pub(super) timestamp: Option<TimestampMs>,
     pub(super) key: Option<Vec<u8>>,
     pub(super) value: Option<Vec<u8>>,
@@ -66,7 +66,7 @@ pub(super) struct Parser {
     /// `None` until the format is detected from the first line. With `--json`, lines are sent as values by default, and values are often JSON
     /// themselves. So only a line with exactly the fields of `corelog consume --json` selects the JSON format.
     format: Option<InputFormat>,
-    /// A blank first line has selected text, and no other line has followed yet.
+    /// True if the text format was selected because the first line was blank, and only blank lines have followed so far.
     follows_blank_start: bool,
     text: LineFormat,
     encoding: Encoding,
@@ -106,11 +106,11 @@ impl Parser {
         })
     }
 
-    /// Returns `None` for a blank line between JSON records. An error completes the sentence "line N ...".
+    /// Parses one line into a record. Returns `None` for a blank line between JSON records. The caller prefixes an error message with "line N".
     pub(super) fn parse(&mut self, line: &[u8]) -> Result<Option<InputRecord>, String> {
         let parts = self.encoding.parts();
         let is_blank = line.trim_ascii().is_empty();
-        // A blank line is not JSON, so it cannot be meant as a value.
+        // Skip a blank line if values are encoded with a schema. It is not valid JSON, so it cannot be meant as a value.
         if is_blank && parts.contains(&Part::Value) && self.text.null_marker.as_deref() != Some("")
         {
             return Ok(None);
@@ -145,12 +145,12 @@ impl Parser {
     }
 }
 
-/// A JSON record whose key or value is JSON to be encoded, as `corelog consume --json --decode` prints it.
+/// A JSON record as `corelog consume --json --decode` prints it, split into the key and value to encode with a schema (`taken`) and the rest.
 struct Unwrapped {
-    /// The record with null for those parts, and without the schema ids.
+    /// The record's JSON, with null in place of the `taken` key or value, and without the schema id fields.
     envelope: Vec<u8>,
     taken: Vec<(Part, Vec<u8>)>,
-    /// A part that was decoded, and would now be sent as text.
+    /// A key or value that `--decode` turned into JSON, but that the flags do not encode again. That is an error, because it would be sent as text.
     forgotten: Option<Part>,
 }
 
@@ -167,7 +167,8 @@ impl Unwrapped {
             };
             if was_decoded || parts.contains(&part) {
                 let json = std::mem::replace(field, RawValue::NULL).get();
-                // A decoded null is a value of the schema, and no tombstone.
+                // If the field was decoded with a schema, JSON null is a value of that schema and must be encoded. Only a plain null stays null
+                // (a tombstone).
                 taken.extend(
                     (was_decoded || json != "null").then(|| (part, json.as_bytes().to_vec())),
                 );
@@ -195,7 +196,7 @@ impl Unwrapped {
     }
 }
 
-/// Also returns why a line that resembles a record does not select the JSON format.
+/// Detects the input format from one line. Also returns a warning if the line resembles a JSON record but is treated as text.
 fn detect(line: &[u8]) -> (InputFormat, Option<String>) {
     let Ok(fields) = checked_json::object(line) else {
         return (InputFormat::Text, None);

@@ -63,7 +63,7 @@ impl<R: BufRead> LineReader<R> {
         Ok(Some(line))
     }
 
-    /// Reads no further than the first line feed, so that a line typed on a terminal is sent at once.
+    /// Detects the text encoding and the line ending. Reads no further than the first line feed, so that a line typed on a terminal is sent at once.
     fn detect(&mut self) -> io::Result<()> {
         let (start, rest) = self.source.get_mut();
         let mut first = read_through(rest, b'\n')?;
@@ -87,7 +87,7 @@ fn too_long() -> io::Error {
     io::Error::other(format!("it has more than {PRODUCE_LINE_BYTES_MAX} bytes"))
 }
 
-/// Includes `end`, unless the input ends first.
+/// Reads up to and including the byte `end`, or to the end of the input.
 fn read_through(source: &mut impl BufRead, end: u8) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     source
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn every_way_to_save_a_text_gives_the_same_lines() {
-        // In UTF-16, one byte of U+010A is a line feed.
+        // U+010A is included because one of its two UTF-16 bytes is 0x0A, which must not be taken for a line feed.
         let expected = ["k:\u{10a}ä🙂", "k:NULL"].map(str::as_bytes);
         let utf16 = |bytes_of: fn(u16) -> [u8; 2]| -> Vec<u8> {
             let text = "\u{feff}k:\u{10a}ä🙂\r\nk:NULL\r\n";

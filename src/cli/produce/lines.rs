@@ -30,7 +30,7 @@ pub(super) struct Lines(Receiver<Line>);
 impl Lines {
     pub(super) fn read(source: impl BufRead + Send + 'static, framing: Framing) -> Self {
         let (sender, lines) = sync_channel(PRODUCE_LINES_AHEAD_MAX);
-        // The receiver is gone if producing has failed, and that ends the thread.
+        // Ignore a send error: it means that producing has failed and dropped the receiver, and the thread just exits.
         thread::spawn(move || drop(forward(source, &framing, &sender)));
         Self(lines)
     }
@@ -45,7 +45,7 @@ impl Lines {
     }
 }
 
-/// Sends the lines that are records, up to the first error.
+/// Reads lines and passes those that become records to `sender`. Stops after the first read error.
 fn forward(
     source: impl BufRead,
     framing: &Framing,

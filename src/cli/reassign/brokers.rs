@@ -130,7 +130,7 @@ pub(in crate::cli) fn drain(node: NodeId, options: &MoveOptions) -> Result<Outco
         let value = "*".to_owned();
         configure(cluster, node, ConfigChange::Set { name, value })
     };
-    // A topic may have been created between the survey and the cordon.
+    // Check afterwards that the broker is empty. A topic may have been created after the plan was made and before the broker was cordoned.
     let verify = |cluster: &mut Cluster| match replicas_on(cluster, node)? {
         Some(held) => Err(CliError::Input(format!(
             "broker {node} still has {held}: run this command again when these partitions have a leader"
@@ -162,7 +162,7 @@ fn propose_drain(
     {
         return Err(refuse("no other broker accepts replicas".to_owned()));
     }
-    // The cluster rejects a target that names an unregistered broker, so those replicas must move too.
+    // The cluster rejects a target replica list that names an unregistered broker, so replicas on such brokers must move too.
     let mut leaving = survey.unregistered();
     leaving.insert(node);
     let mut partitions = survey.planner_partitions();
@@ -190,7 +190,7 @@ fn propose_drain(
     Ok(proposal)
 }
 
-/// Explains why the planner could not place all replicas.
+/// Returns an error that explains why, if the planner could not place all replicas.
 pub(super) fn check_repaired(
     survey: &Survey,
     plan: &Plan,
@@ -228,7 +228,7 @@ pub(super) fn check_repaired(
     Ok(())
 }
 
-/// Without `paths`, it covers the broker and all its log directories.
+/// `corelog cluster undrain`: uncordons the log directories in `paths`, or the broker and all its log directories if `paths` is empty.
 pub(in crate::cli) fn undrain(
     arguments: &NodeArguments,
     paths: &[String],
@@ -262,7 +262,7 @@ pub(in crate::cli) fn undrain(
             format!("remove the cordon of {paths}, which broker {node} no longer has")
         }));
     }
-    // The moves away from a broker that is down restore redundancy, so they continue.
+    // Cancel the moves away from the broker only if it is running. Moves away from a broker that is down restore redundancy, so they continue.
     if broker.is_draining {
         let moves = survey.in_progress.iter();
         let moves = moves.filter(|(_, reassignment)| reassignment.removing.contains(&node));

@@ -21,7 +21,8 @@ use corelog_client::metadata::{ClusterMetadata, TopicPartition};
 use corelog_client::outage::Outage;
 use corelog_metadata::health::ConnectionFlags;
 
-/// How long a move must look superseded before it counts as superseded. A broker's metadata may lag behind the controller's.
+/// How long a move must look cancelled or replaced by another operation before it is marked `Superseded`. A broker's metadata may lag behind the
+/// controller's.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
 
 /// Prints the plan. With `--yes`, runs the moves.
@@ -33,7 +34,7 @@ pub(super) fn carry_out(
     carry_out_between(cluster, proposal, options, |_| Ok(()), |_| Ok(()))
 }
 
-/// Like `carry_out`, with a step before the moves and a step after they have completed.
+/// Like `carry_out`, but runs `prepare` before the moves, and `verify` after they have completed.
 pub(super) fn carry_out_between(
     cluster: &mut Cluster,
     mut proposal: Proposal,
@@ -108,13 +109,13 @@ pub(super) fn execute(
     run.verdict()
 }
 
-/// Moves between brokers.
+/// The execution of a set of moves between brokers (partition reassignments).
 pub(super) struct Run<'a> {
     cluster: &'a mut Cluster,
     flags: ConnectionFlags,
     outage: Outage,
     moves: &'a mut [ProposedMove],
-    /// The moves that look superseded, and since when.
+    /// The moves that another operation seems to have cancelled or replaced, and when that was first seen.
     suspects: BTreeMap<TopicPartition, Instant>,
     rejections: Vec<ClientError>,
 }
@@ -135,7 +136,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// A reassignment keeps the leader if it can, so a new preferred leader needs an election. Failure only delays the change of leader.
+    /// Elects the preferred leaders of the moved partitions, because a reassignment keeps the current leader if it can. A failure is only
+    /// reported: it merely delays the change of leader.
     pub fn elect_preferred_leaders(&mut self) {
         let completed = self
             .moves
@@ -212,7 +214,7 @@ impl<'a> Run<'a> {
             .iter()
             .filter(|broker| targets.remove(&broker.node))
         {
-            // A broker that does not answer is about to be fenced, and then shows as down.
+            // Ignore errors: a broker that does not answer is about to be fenced, and a later poll then shows it as down.
             if let Ok(dirs) = self.cluster.describe_log_dirs(broker) {
                 sizes.insert(broker.node, dirs.replica_sizes);
             }

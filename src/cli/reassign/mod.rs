@@ -1,4 +1,5 @@
-//! The commands that move replicas. Each one surveys the cluster, makes a proposal, prints it, and carries it out if `--yes` is given.
+//! The commands that move replicas. Each one reads the cluster's state (a `Survey`), plans moves (a `Proposal`), prints them, and carries them
+//! out if `--yes` is given.
 //!
 //! Owns: the checks before a move, the plan file, the temporary throttle, the progress bar, and what Ctrl-C does.
 //! Must never know: how `balance` chooses replicas, or how brokers move them.
@@ -33,7 +34,7 @@ other way, the moves continue: follow them with `corelog partition moves --wait`
 const WAIT_FOR_MOVES: &str = "partition moves --wait";
 const CANCEL_MOVES: &str = "partition cancel";
 
-/// How many names a message lists.
+/// The most names that `some_of` lists in a message. The rest are only counted.
 const NAMES_SHOWN_MAX: usize = 5;
 
 #[derive(Args, Debug)]
@@ -71,13 +72,13 @@ impl MoveOptions {
     }
 }
 
-/// `1,2,3`
+/// Formats node ids as `1,2,3`.
 fn node_list(nodes: &[NodeId]) -> String {
     let ids: Vec<_> = nodes.iter().map(NodeId::to_string).collect();
     ids.join(",")
 }
 
-/// `a, b, c, d, e and 7 more`
+/// Lists the first `NAMES_SHOWN_MAX` items and counts the rest: `a, b, c, d, e and 7 more`.
 fn some_of<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let mut items = items.into_iter();
     let shown = items.by_ref().take(NAMES_SHOWN_MAX);

@@ -130,7 +130,7 @@ fn move_partitions(arguments: &MoveArguments) -> Result<Outcome, CliError> {
     )
 }
 
-/// Refuses a log directory on a broker that will have no replica of the partition.
+/// Fails if the plan names a log directory on a broker that will have no replica of the partition after the moves.
 fn check_placed(survey: &Survey, proposal: &Proposal, all: &[Placement]) -> Result<(), CliError> {
     let current = survey.partitions.iter().map(|it| (&it.name, &it.replicas));
     let mut replicas: BTreeMap<_, _> = current.collect();
@@ -154,7 +154,7 @@ fn propose_targets(
     throttle: Option<u64>,
 ) -> Result<Proposal, CliError> {
     let named: BTreeSet<_> = targets.iter().map(|(name, _)| name).collect();
-    // A broker has one throttle rate for all moves.
+    // With --throttle, any other reassignment conflicts too, because a broker has one throttle rate for all its moves.
     survey.check_no_conflict(|name| throttle.is_some() || named.contains(name))?;
     let check = |(name, target): (TopicPartition, Vec<NodeId>)| {
         let partition = check_target(survey, &name, &target)
@@ -178,7 +178,7 @@ fn propose_targets(
     Ok(proposal)
 }
 
-/// Returns the partition's position in `survey`.
+/// Checks that the partition can move to the brokers in `target`. Returns its index in `survey.partitions`.
 fn check_target(
     survey: &Survey,
     name: &TopicPartition,
@@ -359,7 +359,7 @@ fn cancel(arguments: &CancelArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// Returns the partitions whose move was cancelled. The others had completed in the meantime.
+/// Cancels the reassignments of `names`, and returns the partitions for which that worked. The others had completed in the meantime.
 pub(super) fn cancel_moves(
     cluster: &mut Cluster,
     names: &[TopicPartition],
@@ -383,7 +383,7 @@ pub(super) fn cancel_moves(
     Ok(cancelled.into_iter().collect())
 }
 
-/// Removes all throttles, unless a move is copying data.
+/// Removes all replication throttles, unless a reassignment is still adding a replica.
 fn remove_idle_throttles(cluster: &mut Cluster) -> Result<(), CliError> {
     let listed = cluster.list_reassignments()?;
     if listed.values().all(|listed| listed.adding.is_empty()) && throttle::remove_all(cluster)? {

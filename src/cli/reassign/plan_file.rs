@@ -37,7 +37,7 @@ pub(super) struct Placement {
 struct PlanFile {
     version: Option<i64>,
     partitions: Vec<Entry>,
-    /// Not in Kafka's format. The JSON of a rebalance or a drain has it.
+    /// An extension of Kafka's format: the moves between log directories, as `corelog cluster rebalance` and `drain` print them with `--json`.
     #[serde(default)]
     log_dir_moves: Vec<DirectoryEntry>,
 }
@@ -77,7 +77,7 @@ pub(super) fn read(path: &Path) -> Result<Wanted, CliError> {
     })
 }
 
-/// Accepts the byte order marks and the UTF-16 that Windows tools write.
+/// Parses a plan file. Accepts the byte order marks and the UTF-16 that Windows tools write.
 pub(super) fn parse(bytes: impl AsRef<[u8]>) -> Result<Wanted, String> {
     let text = decode_text(bytes.as_ref());
     if text.trim().is_empty() {
@@ -113,7 +113,7 @@ pub(super) fn parse(bytes: impl AsRef<[u8]>) -> Result<Wanted, String> {
 }
 
 impl Wanted {
-    /// `log_dirs` has an absolute path or `any` for each replica.
+    /// Adds a partition with its target replicas `ids`. `log_dirs`, if given, must have an absolute path or `any` for each replica.
     pub fn add(
         &mut self,
         name: TopicPartition,

@@ -57,7 +57,7 @@ impl ProgressBar {
     }
 
     fn draw(&self, line: &str) {
-        // The moves do not depend on stderr.
+        // Ignore write errors: a broken stderr must not stop the moves.
         let _ = write!(io::stderr(), "{ERASE_LINE}{line}");
     }
 }

@@ -15,7 +15,7 @@ use corelog_base::model::{NodeId, counted};
 use corelog_client::metadata::TopicPartition;
 use corelog_metadata::balance::Move;
 
-/// The rate per broker from which the time is estimated if there is no throttle.
+/// The copy rate per broker that the estimated duration assumes if there is no throttle.
 const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// The text lists this many moves. JSON lists all.
@@ -100,7 +100,7 @@ impl ProposedMove {
 }
 
 impl Proposal {
-    /// `moves` refers to the partitions of `survey`.
+    /// Builds a proposal from the planner's `moves`, each of which names its partition by an index into `survey.partitions`.
     pub fn new(survey: &Survey, moves: Vec<Move>, throttle: Option<u64>) -> Self {
         let mut targets: BTreeMap<_, _> = moves
             .into_iter()
@@ -187,7 +187,7 @@ impl Proposal {
         }
     }
 
-    /// A superset of Kafka's reassignment JSON.
+    /// Returns the plan as JSON, in a superset of the format of `kafka-reassign-partitions.sh`.
     pub fn to_json(&self, status: &str) -> serde_json::Value {
         let partitions = self.moves.iter().map(ProposedMove::to_json);
         let brokers = self.loads.iter();
@@ -277,7 +277,7 @@ impl fmt::Display for Cost {
     }
 }
 
-/// `moves` has the first `MOVES_SHOWN_MAX` of `move_count` moves.
+/// Writes the table of moves and the table of usage before and after. `moves` has only the first `MOVES_SHOWN_MAX` of `move_count` moves.
 pub(super) fn write_tables(
     f: &mut fmt::Formatter<'_>,
     moves: &Table,

@@ -59,7 +59,7 @@ pub(super) trait Moves {
     fn connection(&mut self) -> (&mut Cluster, &mut Outage);
 }
 
-/// Gives the cluster the longer timeout that applies while replicas move.
+/// Raises the client's timeout to the one that applies while replicas move: `--timeout`, or else `OUTAGE_MAX`.
 pub(super) fn allow_outage(cluster: &mut Cluster, arguments: &ClusterArguments) -> Outage {
     let limit = arguments.timeout_or(OUTAGE_MAX);
     cluster.wait().restart(limit, Duration::ZERO);
@@ -97,7 +97,7 @@ pub(super) fn supervise(
         }
     }
     if moves.has_met_conflict() && !throttle.set.is_empty() {
-        // The other operation may have set its throttle after this command read the values to restore.
+        // Leave the throttle in place. The conflicting operation may have set its own throttle after this command read the values to restore.
         print_notice(&format!(
             "the throttle stays for the other operation: `{wait}` removes it"
         ));
@@ -130,7 +130,7 @@ pub(super) fn verdict(
     )))
 }
 
-/// The flag that the first Ctrl-C or SIGTERM sets from now on. The steps of a command share it.
+/// Returns a flag that the first Ctrl-C or SIGTERM sets. The first call installs the signal handler, and all calls return the same flag.
 fn interruption() -> Result<&'static AtomicBool, CliError> {
     static IS_WATCHED: AtomicBool = AtomicBool::new(false);
     static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);

@@ -22,20 +22,20 @@ pub(super) struct Survey {
     /// Sorted by name.
     pub partitions: Vec<SurveyedPartition>,
     pub in_progress: BTreeMap<TopicPartition, Reassignment>,
-    /// For the commands that messages suggest.
+    /// The connection flags of this command, which error messages repeat in the commands that they suggest.
     pub flags: ConnectionFlags,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct SurveyedBroker {
     pub rack: Option<String>,
-    /// Also true for a broker that runs but is faulty.
+    /// True if the broker is not running, or if it runs but `is_faulty`.
     pub is_down: bool,
     /// Its disk hangs or is offline, or it crashes after each start.
     pub is_faulty: bool,
     /// All its online directories are cordoned. False for a broker that is down, because only a running broker describes its configs.
     pub is_draining: bool,
-    /// In the directories that accept new replicas.
+    /// The bytes that may still be copied to the broker within `--max-disk-usage`, summed over the log directories that accept new replicas.
     pub room_bytes: u64,
     /// Empty for a broker that is down.
     pub directories: Vec<Directory>,
@@ -58,7 +58,7 @@ impl Survey {
     ) -> Result<Self, CliError> {
         let in_progress = cluster.list_reassignments()?;
         let mut faults = cluster.node_faults()?;
-        // A broker with an offline directory still serves from its others.
+        // Ignore faults of a single log directory: the broker still serves from its other directories.
         faults.retain(|fault| fault.log_dir().is_none());
         let is_sound = |node| faults.iter().all(|fault| fault.node != node);
         let mut brokers = BTreeMap::new();
@@ -184,7 +184,8 @@ impl Survey {
         nodes.into_iter().map(convert).collect()
     }
 
-    /// The planner's view of the partitions, in the same order. A partition without a leader is pinned, because it has no source to copy.
+    /// The planner's view of the partitions, in the same order. A partition without a leader is pinned (not moved), because no replica can be
+    /// copied from.
     pub fn planner_partitions(&self) -> Vec<balance::Partition> {
         let topics = self
             .partitions
@@ -228,7 +229,7 @@ pub(super) fn room_bytes(space: DiskSpace, percent_max: u8) -> u64 {
 
 #[cfg(test)]
 impl Survey {
-    /// Running brokers 1 to `broker_count` with 10 GB of room each, and the topic `t` with one partition of 1 GB for each replica list.
+    /// A test cluster: running brokers 1 to `broker_count` with 10 GB free each, and the topic `t` with one partition of 1 GB for each replica list.
     pub fn example(broker_count: i32, replica_lists: &[&[i32]]) -> Self {
         let broker = |id| {
             let broker = SurveyedBroker {

@@ -22,7 +22,7 @@ const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 /// A longer replica list is replaced by `*`, because Kafka's clients cannot read a config value of more than 32,767 bytes.
 const LIST_BYTES_MAX: usize = 30_000;
 
-/// A lower rate is almost certainly a missing unit.
+/// The lowest `--throttle` that is accepted, in bytes per second. A lower number almost certainly lacks its unit, as in `50` for `50MB`.
 const RATE_MIN: u64 = 1000;
 
 /// The config changes that set a throttle, and those that restore the values from before.
@@ -33,7 +33,7 @@ pub(super) struct Throttle {
 }
 
 impl Throttle {
-    /// Reads the current values and changes nothing.
+    /// Reads the current throttle configs, and computes the changes that throttle `proposal` to `rate` and later restore them. Applies nothing.
     pub fn prepare(
         cluster: &mut Cluster,
         proposal: &Proposal,
@@ -136,7 +136,8 @@ fn remove(
     Ok(!removals.is_empty())
 }
 
-/// For each topic, the `partition:broker` entries to throttle as leaders and as followers. Any current replica may become the leader.
+/// For each topic, the `partition:broker` entries of `leader.replication.throttled.replicas` and `follower.replication.throttled.replicas`. The
+/// leader list has all current replicas, because any of them may become the leader.
 fn replica_lists(proposal: &Proposal) -> BTreeMap<&str, [Vec<String>; 2]> {
     let mut lists: BTreeMap<_, [Vec<String>; 2]> = BTreeMap::new();
     for proposed in proposal

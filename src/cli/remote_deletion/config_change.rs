@@ -16,7 +16,7 @@ const NAMES: [&str; 4] = [ENABLE, POLICY, RETENTION_MS, RETENTION_BYTES];
 /// A broker's default for a topic config has this prefix.
 const BROKER_PREFIX: &str = "log.";
 
-/// Values of [`NAMES`].
+/// The values of the configs in [`NAMES`], by topic config name.
 type Values = BTreeMap<&'static str, String>;
 
 pub(in crate::cli) fn is_tiered(configs: &[ConfigEntry]) -> bool {
@@ -56,7 +56,8 @@ pub(super) fn causes(
         after.insert(topic_name, value.unwrap_or_default());
     }
     let causes = topics.into_iter().filter_map(|(topic, mut configs)| {
-        // A topic's own configs override the broker's.
+        // If a broker default changes, the topic's own configs still override it. If the topic itself changes, `before` and `after` already
+        // include them.
         configs.retain(|entry| is_broker && entry.source == ConfigSource::Topic);
         let effective = |values: &Values| {
             values
@@ -112,7 +113,7 @@ fn is_enabled(values: &Values) -> bool {
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// `None` is no limit.
+/// The effective value of the retention config `name`. `None` means unlimited, which includes a `cleanup.policy` without `delete`.
 fn limit(values: &Values, name: &str) -> Option<u64> {
     let deletes = values
         .get(POLICY)

@@ -13,33 +13,33 @@ pub(super) enum Cause {
     RecordsBefore(Offset),
     TopicDeleted,
     TieringOff,
-    /// The limits that become lower.
+    /// Retention is lowered. Each field has the new `retention.ms` or `retention.bytes`, or `None` if that config is not lowered.
     Retention {
         ms: Option<u64>,
         bytes: Option<u64>,
     },
 }
 
-/// A partition's records in the store, as its leader reports them.
+/// A partition's records in the remote store, as its leader reports them.
 #[derive(Clone, Debug)]
 pub(super) struct RemoteLog {
     pub offsets: Range<Offset>,
     pub local_start: Offset,
-    /// Needs Describe on the cluster.
+    /// The local and remote sizes of the partition. `None` if they could not be read, which needs Describe on the cluster.
     pub sizes: Option<Tiers>,
-    /// The first record within the new `retention.ms`, if there is one and the leader has found it.
+    /// The offset of the first record within the new `retention.ms`, if there is one and the leader has found it.
     pub first_unexpired: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Extent {
-    /// Everything that the store has of the partition.
+    /// Everything that the remote store has of the partition.
     All,
     Part,
-    /// Retention deletes whole segments, whose limits only the store knows.
+    /// The range is an upper bound. Retention deletes only whole segments, and only the remote store knows their boundaries.
     AtMost,
-    /// No leader has answered.
+    /// The partition's leader has not answered, or there is none.
     Unknown,
 }
 
@@ -60,7 +60,7 @@ pub(super) struct DeletedRecords {
     pub start_offset: i64,
     /// Exclusive.
     pub end_offset: i64,
-    /// The leader's disk has no earlier record.
+    /// The leader's local log start offset: its disk has no earlier record.
     pub local_start_offset: i64,
     pub bytes: Option<u64>,
 }
@@ -76,7 +76,7 @@ impl RemoteDeletion {
         }
     }
 
-    /// `None` if the store loses nothing.
+    /// Works out what `cause` deletes from `log`. Returns `None` if the remote store loses nothing.
     pub(super) fn of(name: &TopicPartition, cause: Cause, log: &RemoteLog) -> Option<Self> {
         let Range { start, end } = log.offsets;
         let all_bytes = log.sizes.map(|sizes| sizes.remote_bytes);
@@ -108,7 +108,8 @@ impl RemoteDeletion {
 }
 
 impl RemoteLog {
-    /// An upper bound, because the leader does not report how many bytes are in both tiers.
+    /// An upper bound of the remote bytes that a `retention.bytes` of `limit_bytes` deletes. It is not exact, because the leader does not report
+    /// how many bytes are in both tiers.
     fn excess_bytes_max(&self, limit_bytes: u64) -> Option<u64> {
         let sizes = self.sizes?;
         let total_bytes = if self.local_start > self.offsets.start {

@@ -1,4 +1,4 @@
-//! Says on stderr what a command is about to delete from the remote store, and returns the same for its JSON.
+//! Warns on stderr about what a command is about to delete from the remote store of tiered storage, and returns the same facts for `--json`.
 //!
 //! The leaders answer from their metadata, so this works while the store is down. A failed lookup is reported, and never fails the command.
 
@@ -23,10 +23,10 @@ use extent::{Cause, Extent};
 
 const INVALID_CONFIG: ErrorCode = ErrorCode(40);
 
-/// For each broker that does not answer.
+/// How long the lookup of remote records waits for each broker that does not answer.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// `new_starts` has only partitions of tiered topics.
+/// Warns about the remote records that DeleteRecords will remove. `new_starts` has the new log start offsets, of tiered topics only.
 pub(super) fn announce_record_deletion(
     cluster: &mut Cluster,
     new_starts: impl Iterator<Item = (TopicPartition, Offset)>,
@@ -43,7 +43,7 @@ pub(super) fn announce_topic_deletion(
 ) -> Vec<RemoteDeletion> {
     announce(cluster, |cluster| {
         let mut configs = cluster.describe_topic_configs(topics)?;
-        // The right to delete a topic includes the right to read its offsets, but not its configs.
+        // Keep a topic whose configs cannot be read, because it may be tiered. The Delete ACL implies Describe (offsets), but not DescribeConfigs.
         configs.retain(|_, configs| configs.as_deref().map_or(true, is_tiered));
         let causes: BTreeMap<_, _> = configs
             .keys()
@@ -67,7 +67,8 @@ pub(super) fn announce_config_change(
         if let Resource::Topic(name) = resource
             && !causes.is_empty()
         {
-            // AlterConfigs does not include Describe, without which the topic would seem to have no partitions.
+            // Fail if the topic cannot be described. The AlterConfigs ACL does not imply Describe, without which the topic would seem to have no
+            // partitions.
             cluster.topic(name)?;
         }
         let is_invalid = |error: ClientError| error.code() == Some(INVALID_CONFIG);
@@ -97,7 +98,7 @@ fn announce(
         ));
         Vec::new()
     });
-    // The change itself gets the whole --timeout.
+    // Restart the timeout, so that the command's actual request gets the whole --timeout after this lookup.
     restart_wait(cluster, Duration::MAX);
     for line in notice::lines(&deletions) {
         print_notice(&line);

@@ -5,7 +5,7 @@ use indicatif::DecimalBytes;
 use super::extent::{Cause, Extent, RemoteDeletion};
 use corelog_base::model::counted;
 
-/// Further partitions are only counted.
+/// The warning lists at most this many partitions, and only counts the rest.
 const PARTITIONS_MAX: usize = 20;
 
 pub(super) fn lines(deletions: &[RemoteDeletion]) -> Vec<String> {

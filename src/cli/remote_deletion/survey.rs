@@ -23,7 +23,8 @@ pub(super) fn deletions(
     })
 }
 
-/// With `replica`, only the partitions that this broker leads or may lead later.
+/// Finds what `causes` delete from the remote store, for all partitions of their topics. If `replica` is set, covers only the partitions that
+/// have a replica on that broker, which leads them or may lead them later.
 pub(super) fn deletions_of_topics(
     cluster: &mut Cluster,
     causes: &BTreeMap<String, Cause>,
@@ -78,7 +79,7 @@ fn survey(
     Ok(deletions.into_values().flatten().collect())
 }
 
-/// Leaves out the partitions for which the leader returns an error.
+/// Asks `leader` what the remote store has of each partition in `causes`. Leaves out the partitions for which it returns an error.
 fn remote_logs(
     cluster: &mut Cluster,
     leader: &Broker,
@@ -93,7 +94,7 @@ fn remote_logs(
             by_age.entry(*ms).or_default().push(name);
         }
     }
-    // Last, because only a lookup by time can wait for the store.
+    // Look up offsets by timestamp last, because only this request can block on the remote store.
     let mut unexpired = BTreeMap::new();
     for (age_ms, names) in by_age {
         let time = TimestampMs(now().0.saturating_sub_unsigned(age_ms));

@@ -19,10 +19,10 @@ const LEVELS: [&str; 7] = [
     "NONE",
 ];
 
-/// The subject or the version has been soft-deleted already.
+/// The registry's error codes for a subject or a version that has already been soft-deleted.
 const SOFT_DELETED_CODES: [u32; 2] = [40404, 40406];
 
-/// The subject has no config of its own.
+/// The registry's error codes for a subject that has no config of its own.
 const NO_CONFIG_CODES: [u32; 2] = [40401, 40408];
 
 #[derive(Args, Debug)]

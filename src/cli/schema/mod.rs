@@ -89,7 +89,7 @@ impl Common {
     }
 }
 
-/// An empty subject would select another route of the REST API.
+/// Rejects an empty subject name, which would turn the URL path into a different route of the REST API.
 fn subject_parser() -> NonEmptyStringValueParser {
     NonEmptyStringValueParser::new()
 }

@@ -115,7 +115,7 @@ pub(super) fn show(arguments: &ShowArguments) -> Result<Outcome, CliError> {
     };
     let mut version: Version = parsed(arguments.common.open()?.get(&path)?)?;
     version.id = version.id.or(id);
-    // Escaping for the terminal must leave the schema valid.
+    // Avro and JSON schemas get JSON escapes for their control characters, so that the printed schema is safe for a terminal and still valid.
     let text = match version.format {
         Format::Avro | Format::Json => printable_json(&version.schema),
         Format::Protobuf => version.schema.trim_end().to_owned(),

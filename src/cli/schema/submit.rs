@@ -121,7 +121,7 @@ pub(super) fn check(
         Ok(response) => parsed(response)?,
         Err(error) => return arguments.refused(error),
     };
-    // Registering a schema that the subject has already succeeds without a check.
+    // Report a schema that the subject already has as compatible, because registering it again succeeds without a compatibility check.
     if !answer.is_compatible
         && version.is_none()
         && arguments.look_up(&mut registry, &request).is_some()
@@ -178,7 +178,7 @@ impl SubmitArguments {
             .file
             .extension()
             .and_then(|extension| extension.to_str());
-        // Avro schemas are often named .json too, and no JSON Schema has this type.
+        // Detect Avro by `"type": "record"`, which no JSON Schema has. The extension is not enough, because Avro files are often named .json too.
         let is_record =
             || checked_json::value(text.as_bytes()).is_ok_and(|schema| schema["type"] == "record");
         match (self.format, extension) {
@@ -192,7 +192,8 @@ impl SubmitArguments {
         }
     }
 
-    /// A fault of the schema is a result. Any other error is a failure of the command.
+    /// Handles an error from the registry. An incompatible, invalid or oversized schema is printed as the command's result. Other errors fail
+    /// the command.
     fn refused(&self, error: CallError) -> Result<Outcome, CliError> {
         match error {
             CallError::Refused {
@@ -253,7 +254,8 @@ impl SubmitArguments {
     }
 }
 
-/// The limit is above the registry's own, so that the registry reports a schema that is slightly too large.
+/// Reads a schema from a file, or from stdin for `-`. `TOTAL_BYTES` is above the registry's own size limit, so that the registry is the one to
+/// reject a schema that is slightly too large.
 fn read(path: &Path) -> io::Result<String> {
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(io::stdin())

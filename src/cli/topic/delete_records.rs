@@ -52,7 +52,7 @@ struct Deletion {
     new_start_offset: i64,
     end_offset: i64,
     state: State,
-    /// At most one, in the same form as other commands print it.
+    /// What this deletes from the remote store. It has at most one entry, and is a list only to match the JSON of other commands.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     remote_deletions: Vec<RemoteDeletion>,
 }
@@ -69,7 +69,7 @@ enum State {
 }
 
 pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliError> {
-    // Microseconds, a wrong year or a local time without its zone would delete everything.
+    // Reject a time in the future, which would delete everything. Likely causes are microseconds, a wrong year, or a local time without its zone.
     if arguments.before_time.is_some_and(|time| time > now()) {
         return Err(CliError::Usage(
             "--before-time is in the future (a time without a zone is UTC); to delete all records, use --all".to_owned(),
@@ -107,7 +107,8 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
             before.insert(name.clone(), Offset(row.new_start_offset));
             row.state = State::Failed;
         }
-        // After tiering is switched off, a replica that is down may have records before the earliest offset that the leader reports.
+        // Also send DeleteRecords if --before-offset equals the leader's log start offset. After tiering is switched off, a replica that is down
+        // may still have records before that offset.
         for (name, row) in &plan {
             if row.start_offset > 0 && arguments.before_offset == Some(row.start_offset) {
                 before.insert(name.clone(), Offset(row.start_offset));
@@ -134,7 +135,7 @@ pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliErro
     Ok(Outcome::Done)
 }
 
-/// Refuses what the broker would refuse, so that a dry run does not promise it. Returns the topic's configs.
+/// Rejects a topic for which the broker would reject DeleteRecords, so that a dry run fails too. Returns the topic's configs.
 fn check_topic(cluster: &mut Cluster, topic: &str) -> Result<Vec<ConfigEntry>, CliError> {
     if cluster.topic(topic)?.is_internal {
         return Err(CliError::Input(format!(

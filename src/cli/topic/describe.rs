@@ -49,7 +49,7 @@ struct DescribedPartition {
     tiers: Option<DescribedTiers>,
 }
 
-/// As the leader reports them.
+/// A tiered partition's local and remote sizes, as its leader reports them.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct DescribedTiers {
     local_start_offset: i64,
@@ -128,7 +128,8 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
     Ok(Described::of(&topic, settings, partitions))
 }
 
-/// A leader that does not answer, or a missing Describe right on the cluster, is reported on stderr.
+/// Asks each leader for the local and remote sizes of its partitions. If a leader does not answer, or Describe on the cluster is denied, this
+/// prints a notice on stderr and leaves those partitions out.
 fn leader_tiers(cluster: &mut Cluster, topic: &TopicMetadata) -> Result<ReplicaTiers, ClientError> {
     let mut tiers = ReplicaTiers::new();
     for broker in cluster.brokers()? {

@@ -61,7 +61,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-/// A broker that does not answer within `timeout` is reported on stderr and left out.
+/// Collects the replica sizes from all `brokers`. A broker that does not answer within `timeout` is reported on stderr and left out.
 fn replica_sizes(cluster: &mut Cluster, brokers: &[Broker], timeout: Duration) -> ReplicaSizes {
     let mut sizes = ReplicaSizes::default();
     for broker in brokers {

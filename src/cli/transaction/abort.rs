@@ -23,7 +23,8 @@ struct Report<T> {
     transaction: T,
 }
 
-/// The fencing producer begins no transaction, so it asks for a timeout that every `transaction.max.timeout.ms` allows.
+/// The transaction timeout in the InitProducerId request that fences the producer. No transaction follows, so it is a value that every
+/// `transaction.max.timeout.ms` allows.
 const FENCING_TIMEOUT_MS: i32 = 1;
 
 pub(super) fn run(arguments: &AbortArguments) -> Result<Outcome, CliError> {

@@ -23,7 +23,7 @@ pub(super) struct Described {
     timeout_ms: i32,
     /// `null` unless a transaction is open.
     start_time_ms: Option<i64>,
-    /// By this machine's clock. `null` unless a transaction is open.
+    /// How long the transaction has been open, by this machine's clock. `null` unless a transaction is open.
     pub(super) open_ms: Option<u64>,
     pub(super) partitions: Vec<Partition>,
 }

@@ -9,7 +9,7 @@ use crate::cli::table::{Align, Table};
 use crate::cli::{print, to_json};
 
 pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
-    // Brokers compare state names exactly.
+    // Convert the user's state names to Kafka's spelling, because the state filter of ListTransactions is case-sensitive.
     let is_asked = |state: &&str| {
         arguments
             .state

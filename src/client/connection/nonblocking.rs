@@ -7,11 +7,12 @@ use crate::error::ClientError;
 
 use super::Connection;
 
-/// A request is sent only when `flush` has succeeded. After a read that did not fill its buffer, the caller may poll for more.
+/// A nonblocking connection, with or without TLS. Written bytes may stay buffered until `flush` succeeds. A read that does not fill its buffer
+/// means that nothing more is buffered, so the caller may then poll the socket.
 pub struct NonblockingConnection(Connection);
 
 impl Connection {
-    /// Like `into_nonblocking_stream`, and keeps TLS and the login.
+    /// Like `into_nonblocking_stream`, but also works with TLS, and keeps the SASL credentials for re-authentication.
     pub fn into_nonblocking(self) -> Result<NonblockingConnection, ClientError> {
         self.set_nonblocking(true)?;
         Ok(NonblockingConnection(self))
@@ -29,7 +30,7 @@ impl NonblockingConnection {
         self.0.is_login_due()
     }
 
-    /// Blocks for the exchange. No request may be in flight or partly written.
+    /// Re-authenticates with SASL, and blocks until that is done. No request may be in flight or partly written.
     pub fn renew_login(&mut self) -> Result<(), ClientError> {
         self.0.set_nonblocking(false)?;
         self.0.log_in()?;

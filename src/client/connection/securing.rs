@@ -1,4 +1,5 @@
-//! The TLS handshake, the SASL login and its renewal (KIP-368), and the diagnosis of a client that does not match its listener.
+//! The TLS handshake, the SASL login and re-authentication (KIP-368), and the errors for a client whose security protocol does not match the
+//! listener's.
 
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ use corelog_io::tls::explain;
 use super::Connection;
 use super::socket::handshake;
 
-/// The share of a session's lifetime after which the client logs in again.
+/// The fraction of a SASL session's lifetime after which the client re-authenticates.
 const RENEWAL_SHARE: f64 = 0.85;
 
 /// The first bytes of a TLS alert record, with which a TLS listener answers a Kafka request.
@@ -46,13 +47,14 @@ impl Connection {
         })
     }
 
-    /// The failure that a socket error stands for, if rustls caused the error.
+    /// Converts an I/O error into a TLS failure if rustls caused it. Returns `None` for any other error.
     pub(super) fn tls_failure(&self, error: &io::Error) -> Option<ClientError> {
         let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
         Some(SecurityFailure::Tls(explain(cause)).at(&self.address))
     }
 
-    /// Refuses the size prefix of a response if it is the start of a TLS alert.
+    /// Fails with `TlsRequired` if the first response starts with a TLS alert instead of a size prefix, as when a plaintext client reaches a TLS
+    /// listener.
     pub(super) fn refuse_tls_alert(&self, prefix: [u8; 4]) -> Result<(), ClientError> {
         let is_greeting = self.next_correlation_id == 1;
         if is_greeting && prefix.starts_with(&TLS_ALERT) {
@@ -61,8 +63,8 @@ impl Connection {
         Ok(())
     }
 
-    /// A SASL listener closes the connection at the first request after ApiVersions, without a reason. A handshake with no mechanism on
-    /// a second connection shows whether that happened.
+    /// Returns a `LoginRequired` error if the broker closed the connection because it requires SASL. A SASL listener does that, without giving a
+    /// reason, at the first request after ApiVersions. To find out, this sends a SaslHandshake with an empty mechanism on a second connection.
     pub(super) fn missing_login(&self, correlation_id: i32) -> Option<ClientError> {
         let may_be_missing = correlation_id == 1 && self.security.login().is_none();
         if !may_be_missing || self.wait.is_over() {
@@ -89,7 +91,7 @@ impl Connection {
         let (mut exchange, first) = login.start().map_err(|failure| failure.at(&self.address))?;
         self.login_due_at = None;
         self.choose_mechanism(login.mechanism().name())?;
-        // Set the early responses aside, so that the SASL exchange reads only its own responses.
+        // Set aside the buffered responses to the caller's earlier requests, so that the SASL exchange reads only its own responses.
         let early = std::mem::take(&mut self.early_responses);
         let mut next = Some(first);
         let mut lifetime_ms = 0;
@@ -137,7 +139,8 @@ impl Connection {
         Err(failure.at(&self.address))
     }
 
-    /// Responses to requests that are still in flight come first, and are kept for the caller who sent them.
+    /// Sends SaslHandshake and returns its response. Responses to earlier requests that are still in flight arrive first, and are kept in
+    /// `early_responses` for the caller.
     fn offer_mechanism(
         &mut self,
         name: &'static str,
@@ -163,7 +166,7 @@ impl Connection {
     }
 }
 
-/// More responses than any caller has in flight. A further one is a protocol error.
+/// The most responses that are buffered during re-authentication. No caller has this many in flight, so one more is a protocol error.
 const EARLY_RESPONSES_MAX: usize = 4096;
 
 fn names(response: &SaslHandshakeResponse) -> Vec<String> {

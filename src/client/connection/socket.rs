@@ -11,7 +11,8 @@ use crate::wait::{POLL_INTERVAL, Wait};
 
 use super::stream::Stream;
 
-/// Whether a read or write that failed may be tried again. The socket of a supervised client times out at every poll interval.
+/// Whether a failed read or write may be tried again. If `wait` sets a time limit, the socket times out every `POLL_INTERVAL` only so that the
+/// caller can check that limit.
 fn is_retriable(error: &io::Error, wait: &Wait) -> bool {
     error.kind() == ErrorKind::Interrupted
         || (error.kind() == ErrorKind::WouldBlock && wait.is_supervised())
@@ -38,7 +39,7 @@ pub(super) fn fill(
     Ok(())
 }
 
-/// `write_all` that fails when the peer takes no byte for `timeout`.
+/// Like `write_all`, but fails if the peer accepts no bytes for `timeout`.
 pub(super) fn drain(
     stream: &mut Stream,
     mut bytes: &[u8],
@@ -87,7 +88,8 @@ fn repeat(
     }
 }
 
-/// Name resolution has no timeout and cannot be interrupted, so a supervised client connects on a thread that it can abandon.
+/// Opens a TCP connection. Name resolution has no timeout and cannot be interrupted, so if `wait` sets a time limit, this connects on a separate
+/// thread that it can abandon.
 pub(super) fn connect(
     address: &str,
     timeout: Duration,

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
-/// rustls reads 4 KiB at a time, so a larger buffer saves system calls.
+/// The size of the read buffer between the socket and rustls. rustls reads 4 KiB at a time, so a larger buffer saves system calls.
 const RECEIVE_BYTES: usize = 256 * 1024;
-/// How much is encrypted before it is sent. At this limit a write takes only part of its bytes.
+/// The most encrypted bytes that rustls may buffer for sending. At this limit, a write accepts only part of its bytes.
 const SEND_BYTES_MAX: usize = 256 * 1024;
 
 /// With TLS, a write may leave encrypted bytes in a buffer, so a request is sent only when `flush` succeeds. A read returns fewer bytes
@@ -25,7 +25,7 @@ pub(super) struct TlsStream {
 }
 
 impl Stream {
-    /// Sends nothing yet. The certificate must be valid for the host in `address`.
+    /// Wraps the socket, in TLS if `tls` is set. Does not start the handshake. The broker's certificate must be valid for the host in `address`.
     pub(super) fn new(
         socket: TcpStream,
         address: &str,
@@ -78,11 +78,11 @@ impl TlsStream {
         Ok(())
     }
 
-    /// Passes buffered bytes to rustls. An error of rustls is the inner error of the result.
+    /// Passes the received bytes to rustls to decrypt. A rustls error is returned wrapped in an `io::Error`.
     fn decrypt(&mut self) -> io::Result<()> {
         self.session.read_tls(&mut self.socket)?;
         if let Err(error) = self.session.process_new_packets() {
-            // The alert tells the broker's log why the connection ends.
+            // Try to send the TLS alert, so that the broker can log why the connection ends.
             let _ = self.send();
             return Err(io::Error::new(ErrorKind::InvalidData, error));
         }
@@ -96,7 +96,7 @@ impl TlsStream {
                 Ok(0) => break,
                 Ok(count) => filled += count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    // Frames carry their length, so an end without close_notify needs no error of its own.
+                    // Treat EOF without a TLS close_notify as a normal EOF. Kafka frames carry their length, so truncation is detected anyway.
                     if self.socket.buffer().is_empty()
                         && (filled > 0 || self.socket.fill_buf()?.is_empty())
                     {

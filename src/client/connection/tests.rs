@@ -145,7 +145,7 @@ fn the_highest_common_version_is_used_and_no_common_version_is_an_error() {
     assert!(matches!(error, ClientError::Version { .. }), "{error}");
 }
 
-/// Without the check, the codec would allocate memory for two billion brokers, and the process would abort.
+/// Without the schema check, the `kafka-protocol` crate would allocate memory for two billion brokers, and the process would abort.
 #[test]
 fn an_impossible_element_count_is_rejected_before_decoding() {
     let error = metadata_from(|mut stream| {

@@ -88,7 +88,7 @@ impl SecurityArguments {
         Security::from_properties(&self.properties(BTreeMap::new())?)
     }
 
-    /// As `load`, for a command that uses the file only to connect. `warn` gets a message if the file has other properties.
+    /// Like `load`, for a command that uses the `--command-config` file only to connect. Calls `warn` if the file has properties that go unused.
     #[doc(hidden)]
     pub fn load_and_warn(&self, warn: impl FnOnce(&str)) -> Result<Security, SecurityConfigError> {
         let properties = self.properties(BTreeMap::new())?;
@@ -99,7 +99,7 @@ impl SecurityArguments {
         Security::from_properties(&properties)
     }
 
-    /// `entries`, overridden by the properties file and then by the flags.
+    /// Returns the client properties: `entries`, overridden by the `--command-config` file and then by the flags.
     pub fn properties(
         &self,
         mut entries: BTreeMap<String, String>,
@@ -137,7 +137,8 @@ impl SecurityArguments {
             let mechanism = entries.entry("sasl.mechanism".to_owned());
             mechanism.or_insert_with(|| MECHANISM_DEFAULT.to_owned());
         }
-        // The variable belongs to --sasl-username if that is given, and otherwise only completes the file.
+        // With --sasl-username, $CORELOG_SASL_PASSWORD overrides a password in the properties file. Without it, the variable is used only if the
+        // file has no password. --sasl-password-file takes precedence over both.
         let is_from_variable = self.sasl_password_file.is_none()
             && (self.sasl_username.is_some()
                 || !(entries.contains_key("sasl.password")
@@ -162,9 +163,10 @@ impl SecurityArguments {
     }
 }
 
-/// Config providers apply only to the properties of the connection, because the files that other properties name may be missing here.
+/// Reads a client properties file. Config providers are resolved only in the security properties and `bootstrap.servers`, because the files that
+/// other properties refer to may not exist on this machine.
 pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, SecurityConfigError> {
-    // The parser's reason may quote the line, which may hold a password.
+    // Report only the line number. The parser's own message may quote the line, which may hold a password.
     let parsed = parse_properties(&read(path)?).map_err(|error| SecurityConfigError::File {
         path: path.to_owned(),
         reason: format!("line {} has an invalid \\u escape", error.line),
@@ -177,7 +179,8 @@ pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, Security
             *value = resolved.map_err(|reason| SecurityConfigError::property(name, reason))?;
         }
     }
-    // Kafka's clients accept `SASL_SSL://host:9093`. Only `security.protocol` decides how they connect.
+    // Strip the scheme from addresses like `SASL_SSL://host:9093`. Kafka's clients accept it too, but only `security.protocol` decides how they
+    // connect.
     if let Some(servers) = entries.get_mut("bootstrap.servers") {
         let addresses = servers
             .split(',')
@@ -187,7 +190,7 @@ pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, Security
     Ok(entries)
 }
 
-/// Returns whether any value was set.
+/// Inserts those `values` that are `Some` into `entries`. Returns whether there were any.
 fn set<const N: usize>(
     entries: &mut BTreeMap<String, String>,
     values: [(&str, Option<String>); N],

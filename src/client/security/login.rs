@@ -11,7 +11,7 @@ use super::token::{TokenEndpoint, TokenSource};
 
 pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
-/// The properties that name a Java class, each with Kafka's classes whose work this client does.
+/// The properties that name a Java class, each with the name suffixes of the Kafka classes that this client emulates. Other classes are rejected.
 const BUILT_IN_CLASSES: [(&str, &[&str]); 2] = [
     (
         "sasl.login.callback.handler.class",
@@ -81,7 +81,7 @@ impl Login {
         }
     }
 
-    /// A new exchange and its first message.
+    /// Starts a SASL exchange. Returns its state and the first message to send.
     pub(crate) fn start(&self) -> Result<(ClientLogin, Vec<u8>), SecurityFailure> {
         match self {
             Self::Password {
@@ -150,7 +150,7 @@ fn token_source(sources: &Sources<'_>) -> Result<TokenSource, SecurityConfigErro
             "the token endpoint needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret, or clientId and clientSecret in sasl.jaas.config",
         ));
     };
-    // As in the Java client, the endpoint's stores are JAAS options and not the broker's stores.
+    // As in the Java client, the trust and key stores for the token endpoint come from the JAAS options, not from the `ssl.*` properties.
     let option = |name: &str| sources.get(&[], name).map(str::to_owned);
     let mut tls = TlsSettings::from_properties(option).map_err(SecurityConfigError::Tls)?;
     if let Some(path) = properties

@@ -40,12 +40,12 @@ pub use unused::{unused_properties, unused_warning};
 pub struct Security {
     tls: Option<Arc<ClientConfig>>,
     login: Option<Arc<Login>>,
-    /// For https. It has the stores of the properties even if the broker connections use no TLS.
+    /// The TLS config for HTTPS requests. It uses the trust and key stores of the `ssl.*` properties even if the broker connections use no TLS.
     https: Option<Arc<ClientConfig>>,
 }
 
 impl Security {
-    /// Reads the key and trust stores. Properties that do not concern security are ignored.
+    /// Builds the settings from Kafka client properties, and loads the key and trust stores. Properties that do not concern security are ignored.
     pub fn from_properties(
         entries: &BTreeMap<String, String>,
     ) -> Result<Self, SecurityConfigError> {

@@ -6,7 +6,7 @@ use corelog_base::model::{KeyStore, Secret, SecurityProtocol, TlsSettings, Trust
 
 use super::error::SecurityConfigError;
 
-/// A name that ends in a dot stands for all names that start with it.
+/// The security properties that this client uses. In these lists, a name that ends in a dot stands for all names that start with it.
 const READ: &[&str] = &[
     "security.protocol",
     "enable.ssl.certificate.verification",
@@ -47,7 +47,7 @@ const READ: &[&str] = &[
     "sasl.username",
 ];
 
-/// These tune parts of other clients, and do not change who is trusted or who logs in.
+/// Properties that are accepted and ignored. They only tune other clients, and do not change who is trusted or who logs in.
 const WITHOUT_EFFECT: &[&str] = &[
     "sasl.kerberos.",
     "sasl.login.connect.timeout.ms",
@@ -77,7 +77,7 @@ const OF_BROKERS: &[&str] = &[
     "ssl.principal.mapping.rules",
 ];
 
-/// Whether [`Security::from_properties`](super::Security::from_properties) is responsible for this property.
+/// Whether this is a TLS or SASL property, and so belongs to [`Security::from_properties`](super::Security::from_properties).
 pub fn is_security_property(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || READ.contains(&name)
 }
@@ -90,7 +90,7 @@ pub(super) fn is_read(name: &str) -> bool {
 pub(super) struct Properties<'a>(&'a BTreeMap<String, String>);
 
 impl<'a> Properties<'a> {
-    /// Refuses an unknown security property of a feature that is in use, because ignoring it could weaken the connection.
+    /// Rejects an unknown `ssl.*` property if TLS is on, and an unknown `sasl.*` property if SASL is on. Ignoring it could weaken the connection.
     pub(super) fn checked(
         entries: &'a BTreeMap<String, String>,
     ) -> Result<Self, SecurityConfigError> {
@@ -116,7 +116,7 @@ impl<'a> Properties<'a> {
         }
     }
 
-    /// An empty value counts as none.
+    /// Returns a property's value. An empty value counts as unset.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
         let value = self.0.get(name)?;
         (!value.is_empty()).then_some(value)
@@ -131,7 +131,7 @@ impl<'a> Properties<'a> {
         })
     }
 
-    /// librdkafka's names take precedence, because the flags set those.
+    /// Builds the TLS settings. librdkafka's property names take precedence over the Java client's, because the `--tls-*` flags set librdkafka's.
     pub(super) fn tls_settings(&self) -> Result<TlsSettings, SecurityConfigError> {
         let verification = "enable.ssl.certificate.verification";
         if self

@@ -16,14 +16,14 @@ use super::basic;
 use super::error::SecurityFailure;
 
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A longer response is an error.
+/// The largest response that is accepted from the token endpoint.
 const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 /// How long a token is reused if the provider does not state its lifetime.
 const REUSE_DEFAULT: Duration = Duration::from_secs(10);
 const REUSE_MAX: Duration = Duration::from_secs(3600);
 
 pub(crate) enum TokenSource {
-    /// Read for each login, so another program can renew the token.
+    /// A file with the token. It is read again for each login, so that another program can renew the token.
     File(PathBuf),
     Endpoint(Box<TokenEndpoint>),
 }
@@ -50,12 +50,12 @@ pub(crate) struct TokenEndpoint {
     authorization: Secret,
     form: String,
     agent: ureq::Agent,
-    /// The last token, and until when new logins use it. The lock is held during a request, so many connections cause only one.
+    /// The cached token, and until when new logins reuse it. The lock is held while a token is requested, so concurrent logins share one request.
     last: Mutex<Option<(Secret, Instant)>>,
 }
 
 impl TokenEndpoint {
-    /// `is_encoded`: whether the provider expects the id and the secret URL-encoded.
+    /// Sets up the client credentials grant. `is_encoded` says whether the provider expects the client id and secret to be URL-encoded.
     pub(super) fn new(
         url: &str,
         (id, secret): (&str, &str),
@@ -90,7 +90,8 @@ impl TokenEndpoint {
         Ok(token)
     }
 
-    /// A token is reused for half of its lifetime, so a re-authentication, which comes later, always gets a new one.
+    /// Requests a token, and returns it with how long to reuse it. That is half of its lifetime, so that a SASL re-authentication, which comes
+    /// later in the lifetime, always gets a new token.
     fn request(&self) -> Result<(Secret, Duration), String> {
         let mut response = self
             .agent

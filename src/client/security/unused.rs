@@ -5,11 +5,12 @@ use std::path::Path;
 
 use super::properties::{Properties, is_read};
 
-/// The longest name without a dot that is shown, such as `retries`.
+/// The longest one-word property name, such as `retries`, that a warning shows. A longer word may be part of a secret.
 const WORD_BYTES_MAX: usize = 16;
 
-/// The names for a message. `entries` are the result of [`SecurityArguments::properties`](super::SecurityArguments::properties),
-/// without those that the caller uses itself. No value is shown, and no line that may be a stray part of a password or a key.
+/// Lists the names of the unused properties, for a warning. `entries` are the result of
+/// [`SecurityArguments::properties`](super::SecurityArguments::properties), without those that the caller uses itself. The list has no values,
+/// and no name that may be a stray part of a password or a key.
 pub fn unused_properties(entries: &BTreeMap<String, String>) -> Vec<String> {
     let protocol = Properties::checked(entries).and_then(|properties| properties.protocol());
     let (uses_tls, uses_sasl) = protocol.map_or((true, true), |protocol| {
@@ -17,7 +18,7 @@ pub fn unused_properties(entries: &BTreeMap<String, String>) -> Vec<String> {
     });
     let (mut names, mut hidden_count) = (Vec::new(), 0);
     for (name, value) in entries {
-        // A token endpoint is always used as librdkafka's method `oidc` does.
+        // Do not report librdkafka's `sasl.oauthbearer.method=oidc` as unused: this client always uses a token endpoint that way.
         let is_implied = name == "sasl.oauthbearer.method" && value.eq_ignore_ascii_case("oidc");
         if is_implied || name.starts_with("config.providers") {
             continue;
@@ -32,7 +33,7 @@ pub fn unused_properties(entries: &BTreeMap<String, String>) -> Vec<String> {
             names.push(format!(
                 "{name} (only for https; security.protocol has no TLS)"
             ));
-        // $CORELOG_SASL_PASSWORD sets this property even without a file.
+        // Never report `sasl.password`, because it may come from $CORELOG_SASL_PASSWORD and not from the file.
         } else if name.starts_with("sasl.") && !uses_sasl && name != "sasl.password" {
             names.push(format!("{name} (security.protocol has no SASL)"));
         }
@@ -54,7 +55,8 @@ pub fn unused_warning(file: &Path, entries: &BTreeMap<String, String>) -> Option
     })
 }
 
-/// A line that lost the backslash before it becomes a name. Base64 ends in `=`, so it has no other value.
+/// Whether `name` looks like a real property name and not like part of a secret. If a multi-line key lacks a continuation backslash, its next
+/// line parses as a name. The value of such a base64 line is empty or only `=` padding.
 fn is_safe_to_show(name: &str, value: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     let is_word =

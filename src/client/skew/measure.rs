@@ -40,7 +40,7 @@ pub struct Options {
     pub partition: Option<i32>,
     /// The number of keys to report for each partition, and for the topic.
     pub key_count: usize,
-    /// The sampled partitions share both limits in proportion to their records.
+    /// The limits on the bytes and the time for sampling keys. Both are divided among the sampled partitions in proportion to their record counts.
     pub sample_bytes: u64,
     pub sample_time: Duration,
 }
@@ -90,7 +90,7 @@ impl Leader {
 /// The offsets of one partition.
 struct Extent {
     log_start: Offset,
-    /// Ends at the high watermark.
+    /// The offsets of the records in the measured period. The range ends at the high watermark.
     in_period: Range<Offset>,
 }
 
@@ -143,7 +143,7 @@ pub fn measure(cluster: &mut Cluster, topic: &str, options: &Options) -> Result<
 /// The first offset of the period in each partition that has a leader. `None`: no record is recent enough.
 type Starts = BTreeMap<TopicPartition, Option<Offset>>;
 
-/// Returns when the period is over, with its real length.
+/// Finds where the measured period starts in each partition, and for `Period::Next` sleeps until it is over. Also returns its actual length.
 fn await_period(
     cluster: &mut Cluster,
     topic: &str,
@@ -163,7 +163,7 @@ fn await_period(
             let starts = cluster.offsets(&partitions, OffsetAt::Latest)?;
             let started = Instant::now();
             std::thread::sleep(period);
-            // Meanwhile a broker may have stopped, or closed the idle connection.
+            // Reconnect, because a broker may have stopped or closed the idle connection during the sleep.
             cluster.reconnect()?;
             Ok((starts, started.elapsed()))
         }
@@ -192,7 +192,7 @@ fn length(offsets: &Range<Offset>) -> u64 {
     (offsets.end.0 - offsets.start.0) as u64
 }
 
-/// The hottest partition first, without keys.
+/// Computes each partition's load, sorted by descending record count. The fields about keys stay empty until `add_keys`.
 fn loads(
     topic: &TopicMetadata,
     led: &BTreeMap<TopicPartition, NodeId>,
@@ -205,7 +205,7 @@ fn loads(
         let (leader, extent) = (&leaders[node], &extents[name]);
         let records = length(&extent.in_period);
         let records_per_s = records as f64 / period.as_secs_f64();
-        // The size is that of the local records.
+        // The replica size covers only the local log, so for the average record size, count the records from the local log start offset.
         let (tiers, end) = (leader.tiers.get(name), extent.in_period.end);
         let local_start = tiers.map_or(extent.log_start, |tiers| tiers.local_start.min(end));
         let log_records = length(&(local_start..end)).max(1);
@@ -264,7 +264,8 @@ fn add_keys(
         partition.sampled_records = sample.record_count;
         partition.keyless_share = sample.keyless_share();
         partition.missing_share = sample.missing_share();
-        // The log's size also includes older records, and deleted ones whose segment still exists.
+        // Prefer the sample's record size to the estimate from the log's size, which includes older records and deleted ones whose segment still
+        // exists.
         if let Some(bytes) = sample.bytes_per_record() {
             partition.load.bytes_per_s = Some(bytes * partition.load.records_per_s);
         }

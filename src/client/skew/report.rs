@@ -8,19 +8,19 @@ use serde::Serialize;
 
 use super::sketch::CountedKey;
 
-/// From this share of compacted offsets, the output warns that the keys' shares are too low.
+/// If at least this fraction of the offsets has no record, usually because of compaction, the output warns that the keys' shares may be too low.
 const MISSING_SHARE_REPORTED: f64 = 0.01;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Skew {
     pub topic: String,
     pub period_ms: u64,
-    /// All records of the period, in the partitions that have a leader.
+    /// The number of records in the measured period, over all partitions that have a leader.
     pub records: u64,
     /// Whether every leader of the topic has `hot.keys.visible=true`.
     pub keys_visible: bool,
     pub offline_partitions: Vec<i32>,
-    /// Every list starts with its hottest entry.
+    /// The load of each partition. Like `shards` and `keys`, it is sorted with the busiest entry first.
     pub partitions: Vec<PartitionLoad>,
     pub shards: Vec<ShardLoad>,
     /// The top keys of the sampled partitions. A key that producers send to several partitions counts separately in each.
@@ -41,16 +41,16 @@ pub struct Load {
 #[derive(Clone, Debug, Serialize)]
 pub struct PartitionLoad {
     pub partition: i32,
-    /// The leader.
+    /// The node id of the partition's leader.
     pub broker: i32,
-    /// `None`: the broker does not report `shard.count`.
+    /// The shard that owns the partition on its leader. `None` if the broker does not report `shard.count`.
     pub shard: Option<u16>,
     #[serde(flatten)]
     pub load: Load,
-    /// 0 if the partition was not sampled.
+    /// The number of records that were read to count keys. 0 if the partition was not sampled.
     pub sampled_records: u64,
     pub keyless_share: Option<f64>,
-    /// Offsets without a record, usually because compaction has removed it, or with a transaction marker. They count for no key.
+    /// The fraction of offsets that have no data record, usually because of compaction or transaction markers. They count towards no key.
     pub missing_share: Option<f64>,
     pub keys: Vec<HotKey>,
 }
@@ -67,7 +67,7 @@ pub struct ShardLoad {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct HotKey {
-    /// `None`: keys are hidden. Bytes that are not UTF-8 appear as `\xNN`, and a shortened key ends with `...`.
+    /// The key as text, or `None` unless `hot.keys.visible` is set. Bytes that are not UTF-8 appear as `\xNN`, and a shortened key ends with `...`.
     pub key: Option<String>,
     pub key_bytes: usize,
     pub partition: i32,

@@ -1,7 +1,7 @@
 //! Reads evenly spread batches from a range of offsets, and counts their keys.
 //!
-//! The range is divided into equal slices, and the first records of each slice stand for the whole slice. A range that needs less than
-//! half of the budget is read completely. A response may cover several slices, so that a large batch is not fetched again for each.
+//! The range is divided into equal slices, and the first records of each slice represent the whole slice. A range that fits in half of
+//! `Budget::bytes` is read completely. One Fetch response may cover several slices, so that a large batch is not fetched again for each.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -20,10 +20,11 @@ use super::sketch::{CountedKey, KeySketch};
 /// The bytes that are read from one slice, unless its first batch is larger.
 const SLICE_BYTES: u64 = 256 * 1024;
 
-/// The budget charged per record in addition to its key and value, so that tiny or well-compressed records cannot use much CPU.
+/// The bytes that each record counts against `Budget::bytes` in addition to its own size, so that tiny or well-compressed records cannot use
+/// much CPU.
 const RECORD_COST_BYTES: u64 = 64;
 
-/// Sampling ends when either part is used up. The first slice is always read.
+/// The limits for sampling one partition. Sampling ends when either is reached, but the first slice of offsets is always read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
     pub(super) bytes: u64,
@@ -37,19 +38,20 @@ pub(super) struct KeySample {
     /// The number of offsets in the slices that were read. A record's weight is the number of offsets that it represents.
     total_weight: f64,
     keyless_weight: f64,
-    /// Offsets that no longer have a record.
+    /// The estimated number of offsets in those slices that no longer have a record.
     missing_weight: f64,
-    /// The estimated size of those slices in the log, if no record were missing.
+    /// The estimated size in the log of the slices that were read, if every offset had a record.
     weighted_bytes: f64,
     cost_bytes: u64,
     /// The response bytes beyond `SLICE_BYTES`, caused by large batches.
     excess_bytes: u64,
 }
 
-/// The end of each slice that has not been read, by its start.
+/// The slices of the offset range that have not been read yet, as a map from start offset to end offset.
 type Unread = BTreeMap<Offset, Offset>;
 
-/// A slice that is being read. The weight is known only after its last record, so the keys wait here. `SLICE_BYTES` bounds them.
+/// A slice of the offset range that is being read. Its keys are buffered here, because the number of offsets that each record represents is
+/// known only after the last record. `SLICE_BYTES` bounds the buffer.
 struct Slice {
     offsets: Range<Offset>,
     next: Offset,
@@ -67,7 +69,8 @@ impl Slice {
         }
     }
 
-    /// The last few records of a batch must not stand for a whole slice, because a rare key among them would look hot.
+    /// Whether enough has been read to represent the whole slice. The last few records of a batch are not enough: a rare key among them would
+    /// look hot.
     fn has_enough(&self) -> bool {
         self.next == self.offsets.end || self.cost_bytes >= SLICE_BYTES / 2
     }
@@ -80,7 +83,7 @@ impl KeySample {
         offsets: &Range<Offset>,
         budget: Budget,
     ) -> Result<Self, ClientError> {
-        // `None`: the leader is changing, or retention has just deleted the offset.
+        // The fetch returns `None` if the leader is changing, or if retention has just deleted the offset.
         let mut fetch = |from| match cluster.fetch_at_most(partition, from, SLICE_BYTES as i32) {
             Err(error) if is_out_of_range(&error) => Ok(None),
             result => result,
@@ -169,7 +172,7 @@ impl KeySample {
         (self.total_weight > 0.0).then(|| self.missing_weight / self.total_weight)
     }
 
-    /// As stored in the log, with compression and batch headers.
+    /// The average size of a record as stored in the log, with compression and batch headers.
     pub(super) fn bytes_per_record(&self) -> Option<f64> {
         (self.record_count > 0).then(|| self.weighted_bytes / self.total_weight)
     }
@@ -193,7 +196,7 @@ fn cost_of(record: &Record<'_>) -> u64 {
         + header_bytes.sum::<u64>()
 }
 
-/// Divides `offsets` into at most `count_max` slices. They come in bit-reversed order, so that any first few are evenly spread too.
+/// Divides `offsets` into at most `count_max` slices. They come in bit-reversed order, so that a sample that stops early is still evenly spread.
 fn slices(offsets: &Range<Offset>, count_max: u64) -> impl Iterator<Item = Range<Offset>> + use<> {
     let (start, length) = (offsets.start.0, (offsets.end.0 - offsets.start.0) as u64);
     let count = count_max.min(length).max(1);

@@ -13,7 +13,7 @@ const KEY_PREFIX_BYTES_MAX: usize = 128;
 pub(super) struct CountedKey {
     pub(super) prefix: Vec<u8>,
     pub(super) size_bytes: usize,
-    /// Never above the true weight, and below it by at most 2 / `KEYS_MAX` of the total weight.
+    /// The key's estimated weight (record count). It is never above the true weight, and below it by at most 2 / `KEYS_MAX` of the total weight.
     pub(super) weight: f64,
 }
 
@@ -48,7 +48,7 @@ impl KeySketch {
         assert!(self.by_hash.len() <= KEYS_MAX / 2);
     }
 
-    /// The heaviest key first.
+    /// Returns the `count` keys with the highest weights, in descending order.
     pub(super) fn into_top(self, count: usize) -> Vec<CountedKey> {
         let mut keys: Vec<CountedKey> = self.by_hash.into_values().collect();
         keys.sort_by(|a, b| (b.weight.total_cmp(&a.weight)).then_with(|| a.prefix.cmp(&b.prefix)));

@@ -6,12 +6,12 @@
 //!                    5/5                                step aside: give up the lease, and ask to be fenced
 //! ```
 //!
-//! The last two steps need other nodes that can take over, so nothing happens if all disks stall together. A node with a hung disk cannot
-//! store metadata, and would direct clients to itself for ever. The active controller therefore relays its image to that node, which
-//! shows the image to clients but does not act on it.
+//! The last two steps need other nodes that can take over, so nothing happens if all disks stall together. A node with a hung disk cannot store
+//! new metadata, so it would keep naming itself as leader to clients. The active controller therefore sends it the current metadata image, which
+//! the node uses for responses to clients but does not act on.
 //!
-//! Owns: what counts as a hung disk, and when a broker steps aside and returns.
-//! Must never know: files or partitions. The shards and the probe report their disk operations through `DiskActivity`.
+//! Owns: what counts as a hung disk, when a broker steps aside (asks to be fenced), and when it returns to service.
+//! Must never know: files or partitions. The shards and the periodic probe write report their disk operations through `DiskActivity`.
 //! Runs on: the controller's executor, which never blocks on the disk.
 //! After a crash: nothing survives.
 

@@ -40,7 +40,7 @@ impl DiskMonitor {
         }
     }
 
-    /// Returns the heartbeat to send in place of `wanted`.
+    /// Returns the heartbeat to send: `wanted`, but with a request to be fenced while this broker is out of service for its hung disk.
     pub fn restrict(&self, wanted: Heartbeat) -> Heartbeat {
         Heartbeat {
             serves_in: wanted.serves_in.filter(|_| !self.rule.is_aside()),
@@ -59,13 +59,15 @@ impl DiskMonitor {
         let (stall, directory) = (self.health).longest_stall(|waits_since, written_at| {
             self.rule.measure(waits_since, written_at, now)
         });
-        // During the probation no directory stalls, and the one that did is still the cause.
+        // Remember which directory stalled. After the stall, while the broker is still out of service, reports keep naming that directory as the
+        // cause.
         if stall >= self.timeout / 5 {
             self.stalled_directory = directory;
         } else if !self.hangs {
             self.stalled_directory = self.health.directory();
         }
-        // Below this level no node reports its disk, so a stall of all disks would look like a stall of this one.
+        // React only from the cluster level at which nodes report disk stalls. Below it, a stall of all disks would look like a stall of only
+        // this one.
         if membership.nodes().level().allows(ClusterLevel::DiskFaults)
             && !Planted::HungDiskKeepsLeading.is_here()
         {
@@ -102,7 +104,7 @@ impl DiskMonitor {
         self.health.show(stall, faults(nodes, contacts, now));
     }
 
-    /// Keeps an image that the active controller has relayed, if this node needs it.
+    /// Keeps a metadata image from the active controller in memory, if this node's disk is stalled and the image is newer than the one it has.
     pub fn on_image(&self, snapshot: &Snapshot, membership: &Membership) -> Result<(), Refusal> {
         let relayed = self.health.relayed_image();
         let known = relayed.as_ref().unwrap_or(membership.quorum().image());
@@ -122,7 +124,8 @@ impl DiskMonitor {
         contacts: &Contacts,
         now: Monotonic,
     ) {
-        // Idle nodes notice a common stall up to a probe interval apart, so a third of this node's stall counts as the same stall.
+        // Another node counts as stalled too if it reports a third of this node's stall. Idle nodes probe their disks only periodically, so they
+        // notice a common stall at different times.
         let shared_stall = if self.rule.is_aside() {
             self.timeout
         } else {
@@ -134,7 +137,7 @@ impl DiskMonitor {
         }
         self.rule.decide(stall, others, now);
         if self.rule.is_aside() {
-            // The controller fences this broker at once, so no shard may rely on the lease when the next heartbeat leaves.
+            // Revoke the lease before the next heartbeat is sent. That heartbeat makes the controller fence this broker at once.
             self.health.revoke_lease(membership.give_up_lease(now));
         }
     }
@@ -175,7 +178,7 @@ pub fn relay_image(
     ))
 }
 
-/// A node whose disk has stalled for `shared_stall` cannot take over.
+/// Checks whether the other nodes can take over from this one. A node whose own disk has stalled for at least `shared_stall` does not count.
 fn others(
     me: NodeId,
     shared_stall: Duration,
@@ -204,7 +207,8 @@ fn others(
     }
 }
 
-/// A node's own report is newer than the image, names the directory, and arrives even while no metadata change can commit.
+/// Lists the faults of all nodes and their offline log directories. A node's own report takes precedence over the metadata: it is newer, names
+/// the directory, and arrives even while no metadata change can commit.
 fn faults(nodes: &Nodes, contacts: &Contacts, now: Monotonic) -> Vec<NodeFault> {
     let fault_of = |node| {
         let trouble = contacts.get(node).and_then(|known| known.disk_trouble(now));

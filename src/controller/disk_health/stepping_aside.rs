@@ -1,20 +1,20 @@
-//! Decides when a broker steps aside because its disk hangs, and when it returns.
+//! Decides when a broker steps aside (gives up its lease and asks to be fenced) because its disk hangs, and when it returns to service.
 //!
 //! - A disk that completes writes is only slow, however long its queue is.
-//! - The broker steps aside after a stall of the timeout, if other nodes can take over.
-//! - It returns when no stall has reached half of the timeout for a probation period, or when no other broker is sound.
-//! - The probation lasts as long as the timeout, and doubles with each relapse.
+//! - The broker steps aside after a stall of `log.dirs.hang.timeout.ms` (the timeout), if other nodes can take over.
+//! - It returns when no stall has reached half of the timeout for a probation period, or when no other broker is healthy.
+//! - The probation lasts as long as the timeout. It doubles each time the disk hangs again soon after a return.
 
 use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// An operation that is stuck while other writes complete counts as a hang after this many timeouts.
+/// An operation that is stuck while other writes complete counts as a hang after this many times `log.dirs.hang.timeout.ms`.
 const STUCK_OPERATION_TIMEOUTS: u32 = 6;
 
 const PROBATION_TIMEOUTS_MAX: u32 = 8;
 
-/// A hang is a relapse if it comes within this many timeouts of the broker's return.
+/// A new hang within this many times `log.dirs.hang.timeout.ms` of the broker's return to service doubles the probation period.
 const RELAPSE_TIMEOUTS: u32 = 60;
 
 /// A gap this long between two measurements means that the process was paused. That time does not count against the disk.
@@ -24,7 +24,7 @@ pub(super) struct SteppingAside {
     timeout: Duration,
     measured_at: Monotonic,
     awake_since: Monotonic,
-    /// Set while the broker is aside: since when the disk has responded in time.
+    /// Set while the broker is out of service: the start of its probation, since which no stall has reached half of the timeout.
     prompt_since: Option<Monotonic>,
     probation: Duration,
     returned_at: Option<Monotonic>,
@@ -119,7 +119,7 @@ mod tests {
             Self { rule, now }
         }
 
-        /// Returns the seconds until the broker steps aside or returns, if it does so within `seconds`.
+        /// Simulates up to `seconds` of time. Returns after how many seconds the broker left service or returned to it, if it did.
         fn pass(&mut self, seconds: u64, disk: Disk, others: Others) -> Option<u64> {
             let (start, was_aside) = (self.now, self.rule.is_aside());
             while self.now.since(start).as_secs() < seconds {

@@ -1,4 +1,4 @@
-//! The part of the disk's health that other threads see or report.
+//! The disk health state that the controller thread shares with other threads. They report their disk activity here, and read stalls and faults.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -10,7 +10,7 @@ use corelog_io::disk::{ActivityTimes, DiskActivity};
 use corelog_metadata::MetadataImage;
 use corelog_metadata::health::NodeFault;
 
-/// Clones share the same state.
+/// A thread-safe handle to this node's disk health. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct DiskHealth(Arc<Shared>);
 
@@ -18,14 +18,14 @@ pub struct DiskHealth(Arc<Shared>);
 struct Shared {
     lease_revoked_until_ns: AtomicU64,
     is_offline: AtomicBool,
-    /// Spares requests the lock while there is no relayed image.
+    /// Whether `relayed_image` is set, so that requests can check that without taking the lock.
     has_relayed_image: AtomicBool,
     locked: Mutex<Locked>,
 }
 
 #[derive(Debug, Default)]
 struct Locked {
-    /// One for each executor, by directory. `None` is the directory of the metadata log.
+    /// The timestamps of each executor's disk operations, by log directory. The key `None` is the directory of the metadata log.
     activities: BTreeMap<Option<String>, Vec<Arc<ActivityTimes>>>,
     relayed_image: Option<Arc<MetadataImage>>,
     directory: String,
@@ -34,12 +34,13 @@ struct Locked {
 }
 
 impl DiskHealth {
-    /// Call this once for each executor.
+    /// Creates the tracker through which an executor reports its disk operations in the directory of the metadata log. Call this once per executor.
     pub fn new_activity(&self, clock: Clock) -> DiskActivity {
         self.new_activity_in(None, clock)
     }
 
-    /// Each directory is timed by itself, because the writes of another disk would hide a hang. `None`: that of the metadata log.
+    /// Like `new_activity`, for the given log directory, or for the directory of the metadata log if `None`. Each directory is timed separately,
+    /// because writes that complete on another disk would hide a hang.
     #[doc(hidden)]
     pub fn new_activity_in(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
         let (activity, times) = ActivityTimes::with_activity(clock);
@@ -78,13 +79,14 @@ impl DiskHealth {
         self.lock().faults.clone()
     }
 
-    /// A lease that ends at or before this time is void.
+    /// The expiry time of the last lease that this broker gave up because its disk hung. A lease that expires at or before this time is invalid.
     #[inline]
     pub fn lease_revoked_until(&self) -> Monotonic {
         Monotonic::ZERO + Duration::from_nanos(self.0.lease_revoked_until_ns.load(SeqCst))
     }
 
-    /// A committed image that is newer than this node's own, and that its disk has not stored. Only responses to clients may use it.
+    /// A committed metadata image that the active controller sent because this node's disk hangs. It is newer than this node's own image and is
+    /// not stored on its disk, so only responses to clients may use it.
     #[inline]
     pub fn relayed_image(&self) -> Option<Arc<MetadataImage>> {
         if !self.0.has_relayed_image.load(SeqCst) {

@@ -1,11 +1,11 @@
-//! The rules of self-healing, as a state machine without I/O.
+//! The rules of self-healing, as a state machine without I/O. "The delay" is `self.healing.delay.ms`.
 //!
 //! - A broker is *lost* when it has replicas and has been down or faulty for the delay. Its replicas are replaced, the least redundant first.
 //! - A replica is lost when its log directory has been offline for the delay. It is replaced on another broker, and its broker keeps the rest.
-//! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share once per start.
-//! - Nothing starts while more brokers with replicas are down than the config allows, because the cause is then more likely the network.
+//! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share of replicas once per start.
+//! - Nothing starts while more than `self.healing.down.brokers.max` brokers with replicas are down, because the likelier cause is the network.
 //! - New brokers wait while any replica is down or offline, and while an operator moves replicas. Repairs do not wait for operators.
-//! - A move starts only if every sound broker has just reported its disk, and the target has room for all replicas on their way to it.
+//! - A move starts only if every healthy broker has just reported its disk usage, and the target has space for all replicas moving to it.
 //! - A move in progress is left alone, unless its target includes a lost broker or replica.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,15 +24,16 @@ use corelog_peer::DiskReport;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long to wait after a plan without moves. Planning takes time in proportion to the cluster's partitions, and blocks Raft.
+/// How long to wait before planning again after a plan that had no moves. Planning takes time in proportion to the cluster's partitions, and
+/// blocks the thread that runs Raft.
 const REPLAN_INTERVAL: Duration = Duration::from_secs(5);
 
 const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
 
-/// After waiting this long for a disk report, the healer reports its state as stopped.
+/// After waiting this long for a broker's disk usage report, self-healing reports its state as `Stopped`.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// A broker is new if it has less than this share of the mean number of replicas.
+/// A broker counts as new, and gets replicas moved to it, if it has less than this percentage of the mean number of replicas per broker.
 const NEW_BELOW_PERCENT: usize = 80;
 
 #[derive(Default)]
@@ -42,7 +43,7 @@ pub struct Healer {
     offline: OfflineReplicas,
     checks_at: Option<Monotonic>,
     plans_at: Option<Monotonic>,
-    /// The new brokers that do not have their share yet.
+    /// The new brokers to which replicas still have to be moved.
     filling: BTreeSet<NodeId>,
     /// The moves in progress that this healer has started.
     started: BTreeSet<TopicPartition>,
@@ -59,7 +60,7 @@ struct Check<'a> {
     now: Monotonic,
 }
 
-/// The pending work of the healer. `new` is empty exactly if a broker or replica is lost.
+/// The pending work of self-healing: either lost brokers and replicas to replace, or `new` brokers to move replicas to, but never both.
 struct Work {
     lost: Vec<NodeId>,
     lost_replicas: BTreeSet<Replica>,
@@ -72,7 +73,7 @@ impl Work {
         self.lost.first().or(of_replica).copied()
     }
 
-    /// Whether one of these replicas of the partition is lost, alone or with its broker.
+    /// Whether one of `replicas` of partition `id` must be replaced, because its broker is lost or its log directory has stayed offline.
     fn loses_any(&self, id: TopicPartition, replicas: &[NodeId]) -> bool {
         (replicas.iter())
             .any(|node| self.lost.contains(node) || self.lost_replicas.contains(&(*node, id)))
@@ -96,7 +97,7 @@ impl Healer {
         }
     }
 
-    /// Returns the moves to start. `image` must include all moves that earlier calls returned, as far as they were valid.
+    /// Returns the reassignments to start. `image` must already include all valid reassignments that earlier calls returned.
     pub fn advance(
         &mut self,
         image: &MetadataImage,
@@ -208,7 +209,7 @@ impl Healer {
             Some(node) => HealingState::Repairing(node),
             None => HealingState::Spreading(work.new[0]),
         };
-        // Keep reporting the reason for a stop until a plan succeeds.
+        // The state to report if no plan is made in this call. If the last plan stopped self-healing, keep reporting why until a plan succeeds.
         let unplanned = match self.state {
             HealingState::Stopped(
                 stop @ (Stop::TooFewBrokers | Stop::DiskFull | Stop::NoLeader),
@@ -254,7 +255,7 @@ impl Healer {
         (working, plan.moves.into_iter().map(start).collect())
     }
 
-    /// Asks every running broker. Returns a sound broker without a recent report, if there is one.
+    /// Queues a request for a disk usage report to every unfenced broker. Returns a non-faulty broker whose recent report is missing, if any.
     fn ask_for_reports(&mut self, Check { image, now, .. }: Check<'_>) -> Option<NodeId> {
         self.reports
             .retain(|_, (_, at)| now.since(*at) <= REPORT_AGE_MAX);
@@ -295,10 +296,11 @@ impl Healer {
         }
     }
 
-    /// Returns the partitions in the order in which the plan refers to them, and the plan.
+    /// Plans up to `moves_max` moves. Also returns the list of partitions, because the plan refers to them by their index in that list.
     fn plan(&self, check: Check<'_>, work: &Work, moves_max: usize) -> (Vec<TopicPartition>, Plan) {
         let nodes = check.image.nodes();
-        // A move from a faulty leader may never complete, so such moves have their own limit.
+        // A move whose partition leader is faulty may never complete. So such moves are counted separately, against their own
+        // `self.healing.moves.max`.
         let has_faulty_leader = |partition: &Partition| {
             partition
                 .leader
@@ -321,7 +323,8 @@ impl Healer {
                 let replicas = partition.target_replicas();
                 let is_steady =
                     !partition.is_reassigning() && partition.isr.len() == replicas.len();
-                // A target that keeps an unregistered broker would be rejected.
+                // Do not move a partition whose new replica list would still contain an unregistered broker, because that reassignment would be
+                // rejected.
                 let is_valid =
                     |node: &NodeId| nodes.broker(*node).is_some() || work.lost.contains(node);
                 let may_move = report.is_some()

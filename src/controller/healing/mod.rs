@@ -2,8 +2,8 @@
 //!
 //! Owns: when the controller moves replicas by itself, when it stops, and the exchange of disk reports.
 //! Must never know: how `balance` chooses replicas, or how a reassignment proceeds.
-//! Runs on: the controller's executor. One shard fills in the disk report through `HealingWatch`.
-//! After a crash: moves in progress continue, because they are in the metadata log. The next controller restarts every delay.
+//! Runs on: the controller's executor. One shard supplies this broker's disk usage report through `HealingWatch`.
+//! After a crash: moves in progress continue, because they are in the metadata log. The next controller waits `self.healing.delay.ms` anew.
 
 mod healer;
 mod offline_replicas;

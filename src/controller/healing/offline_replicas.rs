@@ -15,7 +15,8 @@ pub(super) struct OfflineReplicas {
 }
 
 impl OfflineReplicas {
-    /// A fenced broker's replicas do not count, so the restart that follows a repair starts their delay again.
+    /// Updates the offline replicas from `image`. Those of fenced brokers are dropped, so when a broker restarts after a disk repair,
+    /// `self.healing.delay.ms` starts again for its replicas.
     pub fn observe(&mut self, image: &MetadataImage, now: Monotonic) {
         let nodes = image.nodes();
         let reports = (nodes.log_dir_reports()).filter(|report| nodes.serves(report.node));

@@ -21,19 +21,19 @@ pub(super) struct Presence {
     brokers: BTreeMap<NodeId, Period>,
 }
 
-/// The time in which a broker has kept its status and its broker epoch. A broker that restarts and recovers its logs is not lost,
-/// unless it is in a crash loop.
+/// The current period in which a broker has kept the same status and broker epoch. A restart begins a new period, so a broker that is recovering
+/// its logs does not count as lost. The exception is a faulty broker, such as one in a crash loop.
 #[derive(Clone, Copy)]
 struct Period {
     status: Status,
     epoch: Option<BrokerEpoch>,
     since: Monotonic,
-    /// The broker has received its share of replicas in this period, or did not need any.
+    /// Whether self-healing has already checked, in this period, if the broker has too few replicas. It checks only once.
     is_settled: bool,
 }
 
 impl Presence {
-    /// Observes the registered brokers, and the brokers in `holders`.
+    /// Updates the status of all registered brokers and of `holders`, the brokers that have replicas, which may be unregistered.
     pub fn observe(
         &mut self,
         image: &MetadataImage,

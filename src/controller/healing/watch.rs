@@ -1,4 +1,4 @@
-//! The part of self-healing that other threads see: its state for the metrics, and this broker's disk report.
+//! The part of self-healing that other threads see: its state for the metrics, and this broker's disk usage report.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,14 +10,14 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::Nodes;
 use corelog_peer::{DiskReport, Identity, PeerMessage};
 
-/// Clones share the same state.
+/// A thread-safe handle to the shared state of self-healing. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct HealingWatch(Arc<Mutex<Shared>>);
 
 #[derive(Debug, Default)]
 struct Shared {
     state: HealingState,
-    /// The controller that has requested a disk report. A later request replaces an earlier one.
+    /// The address of the controller that has asked for this broker's disk usage report. A later request replaces an earlier one.
     asked_by: Option<HostPort>,
     report: Option<DiskReport>,
 }

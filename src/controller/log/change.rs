@@ -14,7 +14,7 @@ use corelog_peer::Snapshot;
 /// The maximum size of one entry. A larger change is rejected.
 pub const CHANGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Records that are applied atomically.
+/// The payload of one Raft entry: metadata records that are applied atomically.
 #[derive(Debug, Default)]
 pub struct Change {
     /// Lets the proposing node recognize its change in the log. 0 if no node waits for the change.
@@ -69,7 +69,8 @@ impl Change {
         })
     }
 
-    /// Checks that a cluster at `level` may write this change. A change that raises the level must still fit the level before it.
+    /// Checks that the cluster level (metadata version) `level` allows every record of this change, and that none lowers the level. Even a
+    /// change that raises the level may only use records of the old level.
     pub fn check_level(&self, level: ClusterLevel) -> Result<(), LevelViolation> {
         for record in &self.records {
             let needed = record.level();
@@ -85,8 +86,8 @@ impl Change {
         Ok(())
     }
 
-    /// Whether the change modifies a member. An entry may modify at most one member, so that any majority before the entry and any majority
-    /// after it share a voter (Ongaro's thesis, 4.1).
+    /// Whether the change adds, modifies or removes a cluster member. Fails if it affects several: an entry may change at most one member, so
+    /// that any majority before the entry and any majority after it share a voter (Ongaro's thesis, 4.1).
     pub fn changes_members(&self) -> Result<bool, BadChange> {
         let is_of_member = |record: &&MetadataRecord| match record {
             MetadataRecord::Node(it) => {

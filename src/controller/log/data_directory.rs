@@ -110,7 +110,8 @@ fn is_partition_name(name: &str) -> bool {
     })
 }
 
-/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Keeps the guard entry that the journal adds.
+/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Preserves the file's downgrade guard line, which
+/// stops old releases from opening a directory that has a journal.
 pub fn write_meta_properties(
     data: &Path,
     cluster: ClusterId,
@@ -128,7 +129,7 @@ pub fn write_meta_properties(
     }
     let file = [guard_line, text.as_bytes()].concat();
     match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, &file) {
-        // The old file already has everything that is checked at startup.
+        // Tolerate a full disk if the file exists: the old file already has the node id and the cluster id, which are all that startup checks.
         Err(error) if present.is_some() && error.is_disk_full() => {
             tracing::warn!(%error, "cannot write the directory id; retrying at the next start");
             Ok(())
@@ -157,7 +158,8 @@ pub fn check_identity(
     let text = String::from_utf8(bytes).map_err(|_| refused("is not text".into()))?;
     let entries = parse_properties(&text).map_err(|error| refused(error.to_string()))?;
     let value = |name: &str| {
-        // If a key appears twice, the last entry wins, as in Java. This skips the journal's guard entry, which comes earlier.
+        // If a key appears twice, the last entry wins, as in Java. This skips the downgrade guard, which is an extra `node.id` entry on the
+        // first line.
         let entry = entries.iter().rfind(|(present, _)| present == name);
         entry
             .map(|(_, value)| value.clone())

@@ -6,7 +6,7 @@ use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
 /// A frame of this version holds a `Save`. Frames of versions 1 and 2 predate Raft and hold records in the layout of the same version.
 pub(super) const FRAME_VERSION: u8 = 3;
 
-/// The same content, on a node that has had several directories. Releases that know only one directory refuse it.
+/// The same content as `FRAME_VERSION`, written once a node has had several log directories. Releases that support only one directory reject it.
 pub(super) const SEVERAL_DIRECTORIES_VERSION: u8 = 4;
 
 /// Why the bytes at a position are not a valid frame.

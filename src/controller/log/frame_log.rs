@@ -168,8 +168,8 @@ impl FrameLog {
         Ok(log)
     }
 
-    /// Appends a batch and returns once it is durable and promised. After an error the batch counts as not written. It can reappear after a
-    /// restart only if a sync or the write of `metadata.end` failed.
+    /// Appends a batch, and returns once it is synced and its sequence number is in `metadata.end`. After an error the batch counts as not
+    /// written. It can reappear after a restart only if a sync or the write of `metadata.end` failed.
     pub fn append(&mut self, body: &[u8]) -> Result<(), MetadataLogError> {
         let path = self.path();
         if self.offline {
@@ -197,9 +197,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Overwrites a partial, unpromised frame with zeros. The preallocated blocks are kept, because on a full disk they are the only space
-    /// for a small change, such as a deletion that frees space. If the overwrite needs space, as it does on a copy-on-write file system,
-    /// the blocks are truncated along with the frame. A crash during this function leaves a torn write.
+    /// Overwrites everything after the last complete frame with zeros. The preallocated blocks are kept, because on a full disk they are the
+    /// only space for a small change, such as a topic deletion that frees space. If the overwrite itself needs space, as on a copy-on-write file
+    /// system, the file is truncated instead. A crash during this function leaves a torn write, which recovery erases.
     fn erase_partial_frame(&mut self) -> io::Result<()> {
         let zeros = vec![0; (self.reserved_bytes - self.length_bytes) as usize];
         match self.file.write_all_at(&zeros, self.length_bytes) {
@@ -234,11 +234,11 @@ impl FrameLog {
         atomic_file::replace_through(&snapshot_path, UNFINISHED_SUFFIX, &bytes)
             .map_err(io_error(&snapshot_path, "replace it"))?;
         let path = self.path();
-        // The first blocks stay allocated throughout, so that no crash or I/O error leaves the log without its preallocated space.
+        // Empty the log by zeroing it, not by truncating it to 0, so that no crash or I/O error leaves it without its preallocated blocks.
         let before = (self.length_bytes, self.reserved_bytes);
         (self.length_bytes, self.reserved_bytes) = (0, before.1.min(METADATA_RESERVE_BYTES));
         if let Err(source) = self.erase_partial_frame() {
-            // The log may have been emptied despite the error. An append at the old end would then leave a hole.
+            // Take the log offline. It may have been emptied despite the error, and an append at the old end would then leave a hole.
             (self.length_bytes, self.reserved_bytes) = before;
             self.offline = !Planted::MetadataBehindHole.is_here();
             return Err(io_error(&path, "empty it")(source));
@@ -251,9 +251,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Finishes recovery: erases a torn write and promises all replayed frames. `unpromised` holds the frames that were not promised
-    /// before. They are written again, because the kernel forgets that pages are dirty after a failed sync. The next sync would otherwise
-    /// report success for bytes that are only in the page cache.
+    /// Finishes recovery: erases a torn write, and records the last replayed frame in `metadata.end`. `unpromised` holds the valid frames after
+    /// the previous `metadata.end`. They are written again, because the kernel forgets that pages are dirty after a failed sync. The next sync
+    /// would otherwise report success for bytes that are only in the page cache.
     fn settle(
         &mut self,
         is_unfinished: bool,
@@ -314,7 +314,7 @@ impl FrameLog {
 struct Replayed {
     sequence: u64,
     length_bytes: u64,
-    /// The position of the first frame that was never promised.
+    /// The position of the first frame after the last acknowledged one, which `metadata.end` names.
     unpromised_from: usize,
 }
 
@@ -333,7 +333,8 @@ fn replay(
         let rest = &bytes[position..];
         let next = match decode_in_order(rest, previous, snapshot_sequence) {
             Ok(next) => next,
-            // Power was lost while the log was being emptied. The snapshot has every promised batch, and these bytes are leftovers.
+            // Not corruption: power was lost while the log was being emptied after a snapshot. The snapshot covers every acknowledged batch, and
+            // these bytes are left over from the old log.
             Err(_)
                 if promised <= snapshot_sequence
                     && previous.is_some_and(|it| it < snapshot_sequence) =>
@@ -361,7 +362,8 @@ fn replay(
             unpromised_from = position;
         }
     }
-    // Frames that end before the snapshot are such leftovers, also where the file ends with a whole frame.
+    // If the last valid frame is older than the snapshot, all frames are left over from an interrupted emptying of the log. Treat the log as
+    // empty, even if the file ends with a complete frame.
     if promised <= snapshot_sequence && previous.is_some_and(|last| last < snapshot_sequence) {
         (position, unpromised_from) = (0, 0);
     }
@@ -413,7 +415,8 @@ fn check_unfinished(
     promised: u64,
     defect: FrameDefect,
 ) -> Result<(), MetadataLogError> {
-    // A log with only zeros was replaced by a snapshot. The caller checks against `promised` that the snapshot is the latest.
+    // Zeros are a valid end after the last acknowledged frame. An all-zero log is valid too: it was emptied after a snapshot, and the caller
+    // checks that the snapshot covers `promised`.
     if is_zero(bytes) && (number > promised || position == 0) {
         return Ok(());
     }

@@ -22,12 +22,12 @@ pub struct MetadataLog {
     has_several_directories: bool,
 }
 
-/// A failed save. The caller must treat the save as not written.
+/// A failed write to the metadata log. The caller must treat the `Save` as not written.
 pub struct SaveFailure {
     pub error: Arc<MetadataLogError>,
     /// No save will succeed until the node restarts.
     pub is_lasting: bool,
-    /// The state that is durable.
+    /// The Raft state that is on disk, without the failed write.
     pub saved: Box<Save>,
 }
 
@@ -89,13 +89,14 @@ impl MetadataLog {
         Ok((log, image))
     }
 
-    /// Whether this node has ever had several directories.
+    /// Whether this node has ever had several log directories.
     #[doc(hidden)]
     pub fn has_several_directories(&self) -> bool {
         self.has_several_directories
     }
 
-    /// Durably keeps out the releases that would take the replicas in other directories for lost.
+    /// Durably marks the metadata log as that of a node with several log directories. Older releases then refuse to open it. They support only
+    /// one directory, and would treat the replicas in the others as lost.
     #[doc(hidden)]
     pub fn mark_several_directories(&mut self) -> Result<(), MetadataLogError> {
         if !self.has_several_directories {
@@ -188,7 +189,7 @@ fn as_only_voter(
         seat: QuorumRole::Voter,
     };
     let level = LevelSupport::of_this_release(config.cluster.level_pin).initial_level();
-    // How the previous run ended is unknown. No real boot has this id, so the node assumes a power loss.
+    // It is unknown how the previous run ended. Store a boot id that no machine has, so that the node assumes a reboot, and thus a power loss.
     let state = NodeState {
         life: LifecycleState::Running { boot_id: u128::MAX },
         ..state
@@ -327,7 +328,7 @@ mod tests {
         assert!(refusal(&config).contains("feature level 99"));
     }
 
-    /// Existing data directories contain this layout, so it must not change.
+    /// Guards the serialized (rkyv) layout of `Save`. Existing data directories contain this layout, so it must not change.
     #[test]
     fn the_archived_layout_is_pinned() {
         let state = NodeState {

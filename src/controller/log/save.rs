@@ -1,4 +1,4 @@
-//! Defines the contents of one frame of the metadata log. The archived layout is the file format, so changing it requires a new
+//! Defines the contents of one frame of the metadata log. The rkyv layout of these types is the file format, so changing it requires a new
 //! `frame::FRAME_VERSION`.
 
 use super::change::{BadChange, Change, image_of};
@@ -6,7 +6,7 @@ use corelog_base::model::{BrokerEpoch, NodeId};
 use corelog_metadata::{DirectoryId, Ending, ImageVersion, MetadataImage};
 use corelog_peer::{Entry, Snapshot};
 
-/// The state that is made durable in one atomic write. A `Save` that has absorbed all writes represents the whole durable state.
+/// The Raft state that one atomic write makes durable. Merging all writes with `absorb` gives a `Save` that holds the whole durable state.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Save {
     pub state: NodeState,
@@ -16,7 +16,8 @@ pub struct Save {
     pub entries: Vec<Entry>,
 }
 
-/// Raft's hard state and the identity of its owner. They are stored together so that a directory id never outlives its votes.
+/// Raft's hard state (term, vote, commit index) and this node's identity. They are stored together, so that a node that loses its votes also
+/// loses the directory id under which it cast them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct NodeState {
     pub node: NodeId,
@@ -31,8 +32,8 @@ pub struct NodeState {
     pub commit: u64,
 }
 
-/// The broker's lifecycle state, which records what it last did to its partitions. The state is overwritten only after the cluster has been
-/// told how the previous incarnation ended.
+/// Whether the broker was last running, recovering its logs or cleanly stopped. The next start derives from this whether data may have been
+/// lost. So it is overwritten only after the broker has reported to the controller how the previous incarnation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 #[rkyv(archived = ArchivedLife, resolver = LifeResolver)] // As released in 0.2.0.
 pub enum LifecycleState {
@@ -41,7 +42,7 @@ pub enum LifecycleState {
         boot_id: u128,
     },
     Stopped,
-    /// Log recovery may have truncated acknowledged records, and the cluster has not been told yet.
+    /// Log recovery may have truncated acknowledged records, and the broker has not yet reported that to the controller.
     Recovering,
 }
 
@@ -53,7 +54,8 @@ pub struct Gap {
 }
 
 impl LifecycleState {
-    /// Returns how the previous incarnation ended, as seen by a process that starts in the machine boot `boot_id`.
+    /// Returns how the previous incarnation ended. `boot_id` identifies the current boot of the machine: if it has changed since the broker was
+    /// running, the page cache was lost.
     pub fn ending(self, boot_id: u128) -> Ending {
         match self {
             Self::Unused => Ending::NewDirectory,
@@ -82,7 +84,7 @@ impl Save {
         }
     }
 
-    /// Builds the save that makes an empty node a member.
+    /// Builds the first write of a node that joins a cluster, from the snapshot that lists it as a member.
     pub fn of_first_snapshot(state: NodeState, snapshot: Snapshot) -> Self {
         Self {
             state: NodeState {

@@ -70,7 +70,8 @@ impl PlannedBrokerConfigs<'_> {
         changed.unwrap_or_else(|| self.image.broker_settings(node))
     }
 
-    /// Refuses a change that would lock all clients out of a broker. The files of other brokers are unknown, so this one's stands for them.
+    /// Records `after` as the planned dynamic configs of `node`. Rejects a change that would lock all clients out of a broker, or whose topic
+    /// defaults conflict with tiered storage. The static configs of other brokers are unknown, so this broker's `config` is assumed for all.
     fn replace(
         &mut self,
         node: Option<NodeId>,
@@ -110,7 +111,8 @@ impl PlannedBrokerConfigs<'_> {
     }
 }
 
-/// Refuses topic defaults that contradict each other or a tiered topic. A contradiction that already exists blocks no change.
+/// Rejects broker-level topic defaults whose tiered storage limits contradict each other, or that would make a tiered topic compacted. A
+/// conflict that already exists before the change does not block it.
 fn check_tiering_defaults(
     image: &MetadataImage,
     before: &BrokerConfig,
@@ -175,7 +177,8 @@ impl SettingsChange {
     }
 }
 
-/// Only a broker itself can check that its key store or trust store loads. Any broker may remove the config.
+/// Rejects setting a listener's `ssl.*` configs for any broker but this one, because only a broker itself can check that its key store or trust
+/// store loads. Deleting such a config is allowed through any broker.
 fn check_stores_are_local(config: &BrokerConfig, change: &ConfigChange) -> Result<(), ConfigError> {
     if change.resource == ConfigResource::Broker(config.node_id) {
         return Ok(());

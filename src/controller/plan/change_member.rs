@@ -61,7 +61,7 @@ pub(super) fn plan(
     }
 }
 
-/// Ends the draining of `node`, so that a new broker with the same id gets replicas.
+/// Returns the record that removes the dynamic `cordoned.log.dirs` of `node`, so that a new broker with the same id can get replicas.
 fn uncordoned(basis: &Basis, node: NodeId) -> Option<MetadataRecord> {
     let overrides = basis.image.broker_settings(Some(node));
     let others = overrides

@@ -9,7 +9,7 @@ use corelog_base::config::{BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrid
 use corelog_base::model::NodeId;
 use corelog_metadata::{ClusterLevel, Nodes};
 
-/// `overrides` are the dynamic configs of `node`. `config` is that of the planning node, which may be another one.
+/// Validates `cordoned.log.dirs` in `overrides`, the new dynamic configs of `node`. `config` belongs to the node that runs this, which may differ.
 pub(super) fn check(
     nodes: &Nodes,
     config: &BrokerConfig,
@@ -36,7 +36,8 @@ pub(super) fn check(
         return Err(invalid(format!("{entry} is not an absolute path")));
     }
     check_cordoned_among(overrides, &log_dirs)?;
-    // Without reports, the controller takes any cordon for one of the whole broker.
+    // Below cluster level 6, reject cordoning only some directories. Brokers do not report their log directories there, so the controller
+    // would treat the whole broker as cordoned.
     let is_partial = log_dirs.len() > 1
         && is_cordoned(overrides)
         && !(log_dirs.iter()).all(|dir| cordons(value, &absolute_path(dir)));
@@ -54,7 +55,8 @@ mod tests {
         ClusterId, LogDirReport, MetadataImage, NodeRecord, Registration, ReportedLogDir,
     };
 
-    /// Broker 1 plans, and has `/a` and `/b`. Broker 2 has reported `/c`. Broker 3 has reported nothing.
+    /// Returns the error for setting `value` on `node`. Broker 1 runs the check and has `/a` and `/b`. Broker 2 has reported `/c`, and broker 3
+    /// nothing.
     fn refusal(level: ClusterLevel, node: i32, value: &str) -> Option<String> {
         let settings = [("node.id", "1"), ("log.dirs", "/a,/b")];
         let config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();

@@ -1,19 +1,19 @@
-//! Plans changes to the configs of groups, within limits that keep a snapshot small enough to send.
+//! Plans changes to the configs of groups, within limits that keep a metadata snapshot small enough to send.
 
 use crate::command::SettingsChange;
 use corelog_base::config::{BrokerConfig, ConfigError, ResourceKind};
 use corelog_metadata::{ClusterLevel, GroupSettingsRecord, MetadataImage, MetadataRecord};
 
-/// Groups that have configs. At the limit, a further group gets INVALID_CONFIG.
+/// The maximum number of groups that have configs. At the limit, setting a config on a further group fails with INVALID_CONFIG.
 const CONFIGURED_GROUPS_MAX: usize = 10_000;
 
-/// The id of a group that has configs. A group with a longer id gets INVALID_CONFIG.
+/// The maximum length of the id of a group that has configs. Setting a config on a group with a longer id fails with INVALID_CONFIG.
 const GROUP_ID_BYTES_MAX: usize = 512;
 
-/// Plans the changes of one request.
+/// Plans the group config changes of one request.
 pub(super) struct GroupConfigPlanner<'a> {
     image: &'a MetadataImage,
-    /// The groups that have configs after the changes that are planned so far.
+    /// The number of groups that have configs after the changes that are planned so far.
     group_count: usize,
 }
 
@@ -25,7 +25,7 @@ impl<'a> GroupConfigPlanner<'a> {
         }
     }
 
-    /// Returns `None` if the change has no effect. A request changes each group at most once.
+    /// Returns the record for a change to one group's configs, or `None` if it has no effect. A request changes each group at most once.
     pub fn plan(
         &mut self,
         group: &str,

@@ -16,7 +16,7 @@ pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
 }
 
 pub(super) struct Placement {
-    /// The brokers that are not draining.
+    /// The replica counts of the brokers that can get new replicas, which are those that are not draining.
     loads: BrokerLoads,
     shard_counts: BTreeMap<NodeId, u16>,
     draining: Vec<NodeId>,
@@ -131,7 +131,7 @@ impl Placement {
         }
     }
 
-    /// Picks a sound, unfenced broker for one more replica of a partition that has `replicas`.
+    /// Picks an unfenced, non-faulty broker for one more replica of a partition that has `replicas`.
     pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
         self.loads.add_follower(replicas)
     }
@@ -255,7 +255,7 @@ mod tests {
         Placement::of(&image.apply(&records).unwrap())
     }
 
-    /// For each shard of a broker that has any: how many partitions have one of their first `depth` replicas there.
+    /// Counts the replicas on each shard of each broker, using only the first `depth` replicas of each partition. Omits shards with none.
     fn per_shard(partitions: &[PartitionRecord], shard_count: u16, depth: usize) -> Vec<usize> {
         let mut counts = BTreeMap::new();
         for (index, record) in (0..).zip(partitions) {

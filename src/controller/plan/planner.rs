@@ -23,7 +23,7 @@ use corelog_metadata::{
     RemoteRecord, RemoteRequest, Topic,
 };
 
-/// The number of producer ids that a broker reserves with one change, as in Kafka. A restart discards the rest of the block.
+/// The number of producer ids that a broker reserves with one metadata change, as in Kafka. A restart discards the unused ids.
 const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
 
 /// All inputs of a plan other than the command.
@@ -31,7 +31,7 @@ const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
 pub struct Basis {
     pub image: Arc<MetadataImage>,
     pub config: Arc<BrokerConfig>,
-    /// The members that the leader has heard from recently and that are nearly caught up.
+    /// The members that the Raft leader has heard from recently and that have nearly caught up with the metadata log.
     pub following: Vec<NodeId>,
     pub announcements: Announcements,
 }
@@ -97,7 +97,7 @@ impl Planner {
                 plan_reassignments(basis, reassignments).records
             }
             ControllerCommand::Petitions { petitions, .. } => {
-                // Grant at most one request per partition, because a second would be planned on the state before the first.
+                // Accept at most one request per partition. A second one would be validated against the partition's state from before the first.
                 let mut granted = BTreeSet::new();
                 let grant = |it: &PartitionRequest| {
                     let after = it.grant(image.partition(it.partition)?, image.nodes())?;
@@ -108,7 +108,7 @@ impl Planner {
                 petitions.iter().filter_map(grant).flatten().collect()
             }
             ControllerCommand::ChangeRemoteLogs { requests, .. } => {
-                // Two commits of one partition would have the same sequence number.
+                // Accept at most one new manifest per partition, because a second one in the same change would have the same sequence number.
                 let mut committed = BTreeSet::new();
                 let grant = |request: &RemoteRequest| match request.grant(image)? {
                     RemoteRecord::PointerSet { partition, .. } if !committed.insert(partition) => {
@@ -318,7 +318,7 @@ fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
         if before.directory != broker.directory || before.served_epoch > reported_epoch {
             broker.ending = Ending::NewDirectory;
         } else if before.epoch != reported_epoch {
-            // The broker never used the previous registration, so the ending reported in that registration still applies.
+            // The broker never used its previous registration, so the kind of shutdown reported there still applies. Keep the less clean of the two.
             broker.ending = broker.ending.max(before.ending);
         }
         if Planted::BrokerEpochReused.is_here() {
@@ -361,7 +361,8 @@ fn with<T: Send + 'static>(result: T, reply: Reply<T>) -> Reply<Followed> {
     Box::new(move |_| reply(result))
 }
 
-/// Replies with the results. A change that is stored but not in effect on this broker is reported as an error.
+/// Builds the reply that runs once the shards have applied the change. A topic's result becomes an error if this broker's shards timed out or
+/// could not open its partitions, although the change is stored.
 fn when_in_effect<E: From<NotFollowed> + Send + 'static>(
     results: Vec<Result<Arc<Topic>, E>>,
     reply: Reply<Vec<Result<Arc<Topic>, E>>>,

@@ -52,7 +52,7 @@ pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> Plan
     }
 }
 
-/// Whether the request would replace a reassignment in progress without permission. The same target is no conflict, so a client can retry.
+/// Whether this would replace a reassignment in progress although `may_replace` is false. The same target is no conflict, so a client can retry.
 fn conflicts(image: &MetadataImage, reassignment: &Reassignment) -> bool {
     let topic = image.topic(&reassignment.topic);
     let partition = topic.and_then(|topic| topic.partition(reassignment.partition));
@@ -63,7 +63,7 @@ fn conflicts(image: &MetadataImage, reassignment: &Reassignment) -> bool {
         })
 }
 
-/// Returns `None` if the partition stays as it is.
+/// Returns the partition's state after the reassignment or its cancellation, or `None` if nothing changes.
 fn plan_one(
     Basis { image, config, .. }: &Basis,
     topic: &Topic,
@@ -97,7 +97,8 @@ fn plan_one(
     Ok(before.reassigned(target, min_in_sync_count, &nodes))
 }
 
-/// As in Kafka, a target may name fenced brokers. The reassignment then waits for them. A draining broker may only keep its replica.
+/// Validates a target replica list. As in Kafka, it may name fenced brokers, and the reassignment then waits for them. It may name a draining
+/// broker only if that broker already has a replica.
 fn check_target(
     image: &MetadataImage,
     before: &Partition,

@@ -7,7 +7,8 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::model::{TopicId, TopicPartition};
 use corelog_metadata::{MetadataImage, MetadataRecord, RemoteRecord};
 
-/// The topic and its pointers are one change, so no partition accepts a write at an offset that the store has.
+/// Returns the records that create the topic and attach its remote logs. They form one atomic change, so no partition can accept a write at an
+/// offset that the remote store already has.
 pub(super) fn plan(
     image: &MetadataImage,
     config: &BrokerConfig,
@@ -32,7 +33,7 @@ pub(super) fn plan(
     }
     let mut records = Vec::with_capacity(restored.pointers.len() + 1);
     for &(partition, pointer) in &restored.pointers {
-        // The new records must continue the leader epochs of the restored ones.
+        // Start above every leader epoch in the restored data, so that epochs keep increasing along the log.
         partitions[partition.0 as usize].leader_epoch =
             pointer.manifest.epoch.max(pointer.last_epoch).0 + 1;
         let partition = TopicPartition { topic, partition };

@@ -1,5 +1,5 @@
-//! Plans changes to ACLs, SCRAM credentials and client quotas. The APIs validate the values. This file enforces the cluster level and the
-//! limits that keep a snapshot small enough to send.
+//! Plans changes to ACLs, SCRAM credentials and client quotas. The APIs validate the values. This file enforces the cluster level (metadata
+//! version) and the limits that keep a metadata snapshot small enough to send.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,15 +11,16 @@ use corelog_metadata::{
 };
 
 pub const ACLS_MAX: usize = 100_000;
-/// The total length of the names, principals and hosts of all ACLs.
+/// The maximum total length of the names, principals and hosts of all ACLs.
 pub const ACLS_TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub const SCRAM_USERS_MAX: usize = 10_000;
 pub const QUOTA_ENTITIES_MAX: usize = 10_000;
-/// The total length of the names in one ACL.
+/// The maximum total length of the resource name, principal and host of one ACL.
 pub const ACL_BYTES_MAX: usize = 4096;
-/// The length of a user's name plus a salt, or of the names in one quota entity.
+/// The maximum length of a SCRAM user's name plus salt, and of the names in one quota entity.
 pub const ENTRY_BYTES_MAX: usize = 512;
-/// The number of ACLs that the filters of one request may read, because planning blocks Raft. A filter without a name reads all ACLs.
+/// The most ACLs that the filters of one DeleteAcls request may scan, because the scan blocks the thread that runs Raft. A filter without a
+/// resource name scans all ACLs.
 const ACL_READS_MAX: usize = 10 * ACLS_MAX;
 
 /// The records for the valid items of a command, and one result per item.

@@ -1,19 +1,21 @@
 //! Orders the replica lists of new partitions so that each broker's leaders and replicas are spread over its shards.
 //!
-//! Partitions go round a broker's shards, and leaders go round the brokers. If the two counts have a common factor, each broker would lead
-//! on only some of its shards. Only the order of the lists changes, so the counts for each broker and rack stay as they were placed.
+//! Partitions are assigned round-robin to a broker's shards, and leaders round-robin to the brokers. If the shard count and the broker count
+//! have a common factor, each broker would lead partitions on only some of its shards. This module only changes which partition gets which
+//! replica list, so the replica counts of each broker and rack stay the same.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use corelog_base::model::NodeId;
 
-/// The maximum number of a leader's next replica lists that are compared for one partition.
+/// How many of a leader's unused replica lists `spread_followers` compares for one partition.
 const CANDIDATES_MAX: usize = 16;
 
 type Replicas = Vec<NodeId>;
 
-/// `present` has the replicas of the topic's existing partitions, and `new` those of the partitions after them. `shard_counts` has every
-/// broker of `new`. Partitions that are the topic's first on their shards keep their lists.
+/// Returns `new`, the replica lists of the partitions to add, in an order that spreads them over the shards. `present` has the lists of the
+/// topic's existing partitions, and `shard_counts` must have every broker in `new`. A partition keeps its list if the topic has no other
+/// partition on the shards that the list gives it.
 pub(super) fn reorder(
     shard_counts: &BTreeMap<NodeId, u16>,
     present: &[&[NodeId]],
@@ -33,7 +35,8 @@ pub(super) fn reorder(
     spread_followers(&mut counts, present.len(), new)
 }
 
-/// Rotates each round, in which every broker leads once, to where the leaders' shards lead the fewest partitions.
+/// Splits `new` into rounds in which every broker leads one partition. Rotates each round so that its leaders land on the shards that lead the
+/// fewest partitions so far.
 fn spread_leaders(counts: &mut PartitionsPerShard<'_>, first: usize, new: &mut [Replicas]) {
     let leaders: BTreeSet<_> = new.iter().map(|replicas| replicas[0]).collect();
     let round_size = leaders.len().max(1);
@@ -56,7 +59,8 @@ fn spread_leaders(counts: &mut PartitionsPerShard<'_>, first: usize, new: &mut [
     }
 }
 
-/// `counts` has the leaders of all partitions. Gives each partition the list of its leader whose followers' shards have the fewest replicas.
+/// Keeps each partition's leader, and picks among that leader's replica lists the one whose followers land on the shards with the fewest
+/// replicas. `counts` must already include the leaders of all partitions.
 fn spread_followers(
     counts: &mut PartitionsPerShard<'_>,
     first: usize,
@@ -79,8 +83,8 @@ fn spread_followers(
     (first..).zip(leaders).map(choose).collect()
 }
 
-/// Counts partitions of one topic. `placement::owner_of` puts two of them on the same shard if their indexes are equal modulo the broker's
-/// shard count, whatever the topic id.
+/// Counts one topic's replicas per broker and shard. `placement::owner_of` puts two partitions on the same shard if their indexes are equal
+/// modulo the broker's shard count, whatever the topic id.
 struct PartitionsPerShard<'a> {
     shard_counts: &'a BTreeMap<NodeId, u16>,
     counts: BTreeMap<(NodeId, usize), usize>,

@@ -1,4 +1,5 @@
-//! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
+//! Rejects configs that the cluster level (metadata version) does not allow yet. A node of an earlier release cannot start while the metadata
+//! has such a config.
 
 use corelog_base::config::{ConfigError, Overrides, listener_override, no_effect_setting};
 use corelog_metadata::{ClusterLevel, Nodes};
@@ -138,7 +139,7 @@ pub(super) fn needs_level(needed: ClusterLevel, level: ClusterLevel) -> String {
     )
 }
 
-/// Returns `None` if every level allows this valid value.
+/// Returns the lowest cluster level that allows this config value, or `None` if every level does. The value must already be validated.
 fn needed_level(name: &str, value: &str) -> Option<ClusterLevel> {
     if name == "remote.storage.enable" && value.eq_ignore_ascii_case("true") {
         return Some(ClusterLevel::Tiering);

@@ -1,10 +1,10 @@
-//! Drives one node's Raft instance.
+//! Drives one node's Raft instance. A "save" is one synced write of Raft's state to the metadata log.
 //!
 //! Rules:
 //! - A vote or an append is answered only after it is saved. One save is in flight at a time, and later changes are batched into the next.
 //! - Heartbeats and their responses do not wait for a save, so a disk that is busy with partition data does not cause an election.
 //! - An entry is applied only after it is saved *as committed*, so a node never restarts from an image older than one its shards acted on.
-//! - A saved term or vote is never taken back.
+//! - A saved term never decreases, and a saved vote never changes within its term.
 //! - Raft's voters and learners are those of the applied image, unless a newer snapshot waits to be saved.
 
 use std::mem;
@@ -27,7 +27,7 @@ use corelog_peer::{RaftMessage, Refusal, Snapshot};
 pub const TICK: Duration = Duration::from_millis(50);
 const HEARTBEAT_TICKS: usize = 2;
 
-/// If a save takes more ticks than this, heartbeats wait for the save too, so that a leader with a hung disk is replaced.
+/// If a write to the metadata log takes more ticks than this, Raft heartbeats wait for it too, so that a leader with a hung disk is replaced.
 const SAVE_TICKS_MAX: u64 = 60;
 
 /// The limit on entry bytes in one append message. A single larger entry is still sent whole. `APPENDS_IN_FLIGHT_MAX` limits the
@@ -35,7 +35,7 @@ const SAVE_TICKS_MAX: u64 = 60;
 const APPEND_BYTES_MAX: u64 = 256 * 1024;
 const APPENDS_IN_FLIGHT_MAX: usize = 8;
 
-/// The limit on messages that wait for a save, and on ReadIndex requests that wait for a majority. Any further ones are dropped.
+/// The limit on outgoing messages that wait for a metadata log write, and on ReadIndex requests that wait for a majority. Further ones are dropped.
 const WAITING_MAX: usize = 1024;
 
 pub enum QuorumEvent {
@@ -61,19 +61,19 @@ pub struct Quorum {
     wanted: NodeState,
     saving: Option<AfterSave>,
     tick_count: u64,
-    /// The randomized election timeout. It is chosen here because the crate's own random source cannot be seeded.
+    /// The randomized election timeout. It is chosen here because the random source of the `raft` crate cannot be seeded.
     election_ticks: usize,
     /// Set when the leader is known to be gone. The node campaigns at this tick instead of waiting for the election timeout.
     campaign_at_tick: Option<u64>,
-    /// The number of campaigns since this node last knew a leader. Each campaign waits longer for votes, because the voters may be saving
-    /// them to slow disks.
+    /// The number of elections that this node has started since it last knew a leader. Each one waits longer for votes, because the voters may
+    /// be writing their votes to slow disks.
     campaign_count: u64,
     awaits_votes_until_tick: u64,
     snapshots: SnapshotTransfers,
     events: Vec<QuorumEvent>,
 }
 
-/// The work that is deferred until the in-flight save completes.
+/// The work that is deferred until the in-flight write to the metadata log is durable.
 struct AfterSave {
     number: u64,
     since_tick: u64,
@@ -84,7 +84,7 @@ struct AfterSave {
 }
 
 impl Quorum {
-    /// `image` must be the state at the snapshot of `saved`, or at one of its committed entries.
+    /// Starts Raft from the durable state `saved`. `image` must be the metadata as of its snapshot, or as of one of its committed entries.
     pub fn new(saved: &Save, image: Arc<MetadataImage>, election_timeout_ms: u64) -> Self {
         let config = raft::Config {
             id: saved.state.directory.raft_id(),
@@ -138,7 +138,7 @@ impl Quorum {
         own(&self.saved) == own(&self.wanted)
     }
 
-    /// The Raft id of the leader of the saved term.
+    /// The Raft id of the current leader. `None` if it is unknown, or if the current term is not on disk yet.
     pub fn leader(&self) -> Option<u64> {
         let raft = &self.node.raft;
         (raft.leader_id != INVALID_ID && raft.term == self.saved.term).then_some(raft.leader_id)
@@ -190,8 +190,8 @@ impl Quorum {
     pub fn ask_committed(&mut self, question: u64) -> bool {
         let can_ask = self.leader().is_some() && self.node.raft.commit_to_current_term();
         if can_ask {
-            // Give each attempt a unique context. Otherwise the crate would mistake a late response to an earlier attempt for a response to
-            // this one.
+            // Give each attempt a unique context. Otherwise the `raft` crate would mistake a late response to an earlier attempt for a response
+            // to this one.
             let attempt = random::uuid().as_u128() << 64;
             self.node
                 .read_index((attempt | u128::from(question)).to_le_bytes().to_vec());
@@ -225,7 +225,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// Handles the exit of the leader's process. The voters campaign one after another, in node id order. On the leader, this resigns.
+    /// Forgets the Raft leader because its process has exited. The other voters start elections without waiting for the election timeout,
+    /// staggered in node id order. Called on the leader itself, this makes it resign.
     pub fn forget_leader(&mut self) {
         let raft = &self.node.raft;
         let voters = self
@@ -245,7 +246,7 @@ impl Quorum {
     pub fn tick(&mut self) {
         self.tick_count += 1;
         self.snapshots.tick(&mut self.node);
-        // The crate allows a node to campaign only when its log is saved.
+        // Skip the tick on a non-leader with unsaved state, because the `raft` crate allows a node to start an election only when its log is saved.
         if self.node.raft.state != StateRole::Leader
             && (self.saving.is_some() || self.node.has_ready())
         {
@@ -275,7 +276,7 @@ impl Quorum {
         raft.tick();
     }
 
-    /// Does all work that needs no save, and returns the next save, if any. The caller must call `on_saved` once that save is durable.
+    /// Does all work that needs no disk write, and returns the next `Save` to write, if any. The caller must call `on_saved` once it is durable.
     pub fn advance(&mut self) -> Result<Option<Save>, ControllerError> {
         while self.saving.is_none() {
             if self.node.has_ready() || self.wanted != self.saved {

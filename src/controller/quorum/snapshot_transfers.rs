@@ -11,7 +11,7 @@ use raft::{RawNode, SnapshotStatus};
 
 use super::store::Store;
 
-/// After 3 s without an acknowledgement the leader starts to probe.
+/// After 3 s without an acknowledgement of a snapshot, the leader sends the append that tests whether the follower has received it.
 const PROBE_AFTER_TICKS: u64 = 60;
 
 /// How long the entries after a snapshot are kept for its follower: 5 minutes. A slower follower may need another snapshot.

@@ -20,7 +20,7 @@ pub(super) fn members_of(image: &MetadataImage) -> ConfState {
     ConfState::from((image.nodes().voters().map(id), learners.map(id)))
 }
 
-/// The change is stored in `context`, because the crate uses `data` itself in membership change entries.
+/// Converts an entry for the `raft` crate. The metadata change goes into `context`, because the crate uses `data` itself for membership changes.
 pub(super) fn to_raft_entry(entry: Entry) -> eraftpb::Entry {
     let entry_type = if entry.changes_members {
         EntryType::EntryConfChange

@@ -96,7 +96,7 @@ pub struct Synced {
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedOffset {
     pub topic: TopicName,
-    /// The id of the topic for which the offset was committed, or `ZERO`.
+    /// The id of the topic for which the offset was committed, or `TopicId::ZERO`.
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
     /// `None` if no offset is committed. The response then carries offset -1, epoch -1 and empty metadata.
@@ -118,7 +118,7 @@ pub struct ListedGroup {
     /// Empty for a group that only holds offsets.
     pub protocol_type: Arc<str>,
     pub state: GroupState,
-    /// Otherwise Kafka's group type is the protocol type: `consumer` or `share`.
+    /// Whether the group type is `classic`. If not, the group type equals `protocol_type`: `consumer` or `share`.
     pub is_classic: bool,
 }
 
@@ -127,7 +127,7 @@ pub struct DescribedGroup {
     pub group: GroupId,
     pub state: GroupState,
     pub protocol_type: Arc<str>,
-    /// Empty unless the group is stable. The same holds for the members' metadata and assignments.
+    /// The chosen protocol (assignor). Empty unless the group is `Stable`, as are the members' metadata and assignments.
     pub protocol_name: Arc<str>,
     pub members: Vec<DescribedMember>,
 }
@@ -140,7 +140,7 @@ pub struct DescribedMember {
     pub client_host: Arc<str>,
     pub metadata: Bytes,
     pub assignment: Bytes,
-    /// The rebalance waits for this member to rejoin, or for this leader's assignment.
+    /// Whether the rebalance is waiting for this member: for its JoinGroup, or for its SyncGroup with the assignment if it is the group leader.
     pub is_blocking: bool,
 }
 
@@ -227,10 +227,10 @@ pub enum GroupError {
     /// UNSUPPORTED_VERSION.
     #[error("members of a consumer group must use OffsetCommit version 9 or later")]
     CommitVersionTooOld,
-    /// INVALID_REGULAR_EXPRESSION. The text completes the sentence.
+    /// INVALID_REGULAR_EXPRESSION. The string says what is wrong with the expression, and ends the error message below.
     #[error("the subscription's regular expression {0}")]
     InvalidRegex(&'static str),
-    /// GROUP_ID_NOT_FOUND. The text is the reason.
+    /// GROUP_ID_NOT_FOUND. The string says why the classic group cannot be converted to a consumer group.
     #[error("cannot upgrade the classic group to a consumer group: {0}")]
     UpgradeRefused(&'static str),
     /// GROUP_ID_NOT_FOUND.

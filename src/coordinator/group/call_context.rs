@@ -22,9 +22,9 @@ pub struct CallContext<'a, T> {
     pub timers: &'a mut Timers,
     pub writes: &'a mut PendingWrites<T>,
     pub effects: &'a mut Effects<T>,
-    /// The number of writes begun during this call.
+    /// The number of writes to `__consumer_offsets` that this call has started.
     pub written: usize,
-    /// One of those writes has a classic group record.
+    /// Whether one of those writes contains the metadata record of a classic group.
     pub is_logged: bool,
 }
 

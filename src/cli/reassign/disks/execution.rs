@@ -20,16 +20,19 @@ use corelog_client::error::ClientError;
 use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::outage::Outage;
 
-/// How long a replica may be in its source without a move, before the move counts as ended. A response is not an atomic snapshot.
+/// How long a replica may be listed in its source directory without a future replica before its move counts as ended early. The delay is needed
+/// because a DescribeLogDirs response is not an atomic view.
 const NOT_MOVING_MAX: Duration = Duration::from_secs(3);
 
-/// How long a replica may be in no directory. It is closed while it changes its directory, and after a restart.
+/// How long a replica may be listed in no log directory before its move counts as ended early. A replica is closed, and so not listed, while it
+/// switches directories and after a restart.
 const ABSENT_MAX: Duration = Duration::from_secs(30);
 
-/// A move that completes just before its cancellation arrives starts to move back, and must be cancelled again.
+/// The most attempts to cancel a broker's moves. Cancelling means moving back to the source directory, so a move that completes just before its
+/// cancellation arrives starts to move back, and must be cancelled again.
 const CANCEL_ROUNDS_MAX: usize = 4;
 
-/// Runs the moves as `options` say.
+/// Starts the moves between log directories with the throttle in `options`, and waits for them unless `--no-wait` is given.
 pub(super) fn execute(
     cluster: &mut Cluster,
     moves: &mut [DiskMove],
@@ -48,12 +51,12 @@ pub(super) fn execute(
     run.verdict()
 }
 
-/// Moves between log directories.
+/// The execution of a set of moves between log directories.
 pub(in crate::cli::reassign) struct DiskRun<'a> {
     cluster: &'a mut Cluster,
     outage: Outage,
     moves: &'a mut [DiskMove],
-    /// The positions of the moves that their broker no longer lists, and since when.
+    /// The moves that their broker no longer lists as copying: the index in `moves`, and when that was first seen.
     suspects: BTreeMap<usize, Instant>,
     rejections: Vec<ClientError>,
 }
@@ -223,7 +226,7 @@ impl Moves for DiskRun<'_> {
         Ok(())
     }
 
-    /// A broker that restarts resumes its moves.
+    /// Polls the brokers until all moves have ended. Keeps waiting for a broker that is down, because it resumes its moves after a restart.
     fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
         let mut bar = ProgressBar::new();
         while !is_interrupted.load(Ordering::Relaxed) {
@@ -248,7 +251,7 @@ impl Moves for DiskRun<'_> {
         Ok(())
     }
 
-    /// Cancels the moves that are still in progress. A broker that is down does not keep the others' moves running.
+    /// Cancels the moves that are still in progress. If one broker is down, the moves on the other brokers are still cancelled.
     fn cancel(&mut self) -> Result<(), ClientError> {
         let nodes = self.busy_brokers().into_iter();
         let results: Vec<_> = nodes.map(|node| self.cancel_on(node)).collect();

@@ -60,7 +60,7 @@ pub(in crate::cli) fn run(arguments: &DisksArguments) -> Result<Outcome, CliErro
     Ok(Outcome::Done)
 }
 
-/// A broker that does not answer is reported on stderr and left out, unless none answers.
+/// Lists the log directories of all running brokers. A broker that does not answer is reported on stderr and left out. Fails if none answers.
 pub(super) fn ask_running_brokers(
     cluster: &mut Cluster,
     arguments: &ClusterArguments,
@@ -96,7 +96,7 @@ fn state(directory: &Directory) -> &'static str {
     }
 }
 
-/// The first directory of the broker that is on the same file system, if that is another one.
+/// Returns the path of the first directory in `all` that is on the same file system as `directory`, unless that is `directory` itself.
 fn shared_with<'a>(directory: &Directory, all: &'a [Directory]) -> Option<&'a str> {
     let first = all.iter().find(|other| share_space(other, directory))?;
     (first.path != directory.path).then_some(first.path.as_str())

@@ -1,7 +1,7 @@
 //! Moves between the log directories of one broker: the part of `rebalance`, `drain`, `undrain` and `partition` that concerns disks.
 //!
-//! `propose` makes a proposal from a survey, with the planner in `plan`, and `execution` carries it out. A command that also moves replicas
-//! between brokers does that first, and then plans the disks again.
+//! `propose` turns a `Survey` (the cluster's current state) into a list of moves, using the planner in `plan`, and `execution` carries them out.
+//! A command that also moves replicas between brokers does that first, and then plans the moves between log directories again.
 
 mod execution;
 pub(in crate::cli) mod list;
@@ -34,9 +34,9 @@ use execution::running_broker;
 pub(super) use execution::DiskRun;
 pub(super) use proposal::{DiskMove, DiskProposal};
 
-/// Prints both plans. With `--yes`, runs `prepare`, the moves between brokers, and then the moves between log directories.
+/// Prints the planned moves between brokers and between log directories. With `--yes`, runs `prepare` and then both kinds of moves, in that order.
 ///
-/// `propose` gets a survey, and the moves between brokers that the survey does not show yet.
+/// `propose` plans the moves between log directories. It receives the cluster's state, and the moves between brokers that have not run yet.
 pub(super) fn carry_out(
     cluster: &mut Cluster,
     (survey, mut proposal): (&Survey, Proposal),
@@ -99,7 +99,7 @@ pub(in crate::cli) fn drain(
         if options.no_wait && !disks.moves.is_empty() {
             return Ok(());
         }
-        // A replica may have been created between the survey and the cordon.
+        // Check that the drained directories are empty. A replica may have been created after the plan was made and before they were cordoned.
         let broker = running_broker(&mut cluster, node)?;
         let is_source = |found: &&Directory| sources.iter().any(|at| all[*at].path == found.path);
         let (metadata, after) = (
@@ -135,7 +135,8 @@ pub(in crate::cli) fn drain(
     conclude(&none, Some(&disks), result, options)
 }
 
-/// The replicas of `node` that none of its directories lists. Empty if a directory is offline, because that lists none of its replicas.
+/// The replicas assigned to `node` that none of its log directories lists. Returns none if a directory is offline, because an offline directory
+/// does not list its replicas.
 fn unopened(metadata: &ClusterMetadata, node: NodeId, all: &[Directory]) -> Vec<TopicPartition> {
     if all.iter().any(|directory| directory.is_offline) {
         return Vec::new();
@@ -153,14 +154,14 @@ fn unopened(metadata: &ClusterMetadata, node: NodeId, all: &[Directory]) -> Vec<
 pub(super) struct Undrain<'a> {
     node: NodeId,
     all: &'a [Directory],
-    /// The positions of the directories whose cordon is lifted.
+    /// The indexes in `all` of the directories to uncordon.
     lifted: Vec<usize>,
-    /// The moves out of the `lifted` directories.
+    /// The moves in progress out of the `lifted` directories. They will be cancelled.
     moves: Vec<DiskMove>,
 }
 
 impl<'a> Undrain<'a> {
-    /// Without `paths`, it covers all directories.
+    /// Plans to uncordon the directories in `paths`, or all directories of the broker if `paths` is empty.
     pub fn new(survey: &'a Survey, node: NodeId, paths: &[String]) -> Result<Self, CliError> {
         let (all, mut lifted) = propose::find(survey, node, paths).map_err(CliError::Input)?;
         if paths.is_empty() {
@@ -206,7 +207,7 @@ impl<'a> Undrain<'a> {
     }
 }
 
-/// Makes `cordoned.log.dirs` name exactly the directories whose position `is_cordoned` accepts.
+/// Sets `cordoned.log.dirs` to exactly those directories of `all` for whose index `is_cordoned` returns true.
 fn cordon(
     cluster: &mut Cluster,
     node: NodeId,
@@ -224,7 +225,8 @@ fn cordon(
     cluster.alter_many_configs(&[(Resource::Broker(node), vec![change])])
 }
 
-/// For a running broker. A cordon in its properties file needs an empty dynamic value.
+/// Returns the config change that uncordons all log directories of a running broker. If its properties file sets `cordoned.log.dirs`, deleting
+/// the dynamic config is not enough, so the change overrides it with an empty value.
 pub(super) fn lifting_all_cordons(
     cluster: &mut Cluster,
     node: NodeId,
@@ -238,7 +240,8 @@ pub(super) fn lifting_all_cordons(
     })
 }
 
-/// Tells the brokers in which directories to create the replicas that they do not have yet. That saves a second copy.
+/// Tells each broker in advance in which log directory to create a replica that it does not have yet. Otherwise the replica would be copied
+/// twice: to the broker, and then to that directory.
 pub(super) fn announce(
     cluster: &mut Cluster,
     survey: &Survey,
@@ -268,7 +271,7 @@ pub(super) fn in_progress(survey: &Survey) -> Vec<DiskMove> {
     moves.collect()
 }
 
-/// Like `in_progress`, without a survey, which fails if one broker does not answer.
+/// Lists the moves in progress between log directories, like `in_progress`. It needs no `Survey`, which would fail if one broker does not answer.
 pub(super) fn ask_for_moves(
     cluster: &mut Cluster,
     arguments: &ClusterArguments,
@@ -278,7 +281,7 @@ pub(super) fn ask_for_moves(
     Ok(moves.collect())
 }
 
-/// Leaves the cancelled moves in `moves`. The others had completed in the meantime.
+/// Cancels `moves`, and keeps only the cancelled ones in the list. The removed ones had completed in the meantime.
 pub(super) fn cancel(
     cluster: &mut Cluster,
     arguments: &ClusterArguments,
@@ -296,7 +299,7 @@ pub(super) fn cancel(
     )))
 }
 
-/// Removes the throttle of each broker that has several directories and moves nothing between them.
+/// Removes `replica.alter.log.dirs.io.max.bytes.per.second` from each broker that has several log directories and no move between them.
 pub(super) fn remove_idle_throttles(
     cluster: &mut Cluster,
     arguments: &ClusterArguments,

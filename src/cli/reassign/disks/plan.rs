@@ -1,22 +1,23 @@
 //! Chooses which replicas move between the disks of one broker. These functions only compute.
 //!
-//! A disk's load is the used share of its capacity. Each replica moves at most once. The space that a move frees is not counted as room,
-//! because all moves of a plan start together.
+//! A disk's load is the used fraction of its capacity. Each replica moves at most once. The space that a move frees is not available to other
+//! moves, because all moves of a plan start together.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Disks count as even if their loads differ by at most this part of the load that the logs cause on average.
+/// Two disks count as balanced if their loads (used fractions) differ by at most this fraction of the average load that the replicas cause.
 const TOLERANCE: f64 = 0.05;
 
-/// Differences in other files up to this share of a disk are ignored. Journals and preallocated space would otherwise decide the plan for
-/// nearly empty disks.
+/// Files other than replicas count towards a disk's load only where they exceed those of the disk with the fewest by more than this fraction of
+/// its capacity. Journal files and preallocated space would otherwise decide the plan for nearly empty disks.
 const OTHER_SHARE_IGNORED: f64 = 0.02;
 
-/// A replica below this part of the average size hardly changes a load.
+/// A replica of at most this fraction of the average replica size counts as small: moving it hardly changes a disk's usage.
 const SMALL_SIZE_RATIO: f64 = 0.1;
 
-/// A move may copy this multiple of the bytes that would level its two disks. It then still halves their difference.
+/// A moved replica may be up to this multiple of the bytes that would make its source and target disks equally full. Even then, the move halves
+/// the difference between the two disks.
 const OVERSHOOT_MAX: f64 = 1.5;
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +25,7 @@ pub(super) struct Disk {
     pub capacity_bytes: u64,
     /// The disk space used by files other than replicas.
     pub other_bytes: u64,
-    /// How much the moves may copy to the disk.
+    /// The most bytes that the moves may copy to the disk.
     pub room_bytes: u64,
     /// False if the disk is offline or cordoned, or is being drained.
     pub is_open: bool,
@@ -32,7 +33,7 @@ pub(super) struct Disk {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Replica {
-    /// Equal for the replicas of one topic.
+    /// A number that identifies the replica's topic.
     pub topic: usize,
     pub size_bytes: u64,
     pub disk: usize,
@@ -44,7 +45,7 @@ pub(super) struct Move {
     pub target: usize,
 }
 
-/// Evens out the loads of the open disks.
+/// Plans moves that make the disks about equally full. Only disks with `is_open` take part.
 pub(super) fn rebalance(disks: &[Disk], replicas: &[Replica]) -> Vec<Move> {
     let mut layout = Layout::new(disks, replicas);
     while let Some(next) = layout.best_move() {
@@ -53,7 +54,7 @@ pub(super) fn rebalance(disks: &[Disk], replicas: &[Replica]) -> Vec<Move> {
     layout.moves
 }
 
-/// Moves all replicas of the `sources`, which must not be open. The error has the replicas for which no disk has room.
+/// Plans moves for all replicas on the disks `sources`, which must have `is_open` false. The error lists the replicas for which no disk has space.
 pub(super) fn drain(
     disks: &[Disk],
     replicas: &[Replica],
@@ -161,7 +162,7 @@ impl<'a> Layout<'a> {
         replica.size_bytes as f64 <= self.small_bytes
     }
 
-    /// From the fullest disk that can give a replica, to the emptiest disk that can take one.
+    /// Picks the next move: from the fullest disk that can give up a replica, to the emptiest disk that can take it.
     fn best_move(&self) -> Option<Move> {
         let mut rising = self.open.clone();
         rising.sort_by(|a, b| self.loads[*a].share().total_cmp(&self.loads[*b].share()));
@@ -195,7 +196,8 @@ impl<'a> Layout<'a> {
                 && to.share_with(size_bytes) < from.share()
                 && from.share_with(-size_bytes) > to.share()
         };
-        // The largest replicas often belong to the busiest topic, which must not gather on one disk.
+        // Prefer a replica whose move does not concentrate its topic on the target disk, and then the one closest to `wanted_bytes`. The largest
+        // replicas often all belong to the busiest topic.
         let cost = |index: usize| {
             let Replica {
                 topic, size_bytes, ..
@@ -209,7 +211,8 @@ impl<'a> Layout<'a> {
         Some(Move { replica, target })
     }
 
-    /// A small replica may just be new, so those spread by their number.
+    /// Picks the target disk for a replica that is drained. A small replica may just be new, so small replicas are spread by count, and others
+    /// by size.
     fn target_for(&self, replica: usize) -> Option<usize> {
         let replica = &self.replicas[replica];
         let cost = |at: &usize| {
@@ -251,7 +254,7 @@ mod tests {
         capacities.iter().map(disk).collect()
     }
 
-    /// One topic, with these sizes on each disk.
+    /// Builds replicas of one topic. `sizes` has the replica sizes of each disk.
     fn replicas(sizes: &[&[u64]]) -> Vec<Replica> {
         let mut all = Vec::new();
         for (disk, sizes) in sizes.iter().enumerate() {

@@ -18,7 +18,7 @@ use corelog_client::metadata::TopicPartition;
 pub(in crate::cli::reassign) struct DiskProposal {
     pub moves: Vec<DiskMove>,
     pub notes: Vec<String>,
-    /// The online directories of the brokers that have moves.
+    /// The usage before and after the moves, for each online log directory of the brokers that have moves.
     loads: Vec<LoadChange>,
     throttle: Option<u64>,
 }
@@ -50,7 +50,7 @@ struct Load {
 }
 
 impl DiskMove {
-    /// `source` has the replica.
+    /// Plans a move of the replica `name`, which must be in `source`.
     pub fn new(
         broker: NodeId,
         name: &TopicPartition,
@@ -192,7 +192,7 @@ impl DiskProposal {
 }
 
 impl LoadChange {
-    /// `all` and `moves` are those of the broker.
+    /// Computes the usage of `directory` before and after the moves. `all` and `moves` are the log directories and the moves of its broker.
     fn of(node: NodeId, directory: &Directory, all: &[Directory], moves: &[&DiskMove]) -> Self {
         let before = Load {
             replicas: directory.replica_sizes.len(),

@@ -1,4 +1,4 @@
-//! Turns a survey into the moves between log directories that a rebalance, a drain or a plan file needs, or into a refusal.
+//! Plans the moves between log directories that a rebalance, a drain or a plan file needs, or returns an error that says why they are impossible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,12 +29,12 @@ struct Model<'a> {
     directories: &'a [Directory],
     disks: Vec<Disk>,
     replicas: Vec<Replica>,
-    /// One for each replica.
+    /// The partition of each entry in `replicas`.
     names: Vec<&'a TopicPartition>,
 }
 
 impl<'a> Model<'a> {
-    /// The replicas in `leaving` are about to leave the broker.
+    /// Builds the planner's input for one broker. It omits the replicas in `leaving`, which are about to move to other brokers.
     fn new(
         (node, directories): (NodeId, &'a [Directory]),
         leaving: &BTreeSet<&TopicPartition>,
@@ -76,7 +76,7 @@ impl<'a> Model<'a> {
     }
 }
 
-/// Directories that share a file system get equal parts of it.
+/// Converts a log directory into the planner's `Disk`. Directories that share a file system get equal parts of its space.
 fn disk_of(directory: &Directory, all: &[Directory], percent_max: u8) -> Disk {
     let sharers = all.iter().filter(|other| share_space(other, directory));
     let space = directory.space.unwrap_or_default();
@@ -92,7 +92,7 @@ fn disk_of(directory: &Directory, all: &[Directory], percent_max: u8) -> Disk {
     }
 }
 
-/// Refuses if one of these moves is in progress.
+/// Fails if a move between log directories is in progress for which `conflicts` returns true.
 fn check_no_conflict(
     survey: &Survey,
     conflicts: impl Fn(&DiskMove) -> bool,
@@ -111,7 +111,7 @@ fn check_no_conflict(
     )))
 }
 
-/// `pending` are the moves between brokers that come first.
+/// Plans the moves that balance each broker's log directories. `pending` are the moves between brokers that will run first.
 pub(in crate::cli::reassign) fn rebalance(
     survey: &Survey,
     pending: &[ProposedMove],
@@ -151,7 +151,7 @@ pub(in crate::cli::reassign) fn rebalance(
     Ok(proposal)
 }
 
-/// The directories of a running broker, and the positions of those with these paths.
+/// Returns all log directories of a running broker, and the indexes of those named in `paths`.
 pub(super) fn find<'a>(
     survey: &'a Survey,
     node: NodeId,
@@ -225,7 +225,7 @@ pub(super) fn drain(
     Ok(proposal)
 }
 
-/// The moves that put replicas into the directories that a plan names. A replica that its broker does not have yet needs none.
+/// Plans the moves that put replicas into the log directories in `wanted`. A replica that its broker does not have yet needs no such move.
 pub(in crate::cli::reassign) fn placements(
     survey: &Survey,
     wanted: &[Placement],
@@ -233,7 +233,7 @@ pub(in crate::cli::reassign) fn placements(
 ) -> Result<DiskProposal, CliError> {
     let named: BTreeSet<_> = wanted.iter().map(|it| (it.broker, &it.name)).collect();
     let brokers: BTreeSet<_> = wanted.iter().map(|it| it.broker).collect();
-    // A broker has one throttle rate for all moves.
+    // With --throttle, any other move on the same broker conflicts too, because a broker has one throttle rate for all its moves.
     check_no_conflict(survey, |found| {
         named.contains(&(found.broker, &found.name))
             || limits.throttle.is_some() && brokers.contains(&found.broker)

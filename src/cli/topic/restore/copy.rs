@@ -14,7 +14,7 @@ use corelog_client::time::now;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The manifests are written last, so a copy with a manifest has all objects.
+/// Copies and verifies all segments, and then writes each partition's manifest. The manifests come last, so a partition with a manifest is complete.
 pub(super) fn copy_topic(
     stores: &Stores,
     plans: &[PartitionRestore],

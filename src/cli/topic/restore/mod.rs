@@ -35,10 +35,11 @@ use corelog_io::random;
 use corelog_metadata::ClusterId;
 use workers::map_all;
 
-/// The broker reads a manifest of each partition before it creates the topic.
+/// The timeout of the final CreateTopics request, unless `--timeout` is given. It is long because the broker first reads each partition's
+/// manifest from the remote store.
 const CREATE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
-/// These configs name brokers of the old cluster.
+/// The topic configs that are not restored, because they name brokers of the old cluster.
 const DROPPED_CONFIGS: [&str; 2] = [
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
@@ -106,14 +107,14 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<Outcome, CliError> {
     source::check_description(&stored, arguments.allow_missing)?;
     let topic = target.adapt(stored.description, new_name, arguments);
 
-    // Whatever the cluster would refuse is refused before anything is copied.
+    // Send a validate-only CreateTopics first, so that a topic that the cluster would reject fails before anything is copied.
     let trial = RestoreRequest {
         topic: TopicId(random::uuid()),
         manifests: Vec::new(),
     };
     cluster = arguments.cluster.connect()?;
     cluster.restore_topic(&new_topic(&topic), trial.encode().into(), true)?;
-    // Before the copying, so that no client takes one of the ids meanwhile.
+    // Restore the schemas before the slow copy of the segments, so that no client registers another schema under one of their ids in the meantime.
     let renaming = Renaming {
         from: name,
         to: topic.name.as_str(),
@@ -190,7 +191,7 @@ impl Target {
         let source = match (&arguments.from, &arguments.endpoint) {
             (None, _) => own.clone(),
             (Some(url), Some(endpoint)) => parse_address(url, endpoint)?,
-            // Only an s3:// URL accepts the brokers' endpoint.
+            // Without --endpoint, use the brokers' `remote.storage.endpoint` if the URL accepts one. Only an s3:// URL does.
             (Some(url), None) => {
                 parse_address(url, &self.endpoint).or_else(|_| parse_address(url, ""))?
             }
@@ -237,7 +238,7 @@ fn open(address: &StoreAddress) -> Result<Store, CliError> {
         .map_err(|error| CliError::Input(format!("{address}: {error}")))
 }
 
-/// The partitions that have a manifest, in ascending order.
+/// Plans the restore of each partition that has a manifest in the remote store, in ascending order, and prints each plan's warnings.
 fn plan(
     store: &Store,
     source: TopicFolder,
@@ -297,7 +298,7 @@ fn create(
     match cluster.restore_topic(&new_topic(topic), request.encode().into(), false) {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
             match cluster.topic(name) {
-                // The response to an earlier request was lost.
+                // The topic has this restore's id, so an earlier request created it and only the response was lost. That is a success.
                 Ok(existing) if existing.id == request.topic.0 => {}
                 Err(unknown) if unknown.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                     block_on(marker.delete(store))?;
@@ -319,7 +320,8 @@ fn create(
     Ok(())
 }
 
-/// A topic that had the old brokers' default retention now has that of the new ones. The topic exists, so a failure here is no error.
+/// Warns if the restored topic's `retention.ms` will delete its oldest records. That can happen because a topic that used the old brokers'
+/// default now uses the new brokers' default. Errors are ignored, because the topic already exists.
 fn warn_of_retention(cluster: &mut Cluster, topic: &TopicDescription, plans: &[PartitionRestore]) {
     let name = topic.name.as_str();
     let configs = cluster

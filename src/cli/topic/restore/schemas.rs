@@ -14,13 +14,13 @@ use corelog_metadata::ClusterId;
 const TOPIC_AUTHORIZATION_FAILED: ErrorCode = ErrorCode(29);
 const WARNINGS_MAX: usize = 10;
 
-/// Without `offsets.topic.replication.factor`.
+/// The replication factor of `_schemas` if the brokers report no `offsets.topic.replication.factor`. It is capped at the number of brokers.
 const REPLICATION_FACTOR_MAX: usize = 3;
 
 const RISK: &str = "if the records have schema ids, import their schemas with the same ids before any client uses the registry, \
                     or the records may decode with the wrong schema";
 
-/// Returns the number of added versions, or `None` if the topic is restored without schemas.
+/// Restores the schemas from the remote store. Returns the number of schema versions added, or `None` if the topic is restored without schemas.
 pub(super) fn restore(
     arguments: &RestoreArguments,
     stores: &Stores,

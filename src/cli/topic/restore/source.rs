@@ -82,7 +82,8 @@ fn table(listed: &[Listed]) -> Table {
     table
 }
 
-/// The only topic with this name, and with this id if one is given. The copy of an unfinished restore is chosen only by its id.
+/// Finds the one topic in the remote store with this name, and with this id if one is given. Fails if none or several match. The partial copy
+/// that an unfinished restore has left matches only if its id is given.
 pub(super) fn find(store: &Store, name: &str, id: Option<&str>) -> Result<TopicFolder, CliError> {
     let mut folders = block_on(topic_folders(store))?;
     folders.retain(|folder| id.map_or(!folder.is_unfinished_restore, |id| is_named_by(folder, id)));
@@ -134,7 +135,7 @@ fn report_lost_descriptions(topics: &[(TopicFolder, StoredTopic)]) {
     }
 }
 
-/// A topic without a description is restored only on request.
+/// Fails if the topic's configs and partition count are lost because no manifest is readable. With `--allow-missing`, only warns.
 pub(super) fn check_description(topic: &StoredTopic, allows_missing: bool) -> Result<(), CliError> {
     if !topic.is_description_lost() {
         return Ok(());
@@ -150,12 +151,12 @@ pub(super) fn check_description(topic: &StoredTopic, allows_missing: bool) -> Re
     Ok(())
 }
 
-/// Other commands print the hyphenated form in JSON.
+/// Whether `id` is the folder's topic id, either in Kafka's base64 form or as the hyphenated UUID that other commands print in JSON.
 fn is_named_by(folder: &TopicFolder, id: &str) -> bool {
     folder.topic.to_string() == id || folder.topic.0.to_string() == id
 }
 
-/// A topic whose manifests have the format of a later release is reported and left out.
+/// Reads the description of each topic from its manifests. A topic whose manifests have the format of a later release is reported and left out.
 fn describe_all(
     store: &Store,
     folders: &[TopicFolder],

@@ -1,4 +1,4 @@
-//! Makes many calls to the store at once.
+//! Runs many calls to the remote store in parallel, on worker threads and with retries.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -10,13 +10,14 @@ use corelog_tiering::StoreError;
 
 const WORKER_COUNT: usize = 16;
 
-/// A restore may make millions of calls, so one that fails is repeated. That includes a copy that does not verify.
+/// The most attempts per call. A restore may make millions of calls, so one transient failure must not end it. A copy that fails verification is
+/// also retried.
 const ATTEMPTS_MAX: usize = 5;
 
-/// It doubles with each attempt, so that a restore outlasts throttling.
+/// The backoff before the first retry. It doubles with each attempt, so that a restore outlasts throttling by the remote store.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// The results in the order of `items`. After an error, no further item is begun.
+/// Runs `call` for all `items` in parallel, and returns the results in the order of `items`. After an error, no further item is started.
 pub(super) fn map_all<I: Sync, T: Send>(
     items: &[I],
     call: impl AsyncFn(&I) -> Result<T, StoreError> + Sync,

@@ -94,7 +94,7 @@ impl World {
         self.set(id, &after);
     }
 
-    /// Returns the number of moves that the healer has started in this time. No move completes.
+    /// Advances time by `seconds`, and returns the number of moves that the healer started. No move completes.
     fn pass(&mut self, seconds: u64) -> usize {
         let mut started_count = 0;
         for _ in 0..seconds {
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// Lets moves start and complete for a while. Returns their number.
+    /// Runs 20 one-second rounds in which moves start and complete. Returns the number of moves started.
     fn heal(&mut self) -> usize {
         let round = |_| {
             self.complete_moves();
@@ -371,7 +371,7 @@ fn the_registrations_of_a_broker_in_a_crash_loop_do_not_restart_the_delay() {
 #[test]
 fn only_the_offline_replicas_of_a_broker_are_replaced_each_after_its_own_delay() {
     let mut world = World::new(4, 4, 3);
-    // A broker that has just started would get its share again after the repair.
+    // Let the delay for new brokers pass first. Otherwise broker 1 would count as new after the repair, and get replicas again.
     assert_eq!(world.pass(2 * DELAY_S), 0);
     world.set_offline(1, &[0, 2]);
     assert_eq!(world.pass(DELAY_S), 0);

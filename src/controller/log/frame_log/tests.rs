@@ -73,7 +73,7 @@ impl TestLog {
         positions
     }
 
-    /// Encodes a frame that a test writes fully or partly without promising it, as a crash would.
+    /// Encodes a frame that a test writes fully or partly without updating `metadata.end`, as a crash would.
     fn unpromised_frame(&self, sequence: u64, id: u128) -> Vec<u8> {
         frame::encode(frame::FRAME_VERSION, sequence, &topic(id))
     }

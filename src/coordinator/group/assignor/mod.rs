@@ -1,4 +1,4 @@
-//! The server-side assignors, as plain functions over numbered members, topics and partitions.
+//! The server-side assignors (KIP-848), as plain functions. Members, topics and partitions are identified by index.
 
 mod owners;
 mod racks;
@@ -12,15 +12,15 @@ use std::ops::Range;
 use super::cluster::RackSet;
 use corelog_base::config::Assignor;
 
-/// The input of an assignor. Partitions are numbered through all topics.
+/// The input of an assignor. Partitions are numbered consecutively across all topics.
 #[derive(Clone, Debug, Default)]
 pub struct Problem {
-    /// The partitions of each topic.
+    /// For each topic, the range of its partitions in `partitions`.
     topics: Vec<Range<usize>>,
     partitions: Vec<Partition>,
-    /// The distinct subscriptions, each a sorted list of topics. Each has a member.
+    /// The distinct topic subscriptions, each a sorted list of topic indexes. At least one member has each subscription.
     subscriptions: Vec<Vec<usize>>,
-    /// The range assignor hands out its ranges in this order.
+    /// The group's members, in the order in which the range assignor hands out its ranges.
     members: Vec<Member>,
 }
 
@@ -39,7 +39,7 @@ struct Member {
 }
 
 impl Problem {
-    /// `racks` has an entry for each partition. Some member must subscribe to the topic.
+    /// Adds a topic. `racks` has the racks of each partition's replicas. Some member must subscribe to the topic.
     pub fn add_topic(&mut self, racks: &[RackSet]) {
         let (topic, first) = (self.topics.len(), self.partitions.len());
         self.topics.push(first..first + racks.len());
@@ -50,14 +50,15 @@ impl Problem {
         }));
     }
 
-    /// Returns the subscription's number.
+    /// Adds a distinct list of subscribed topics, which must be sorted. Returns its index, for `add_member`.
     pub fn add_subscription(&mut self, topics: Vec<usize>) -> usize {
         debug_assert!(topics.is_sorted());
         self.subscriptions.push(topics);
         self.subscriptions.len() - 1
     }
 
-    /// `previous` is the member's last target, as pairs of topic and partition index. What the member cannot have any more is ignored.
+    /// Adds a member. `previous` is its previous target assignment, as pairs of topic and partition index. Partitions that no longer exist, or
+    /// whose topic the member no longer subscribes to, are ignored.
     pub fn add_member(
         &mut self,
         subscription: usize,
@@ -73,7 +74,7 @@ impl Problem {
         }
     }
 
-    /// The member of each partition, in the order of topics and partition indexes.
+    /// Runs the assignor. Returns the member assigned to each partition, ordered by topic and then by partition index.
     pub fn solve(&self, assignor: Assignor) -> Vec<usize> {
         match assignor {
             Assignor::Uniform => uniform::assign(self),

@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 
 use super::Problem;
 
-/// Bounds the search for a better assignment to a few seconds. At the limit the assignment is complete and valid, but may be less balanced
-/// or less local than possible. Groups of 10,000 members with one subscription and a few racks stay far below it.
+/// Bounds the search for a better assignment to a few seconds. At the limit the assignment is complete and valid, but may be less balanced or
+/// less rack-local than possible. Groups of 10,000 members with one subscription and a few racks stay far below it.
 const SEARCH_STEPS_MAX: usize = 50_000_000;
 
 pub struct Owners<'a> {
     problem: &'a Problem,
     owner: Vec<Option<usize>>,
-    /// For each member, the partitions that it also had in the last target.
+    /// For each member, its partitions that it also had in the previous target assignment.
     kept: Vec<BTreeSet<usize>>,
-    /// For each member, its other partitions. These move anyway, so passing them on costs nothing.
+    /// For each member, its newly assigned partitions. These change owner anyway, so giving them to yet another member causes no extra move.
     gained: Vec<BTreeSet<usize>>,
     step_count: Cell<usize>,
 }
 
 impl<'a> Owners<'a> {
-    /// Each member starts with what it can keep of its last target.
+    /// Starts from the previous target assignment: each member keeps those of its partitions that it still subscribes to.
     pub fn new(problem: &'a Problem) -> Self {
         let mut owners = Self {
             problem,
@@ -49,7 +49,7 @@ impl<'a> Owners<'a> {
         self.kept[member].len() + self.gained[member].len()
     }
 
-    /// The member's partitions, first those that are cheaper to move.
+    /// The member's partitions as two sets: first the newly assigned ones, which are cheaper to move, and then those kept from before.
     pub fn held(&self, member: usize) -> [&BTreeSet<usize>; 2] {
         [&self.gained[member], &self.kept[member]]
     }

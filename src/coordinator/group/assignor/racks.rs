@@ -1,28 +1,30 @@
 //! Exchanges partitions among the members of one subscription until as many as possible have a replica in their member's rack.
 //!
-//! The racks are the nodes of a graph, and an edge moves one partition from a rack to another. A cycle leaves every member's load as it is,
-//! and a cycle of negative cost makes more partitions local. Without such a cycle the assignment is optimal. One more node stands for the
-//! spare partitions that some members have above the others: a cycle through it passes a spare place on to another rack.
+//! The racks are the nodes of a graph, and an edge moves one partition from a member in one rack to a member in another. A cycle leaves every
+//! member's partition count unchanged, and a cycle of negative cost makes more partitions rack-local. Without such a cycle the assignment is
+//! optimal. If the partitions do not divide evenly, some members have one "spare" partition more than the others. One extra graph node
+//! represents those: a cycle through it lets a member in another rack have the spare partition instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::owners::Owners;
 use crate::group::cluster::RackSet;
 
-/// Losing a local replica costs more than moving a kept partition, at cost 1, on every edge of a cycle.
+/// The cost of making one partition non-local to its member's rack. Moving a partition away from its previous owner costs 1, so locality
+/// outweighs stickiness even if every edge of a cycle is such a move.
 const LOCALITY_COST: i64 = 128;
 
-/// Partitions that are alike for this search: the racks of their replicas, and whether their member has kept them.
+/// A class of partitions that are interchangeable in this search: their replicas' racks, and whether they are still with their previous owner.
 type Kind = (RackSet, bool);
 
 /// The members in one rack.
 #[derive(Default)]
 struct Pool {
     rack: RackSet,
-    /// The members with a spare partition.
+    /// The members that have one partition more than the minimum. `lighter` has the others.
     fuller: BTreeSet<usize>,
     lighter: BTreeSet<usize>,
-    /// No list is empty.
+    /// The partitions of these members, grouped by `Kind`. No list is empty.
     partitions: BTreeMap<Kind, Vec<usize>>,
 }
 
@@ -90,7 +92,8 @@ impl Pool {
         partition
     }
 
-    /// `giver` has lost a partition. If it had no spare one, it gets that of another member.
+    /// Restores the balance after `giver` has lost a partition. If `giver` had only the minimum count, it gets one from a member of this rack
+    /// that has more.
     fn shrink(&mut self, owners: &mut Owners<'_>, giver: usize) {
         if self.fuller.remove(&giver) {
             self.lighter.insert(giver);
@@ -118,7 +121,7 @@ impl Edge {
         }
     }
 
-    /// The nodes at both ends.
+    /// The graph nodes at the start and the end of this edge. Each is a pool index or `spare_node`.
     fn ends(self, spare_node: usize) -> (usize, usize) {
         match self {
             Self::Move { from, to, .. } => (from, to),
@@ -128,7 +131,7 @@ impl Edge {
     }
 }
 
-/// The cheapest edge between any two nodes, with its cost.
+/// Builds the graph: the cheapest edge for each pair of nodes, with its cost.
 fn edges_of(owners: &Owners<'_>, pools: &[Pool]) -> Vec<(Edge, i64)> {
     let mut edges = Vec::new();
     for (from, pool) in pools.iter().enumerate() {
@@ -150,7 +153,7 @@ fn edges_of(owners: &Owners<'_>, pools: &[Pool]) -> Vec<(Edge, i64)> {
     edges
 }
 
-/// Bellman-Ford. Each edge of the result ends where the next begins.
+/// Finds a cycle of negative cost with the Bellman-Ford algorithm. Each edge of the result ends where the next begins.
 fn find_gainful_cycle(owners: &Owners<'_>, pools: &[Pool]) -> Option<Vec<Edge>> {
     let edges = edges_of(owners, pools);
     let (spare_node, node_count) = (pools.len(), pools.len() + 1);
@@ -170,7 +173,7 @@ fn find_gainful_cycle(owners: &Owners<'_>, pools: &[Pool]) -> Option<Vec<Edge>> 
         }
         node = improved?;
     }
-    // A node that improves in the last round lies on a negative cycle or after one.
+    // Follow the predecessors back until `node` is on the cycle. A node that improved in the last round is on a negative cycle or reachable from one.
     for _ in 0..node_count {
         node = arrivals[node]?.ends(spare_node).0;
     }
@@ -184,10 +187,10 @@ fn find_gainful_cycle(owners: &Owners<'_>, pools: &[Pool]) -> Option<Vec<Edge>> 
     Some(cycle)
 }
 
-/// Moves one partition along each edge, to the member that gives one on the next edge.
+/// Applies the cycle once. Each edge moves one partition to the member that gives up a partition on the next edge.
 fn rotate(owners: &mut Owners<'_>, pools: &mut [Pool], cycle: &[Edge]) {
     let mut moved = Vec::new();
-    // For each pool on the cycle, the member with room for a partition.
+    // For each rack (pool index) on the cycle, the member that receives the incoming partition.
     let mut vacancies = BTreeMap::new();
     for &edge in cycle {
         match edge {

@@ -1,4 +1,4 @@
-//! The assignors against their definitions, on random problems.
+//! Tests the assignors against their definitions, on random inputs.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use corelog_io::random::test_seed;
 
-/// Each member is a subscription and a rack. `previous` has the member of each partition, if any.
+/// Builds an assignor input. Each member is a list of subscribed topics and a rack. `previous` has each partition's previous owner, if any.
 fn problem_of(
     topics: &[Vec<RackSet>],
     members: &[(Vec<usize>, RackSet)],
@@ -90,7 +90,7 @@ fn all_assignments(problem: &Problem) -> Vec<Vec<usize>> {
     all
 }
 
-/// The first member subscribes to every topic. Some previous owners have left.
+/// Generates a random assignor input. The first member subscribes to every topic, and some previous owners have left the group.
 fn random_problem(rng: &mut StdRng, size: usize, is_equal: bool, rack_count: u32) -> Problem {
     let all_racks = 1u64 << rack_count;
     let topics: Vec<Vec<RackSet>> = (0..rng.random_range(1..=size))

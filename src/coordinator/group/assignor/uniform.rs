@@ -16,7 +16,7 @@ use super::{Problem, racks};
 /// The maximum number of a member's partitions that are compared to find the best match for the receiver's rack.
 const RACK_CANDIDATES_MAX: usize = 64;
 
-/// Partitions with their new members. The first move is that to the member whose load rises.
+/// A chain of moves, as pairs of partition and new owner. The first pair names the final receiver, the only member whose partition count rises.
 type Moves = Vec<(usize, usize)>;
 
 pub fn assign(problem: &Problem) -> Vec<usize> {
@@ -43,9 +43,10 @@ struct Balancer<'a> {
     members_of: Vec<Vec<usize>>,
     /// For each topic, the subscriptions that include it.
     subscriptions_of: Vec<Vec<usize>>,
-    /// The members whose load may still change, as pairs of load and member.
+    /// The members whose partition count may still change, as pairs of that count and the member.
     unsettled: BTreeSet<(usize, usize)>,
-    /// Where the search for a partition to move begins. It rotates through the topics, so that a new member gets some of each.
+    /// The partition number at which the search for a partition to move begins. It rotates through the topics, so that a new member gets
+    /// partitions of every topic.
     cursor: usize,
 }
 
@@ -85,7 +86,7 @@ impl Balancer<'_> {
         }
     }
 
-    /// Takes one partition at a time from the most loaded member, so that no member gives more than it must.
+    /// Balances the partition counts. Moves one partition at a time away from the member with the most, so that no member loses more than necessary.
     fn even_out(&mut self) {
         let members = 0..self.problem.members.len();
         self.unsettled = members
@@ -126,7 +127,7 @@ impl Balancer<'_> {
         self.cursor = self.problem.topics[self.problem.partitions[last_moved].topic].end;
     }
 
-    /// A move to the least loaded member that can take one of the donor's partitions.
+    /// Finds a move from `donor` to the least loaded member that subscribes to one of its partitions and has at least two partitions fewer.
     fn direct_move(&self, donor: usize) -> Option<Moves> {
         let donor_load = self.owners.load(donor);
         let mut tried = BTreeSet::new();
@@ -182,8 +183,9 @@ impl Balancer<'_> {
         })
     }
 
-    /// The shortest chain of moves from the donor to a member with at least two partitions less. Without one, returns the members that the
-    /// donor reaches. None of them can give or take a partition with gain, because the donor has the highest load.
+    /// Finds the shortest chain of moves that shifts one partition's worth of load from `donor` to a member with at least two partitions fewer.
+    /// If there is none, the error lists `donor` and all members reachable from it. No move among those improves the balance, because `donor`
+    /// has the most partitions.
     fn chain(&self, donor: usize) -> Result<Moves, Vec<usize>> {
         let donor_load = self.owners.load(donor);
         // For each member that was reached: the member before it, and the partition that would pass between them.

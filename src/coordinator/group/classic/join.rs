@@ -45,7 +45,8 @@ impl<T> Membership<T> {
         }
     }
 
-    /// During the join phase, only members that have rejoined count. If `group.max.size` was lowered, the last members to rejoin are removed.
+    /// Whether `group.max.size` allows this member to join. During the join phase, only members that have already rejoined count. So if the
+    /// limit was lowered, the last members to rejoin are removed.
     fn has_room_for(&self, context: &CallContext<'_, T>, member: &MemberId) -> bool {
         let max = context.rules.max_size;
         match self.state {
@@ -156,7 +157,8 @@ impl<T> Membership<T> {
                 let answer = self.joined(id.clone(), members, false);
                 context.answer(token, answer);
             }
-            // A follower with unchanged metadata needs no rebalance. A leader's join does, because the leader rejoins when topics have changed.
+            // A non-leader with unchanged metadata needs no rebalance. The group leader's join always starts one, because it rejoins when topics
+            // change.
             GroupState::Stable if is_same && !is_leader => {
                 let answer = self.joined(id.clone(), Vec::new(), false);
                 context.answer(token, answer);
@@ -178,7 +180,8 @@ impl<T> Membership<T> {
         self.rebalance(context);
     }
 
-    /// Updates the member from `request` and parks the request. Fails an earlier pending JoinGroup, which the client has abandoned.
+    /// Updates the member from `request`, and holds the JoinGroup for a later response. Fails an earlier pending JoinGroup, which the client has
+    /// abandoned.
     fn renew(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -272,7 +275,8 @@ impl<T> Membership<T> {
         self.members.rename(old, new);
     }
 
-    /// Handles the commit of the group record with the member's new id. If a rebalance has begun meanwhile, that rebalance answers the join.
+    /// Answers a returning static member's JoinGroup once the group record with its new member id is committed to `__consumer_offsets`. If a
+    /// rebalance has begun meanwhile, that rebalance answers the JoinGroup instead.
     pub fn on_takeover_committed(&mut self, context: &mut CallContext<'_, T>, takeover: Takeover) {
         let Some(token) = self.take_pending_join(&takeover) else {
             return;
@@ -287,14 +291,15 @@ impl<T> Membership<T> {
         let mut answer = self.joined(id.clone(), members, skips);
         if let (GroupAnswer::Join(Ok(joined)), false) = (&mut answer, takeover.can_skip_assignment)
         {
-            // A client that cannot skip the assignment would compute a new one if it were named as leader. So report the old leader id.
+            // A client without KIP-814's `skip_assignment` would compute a new assignment if it were named as leader. So report the old leader id.
             joined.leader = takeover.old_leader.unwrap_or_else(|| joined.leader.clone());
         }
         context.answer(token, answer);
         self.touch(context, id);
     }
 
-    /// The record is in the log but not committed yet. The member keeps its new id, as the log does; its client joins again.
+    /// Fails a returning static member's JoinGroup because the record with its new member id was appended but not committed in time. The member
+    /// keeps the new id, to match the log, and its client joins again.
     pub fn on_takeover_timed_out(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -307,7 +312,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// The record will never be in the log, so the member gets its old id back.
+    /// Fails a returning static member's JoinGroup because the record with its new member id will never be written. Restores the old member id.
     pub fn on_takeover_refused(
         &mut self,
         context: &mut CallContext<'_, T>,

@@ -32,7 +32,7 @@ use rebalance::InitialDelay;
 
 /// The invariants:
 /// - An `Empty` group has no members. A `CompletingRebalance` or `Stable` group has some.
-/// - `PreparingRebalance` has a deadline, unless the group is suspended. Only that state has an initial delay.
+/// - `PreparingRebalance` has a deadline, unless the group is suspended for a protocol conversion. Only that state has an initial rebalance delay.
 /// - An assignment is being stored, or a SyncGroup waits, only in `CompletingRebalance`. No JoinGroup waits in that state.
 /// - The group expects SyncGroup only from members.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub struct Membership<T> {
     pending_member_ids: BTreeMap<MemberId, Alarm>,
     /// The members that have not sent SyncGroup in this generation.
     unsynced: BTreeSet<MemberId>,
-    /// The leader's assignment is being written to the log.
+    /// Whether the group leader's assignment is being written to `__consumer_offsets`.
     is_storing: bool,
     /// The deadline for the members' JoinGroup or SyncGroup requests, depending on the state.
     alarm: Alarm,
@@ -59,7 +59,8 @@ pub struct Membership<T> {
     initial: Option<InitialDelay>,
     /// The topics that any member subscribes to. `None` if the subscriptions are unknown.
     subscribed: Option<BTreeSet<TopicName>>,
-    /// The group was restored from the record of a downgrade, whose assignments are incomplete.
+    /// The group was restored from the record written when a KIP-848 consumer group was converted to a classic group. That record's assignments
+    /// are incomplete, so `resume` starts a rebalance.
     is_downgraded: bool,
 }
 
@@ -133,7 +134,8 @@ impl<T> Membership<T> {
         membership
     }
 
-    /// The group was loaded, converted or suspended: each member has a whole session to send a heartbeat.
+    /// Starts the group's timers after it was loaded, converted from another protocol, or suspended. Each member gets a full session timeout to
+    /// send a heartbeat.
     pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         for id in self.members.ids() {
             self.touch(context, &id);
@@ -146,7 +148,8 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Stops all timers, and tells the members that wait to join again. A rebalance in progress starts over in `resume`.
+    /// Pauses the group before a conversion to another protocol: stops all timers, and fails pending JoinGroup and SyncGroup requests with
+    /// REBALANCE_IN_PROGRESS. A rebalance in progress starts over in `resume`.
     pub fn suspend(&mut self, context: &mut CallContext<'_, T>) {
         self.clear_pending_member_ids(context);
         if self.state == GroupState::CompletingRebalance {

@@ -84,7 +84,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Whether the group's rebalance timer, which `Timers::pop` has just returned, is really due.
+    /// Whether the group's rebalance timer, which `Timers::pop` has just returned, is really due. If it was postponed, it is queued again instead.
     pub fn take_due_alarm(&mut self, context: &mut CallContext<'_, T>) -> bool {
         let key = TimerKey::Rebalance(self.group.clone());
         context

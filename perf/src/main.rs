@@ -87,7 +87,7 @@ fn execute(command: Command, argv: Vec<String>) -> ExitCode {
     }
 }
 
-/// Made from the same definitions as the flags.
+/// Prints the completion script for `shell`, generated from the same definitions as `--help`.
 fn completions(shell: Shell) -> ExitCode {
     let mut command = Cli::command();
     let name = command.get_name().to_owned();
@@ -96,7 +96,7 @@ fn completions(shell: Shell) -> ExitCode {
     print_last(&script)
 }
 
-/// A reader that has seen enough, such as `head`, is no error.
+/// Writes the command's final output to stdout. A broken pipe, as when piped into `head`, is not an error.
 fn print_last(output: &[u8]) -> ExitCode {
     match std::io::stdout().write_all(output) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => fail(EXIT_FAILED, &error),
@@ -193,7 +193,7 @@ fn local(mut arguments: LocalArgs, argv: Vec<String>) -> ExitCode {
     exit
 }
 
-/// Prints a summary with the estimate. Without an estimate it prints the whole report, which says what went wrong.
+/// Prints a summary of the run with its sizing estimate. If there is no estimate, it prints the whole report, which says what went wrong.
 fn print_run_and_sizing(finished: &Finished) -> Result<ExitCode, LocalError> {
     let report = &finished.report;
     let is_good = report.complete && exit_code(report) == ExitCode::SUCCESS;
@@ -366,7 +366,7 @@ fn workloads() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// The text stands beside the report, as the terminal showed it. A report that has only JSON gets a table of its metrics.
+/// Prints the text report that was stored with a report's JSON. If there is only JSON, it prints a table of the report's metrics.
 fn show(arguments: &ShowArgs) -> ExitCode {
     let path = &arguments.directory;
     let table = || {
@@ -406,7 +406,7 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
     if let Ok((_, argv)) = rerun::command_line(arguments)
         && argv.get(1).is_some_and(|name| name == local::SUBCOMMAND)
     {
-        // A stored report must not choose a program to execute.
+        // Drop `--binary`, so that a stored report cannot choose a program to execute.
         let argv = rerun::without(argv, &["--binary"]);
         if argv
             .iter()

@@ -34,7 +34,7 @@ pub(super) fn exposure(has_tls: bool, needs_login: bool) -> Option<&'static str>
 
 pub(super) struct Access {
     logins: Logins,
-    /// Only a loopback listener without a login has it.
+    /// Checks each request's Host header. Set only for a loopback listener that needs no login.
     host_check: Option<HostCheck>,
     authorizer: Arc<AuthorizerConfig>,
     cluster: ClusterWatch,
@@ -125,7 +125,7 @@ impl Access {
             identified => identified?,
         };
         viewer.principal = Some(principal.clone());
-        // Scrapers of a listener without a login have no identity that an ACL could name.
+        // `/metrics` needs no ACL on a listener without logins, because its scrapers have no identity that an ACL could name.
         let is_open = path == "/can-stop" || (path == "/metrics" && !self.logins.are_needed());
         if is_open || viewer.may(Operation::Describe, Resource::Cluster) {
             Ok(viewer)
@@ -137,7 +137,7 @@ impl Access {
     }
 }
 
-/// These routes reveal nothing, and their callers have no login.
+/// Whether `path` is a liveness or readiness probe. These skip the login: they reveal nothing, and their callers have no credentials.
 fn is_probe(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz")
 }

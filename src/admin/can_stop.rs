@@ -30,7 +30,7 @@ pub(super) fn respond(
     };
     let mut report = detailed::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
     detailed::allow_for_own_fault(config.node_id, faults, &mut report.problems);
-    // A caller that has skipped the login does not learn the brokers' addresses.
+    // Hide the brokers' addresses in the suggested commands from a caller that has not logged in.
     let shown = view.filter(|_| viewer.principal.is_some());
     connection_flags(shown, config).add_to(&mut report.problems);
     let status = if report.can_stop {

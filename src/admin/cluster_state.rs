@@ -7,7 +7,7 @@ use corelog_metadata::health::METADATA_AGE_MAX;
 use corelog_metadata::health::detailed::{ClusterState, PartitionState, TopicState};
 use corelog_metadata::{Nodes, Topic};
 
-/// `config` is the node's static config.
+/// Builds the input of the health checks from `view`. `config` is the node's static config, to which the dynamic configs are applied here.
 pub(super) fn cluster_state(
     view: &ClusterView,
     config: &BrokerConfig,
@@ -39,7 +39,7 @@ pub(super) fn controller(view: &ClusterView) -> Option<NodeId> {
     view.leader.filter(|_| view.image_age <= METADATA_AGE_MAX)
 }
 
-/// `config` includes the dynamic config.
+/// Builds one topic's input of the health checks. `config` must already include the dynamic broker configs.
 pub(super) fn topic_state(
     topic: &Topic,
     nodes: &Nodes,

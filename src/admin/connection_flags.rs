@@ -7,10 +7,11 @@ use corelog_metadata::health::ConnectionFlags;
 
 const BOOTSTRAP_SERVERS_MAX: usize = 3;
 
-/// A broker does not know where the viewer keeps credentials. If the variable is unset, the command fails and names the flag.
+/// The credentials flag of a printed command. It uses an environment variable, because a broker does not know where the user keeps that file.
+/// If the variable is unset, the command fails with an error that names the flag.
 const LOGIN_FLAG: &str = "--command-config \"$CORELOG_COMMAND_CONFIG\"";
 
-/// Without a `view`, the address is a placeholder, which keeps a pasted command from reaching the default cluster.
+/// The connection flags for printed commands. Without a `view`, the address is a placeholder, so a pasted command cannot reach the default cluster.
 pub(super) fn connection_flags(
     view: Option<&ClusterView>,
     config: &BrokerConfig,
@@ -46,7 +47,8 @@ fn of_cluster(view: &ClusterView, config: &BrokerConfig) -> Option<ConnectionFla
     Some(flags)
 }
 
-/// Prefers the listener whose users log in to the console, then one without a login, then one that is not the inter-broker listener.
+/// Picks the client listener for printed commands. It prefers the listener whose users log in to the console, then one without a login, then
+/// one that is not the inter-broker listener.
 fn choose_listener<'a>(
     names: impl Iterator<Item = &'a str>,
     config: &BrokerConfig,
@@ -64,7 +66,7 @@ fn choose_listener<'a>(
     })
 }
 
-/// A node that is only a controller may not have the brokers' listeners in its config.
+/// The security protocol of `listener`. A controller-only node may lack the listener in its config, so the name is then parsed as a protocol.
 fn protocol(listener: &str, config: &BrokerConfig) -> Option<SecurityProtocol> {
     let own = config
         .listeners

@@ -9,13 +9,13 @@ use corelog_base::metrics::{Counter, Gauge, LogDirStatus, MetricsRegistry};
 /// The period over which growth is measured.
 const WINDOW: Duration = Duration::from_secs(300);
 
-/// After this many ticks, a shard has summed the sizes of its partitions at least once.
+/// After this many of its periodic ticks, a shard has computed the total size of its partitions at least once.
 const TICKS_UNTIL_KNOWN: u64 = 2;
 
 /// The growth of the logs and of the disk usage over the last minutes.
 #[derive(Debug, Default)]
 pub(super) struct DiskGrowth {
-    /// Bytes appended less bytes deleted.
+    /// Samples of the total size of all logs. It grows by the bytes appended and shrinks by the bytes deleted.
     logs: Samples,
     /// The used bytes of each log directory's file system, by path. Empty on a broker with one directory, whose logs give a smoother rate.
     directories: BTreeMap<String, Samples>,
@@ -26,7 +26,7 @@ pub(super) struct DiskGrowth {
 struct Samples(VecDeque<(Duration, u64)>);
 
 impl DiskGrowth {
-    /// `at` is the time since the process started.
+    /// Records the current size of the logs and the disk usage. `at` is the time since the process started.
     pub(super) fn sample(&mut self, at: Duration, metrics: &MetricsRegistry) {
         let mut shards = metrics.shards().iter();
         if shards.any(|shard| shard.counter(Counter::Ticks) < TICKS_UNTIL_KNOWN) {
@@ -49,7 +49,7 @@ impl DiskGrowth {
         self.logs.bytes_per_second()
     }
 
-    /// Until the first log directory refuses produce requests.
+    /// The estimated time until the first log directory is so full that produce requests are rejected.
     pub(super) fn seconds_until_full(&self, metrics: &MetricsRegistry) -> f64 {
         let statuses = metrics.directory().each();
         if statuses.len() <= 1 {
@@ -62,7 +62,7 @@ impl DiskGrowth {
         times.fold(f64::INFINITY, f64::min)
     }
 
-    /// `None` if the directory's space is unknown.
+    /// The estimated time until one log directory is full. `None` if the directory's space is unknown.
     pub(super) fn seconds_until_full_in(&self, status: &LogDirStatus) -> Option<f64> {
         let samples = self.directories.get(&status.path).unwrap_or(&self.logs);
         Some(log_dirs::space(status)?.seconds_until_full(samples.bytes_per_second()))
@@ -79,7 +79,7 @@ impl Samples {
         }
     }
 
-    /// Negative if more is deleted than appended. 0 until there are two samples.
+    /// The growth rate from the oldest sample to the newest. Negative if more is deleted than appended. 0 until there are two samples.
     fn bytes_per_second(&self) -> f64 {
         let (Some(first), Some(last)) = (self.0.front(), self.0.back()) else {
             return 0.0;

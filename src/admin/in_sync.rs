@@ -1,6 +1,6 @@
 //! `/readyz?in-sync`: whether this node has caught up since its start, so that a rolling restart may continue with the next node.
 //!
-//! The answer stays yes once it has been yes. A probe that followed the ISRs would take all brokers out of service when one is slow.
+//! Once the check has passed, it always passes. A probe that followed the ISRs would take all brokers out of service when one is slow.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -25,7 +25,7 @@ pub(super) struct InSync {
 }
 
 impl InSync {
-    /// Call it only while the node is ready. Before that, the metadata may list the ISRs of the node's previous process.
+    /// Checks that this node has caught up. Call it only while the node is ready: before that, the ISRs in the metadata may predate the restart.
     pub(super) fn check(&self, view: Option<&ClusterView>) -> Result<(), Lag> {
         self.once(|| view.map_or(Err(Lag::NoController), check_now))
     }
@@ -39,7 +39,8 @@ impl InSync {
     }
 }
 
-/// Any value but `false` and `0` counts, because a probe that silently checked less would let a rolling restart stop `acks=all`.
+/// Whether the query has the `in-sync` parameter. Any value but `false` and `0` counts, because silently skipping the check would let a
+/// rolling restart take down so many replicas that `acks=all` fails.
 pub(super) fn is_requested(query: &str) -> bool {
     query.split('&').any(|parameter| {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -60,7 +61,7 @@ fn check_now(view: &ClusterView) -> Result<(), Lag> {
     }
     let topics = view.image.topics();
     let partitions = topics.flat_map(|topic| topic.partitions_from(0));
-    // An offline replica cannot catch up, and the broker serves its other replicas.
+    // Ignore replicas in an offline log directory. They cannot catch up, and the broker still serves its other replicas.
     let online = partitions.filter(|(id, _)| !view.image.nodes().is_replica_offline(node, *id));
     let lagging = online.filter(|(_, partition)| is_catching_up(node, partition));
     match lagging.count() {
@@ -69,7 +70,8 @@ fn check_now(view: &ClusterView) -> Result<(), Lag> {
     }
 }
 
-/// A replica without a leader cannot catch up. A replica that a move is adding may need hours, and the partition does not depend on it.
+/// Whether `node` has a replica of `partition` that must still rejoin the ISR. A leaderless partition does not count, because it cannot catch
+/// up. Nor does a replica that a reassignment is adding: it may need hours, and the partition does not depend on it.
 fn is_catching_up(node: NodeId, partition: &Partition) -> bool {
     partition.leader.is_some()
         && partition.replicas.contains(&node)

@@ -1,4 +1,4 @@
-//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the console.
+//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, `/can-stop` (is it safe to stop this node), and the web console.
 //!
 //! Owns: the admin listener and its thread, its logins, the readiness state of the process, and the output format of metrics.
 //! Must never know: clients or the log. It reads metrics, the cluster's metadata and the readiness state, and asks brokers as a Kafka client.

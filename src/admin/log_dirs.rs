@@ -14,13 +14,13 @@ use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::metrics::{DirectorySpace, Gauge, LogDirStatus, MetricsRegistry};
 use corelog_io::fs;
 
-/// A name, a help text, and a directory's value if it has one.
+/// A Prometheus metric family: its name, its help text, and a function that returns a directory's value, if it has one.
 type Family<'a> = (&'a str, &'a str, &'a dyn Fn(&LogDirStatus) -> Option<f64>);
 
-/// In the order of `log.dirs`.
+/// The status of each log directory, in the order of `log.dirs`.
 pub(super) fn statuses(metrics: &MetricsRegistry) -> Vec<LogDirStatus> {
     let mut all = metrics.directory().each();
-    // A broker with one directory keeps no list of its replicas.
+    // A broker with one directory does not track which replicas it holds, so count them from the shards' gauges.
     if let [only] = &mut all[..] {
         let shards = metrics.shards().iter();
         let counts =
@@ -30,7 +30,7 @@ pub(super) fn statuses(metrics: &MetricsRegistry) -> Vec<LogDirStatus> {
     all
 }
 
-/// `None` if the directory is offline, or has not been measured yet.
+/// The used and free space of a log directory. `None` if the directory is offline, or has not been measured yet.
 pub(super) fn space(status: &LogDirStatus) -> Option<DirectorySpace> {
     let is_known = status.failure.is_none() && status.space != DirectorySpace::default();
     is_known.then_some(status.space)
@@ -41,7 +41,7 @@ pub(super) fn space(status: &LogDirStatus) -> Option<DirectorySpace> {
 pub(super) struct Devices(BTreeMap<String, u64>);
 
 impl Devices {
-    /// A directory that does not exist yet will be on the file system of its parent. Blocks.
+    /// Looks up each log directory's device. A directory that does not exist yet gets that of its nearest existing parent. Does blocking I/O.
     pub(super) fn read(config: &BrokerConfig) -> Self {
         let device = |path: PathBuf| {
             let path = absolute_path(&path);

@@ -21,7 +21,7 @@ pub(super) struct NodeMetrics {
 }
 
 impl NodeMetrics {
-    /// Call it from a thread that is pinned to no core.
+    /// Call this from a thread that is not pinned to a core, because the core count comes from the calling thread's CPU affinity.
     pub(super) fn new(config: &BrokerConfig, shard_count: usize) -> Self {
         Self {
             node_id: config.node_id.0,

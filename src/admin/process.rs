@@ -56,7 +56,7 @@ impl Sources {
     }
 }
 
-/// The kernel regenerates the line for each read at offset 0.
+/// Reads the current `/proc/PID/stat` line from the open file. The kernel regenerates the line for each read at offset 0.
 fn read_stat(file: &File) -> io::Result<String> {
     let mut line = [0; STAT_BYTES_MAX];
     let length = file.read_at(&mut line, 0)?;

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     Starting,
-    /// The node is waiting for a controller and for its registration.
+    /// The node is waiting to reach the active controller and to be registered with it.
     Joining,
     /// Logs are being opened and, after an unclean stop, checked.
     Recovering {

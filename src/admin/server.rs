@@ -82,8 +82,8 @@ struct Pages {
 }
 
 impl AdminServer {
-    /// Listens on `listener` and serves from a thread of its own, which inherits the CPU affinity of the caller: call it
-    /// from a thread that is pinned to no core.
+    /// Listens on `listener` and serves from a new thread. That thread inherits the caller's CPU affinity, so call this from a thread
+    /// that is not pinned to a core.
     pub fn start(
         listener: &HostPort,
         metrics: MetricsRegistry,
@@ -213,7 +213,7 @@ impl AdminServer {
         })
     }
 
-    /// Exports the metric of the schemas' backup, even on a broker without a registry.
+    /// Adds the metric of the schema backup to `/metrics`. A broker with a remote store has it even without a schema registry.
     #[doc(hidden)]
     pub fn export_schema_backup(&self, metrics: BackupMetrics) {
         self.schema_backup.get_or_init(|| metrics);
@@ -343,7 +343,7 @@ async fn metrics(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse
     }
 }
 
-/// A panic in any shard exits the process, so this only has to check for a stuck shard.
+/// Handles the liveness probe. A panic in any shard exits the process, so this only has to check for a stuck shard.
 async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
     match lock(&pages.liveness).stuck_shard() {
         None => (StatusCode::OK, "ok\n".to_owned()),
@@ -357,7 +357,7 @@ async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
 async fn readyz(State(pages): State<Arc<Pages>>, uri: Uri) -> (StatusCode, String) {
     let phase = pages.readiness.phase();
     if phase == Phase::Ready && pages.cluster.disk_health().is_offline() {
-        // One offline directory of several does not count, because the others still serve.
+        // The metadata log's directory has failed, or all log directories have. One of several does not count, because the others still serve.
         let message = "log directory offline\n".to_owned();
         return (StatusCode::SERVICE_UNAVAILABLE, message);
     }

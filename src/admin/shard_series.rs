@@ -20,7 +20,7 @@ use corelog_base::metrics::{
 const OCTAVE_FIRST: u32 = 14;
 const OCTAVE_LAST: u32 = 36;
 
-/// The gauges in milliseconds, each with the name and help text of its twin in seconds.
+/// The gauges in milliseconds that are also exported in seconds, each with the name and help text of its version in seconds.
 const GAUGES_IN_SECONDS: [(Gauge, &str, &str); 4] = [
     (
         Gauge::ClockHeldMs,
@@ -51,7 +51,7 @@ pub(super) enum ShardView {
 }
 
 impl ShardView {
-    /// Reads the parameter `shards` of `/metrics`, and ignores the others. `None`: its value is unknown.
+    /// Parses the query parameter `shards` of `/metrics`, and ignores the others. `None` if its value is neither `each` nor `total`.
     pub(super) fn of_query(query: &str) -> Option<Self> {
         match query
             .split('&')
@@ -66,7 +66,7 @@ impl ShardView {
 
 type Label = (&'static str, String);
 
-/// The shards that one series covers; at least one.
+/// The shards that one Prometheus series covers: a single shard, or all of them for the totals.
 struct Scope<'a> {
     labels: Vec<Label>,
     shards: &'a [Arc<ShardMetricValues>],
@@ -77,7 +77,7 @@ impl Scope<'_> {
         self.shards.iter().map(|shard| read(shard)).sum()
     }
 
-    /// The sum, or the value of the worst shard where a sum would mean nothing.
+    /// Combines `gauge` over the shards: their sum, or the worst shard's value where a sum would mean nothing.
     fn gauge(&self, gauge: Gauge) -> u64 {
         let values = self.shards.iter().map(|shard| shard.gauge(gauge));
         let name = gauge.name();
@@ -191,7 +191,7 @@ impl<'a> ShardSeries<'a> {
         Ok(())
     }
 
-    /// Prometheus expects base units. The metrics in milliseconds stay, because their names are released.
+    /// Exports the millisecond metrics again in seconds, as Prometheus expects. The millisecond names stay for compatibility.
     fn encode_twins_in_seconds(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         for (gauge, name, help) in GAUGES_IN_SECONDS {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -264,7 +264,7 @@ impl<'a> ShardSeries<'a> {
         for (labels, api_metrics) in &apis {
             for &stage in Stage::ALL {
                 let histograms = || api_metrics.iter().map(|api| api.stage(stage));
-                // An API without, say, a disk stage would fill the page with zeros.
+                // Skip stages without samples. Otherwise an API that never uses a stage, such as the disk, would fill `/metrics` with zeros.
                 if stage == Stage::Total || histograms().any(|histogram| histogram.count() > 0) {
                     let labels = with_label(labels, "stage", stage.name());
                     write_histogram(family.encode_family(&labels)?, histograms())?;

@@ -13,7 +13,7 @@ use corelog_tiering::Store;
 /// a controller without shards.
 pub trait AdminContext: Gate {
     /// The newest metadata image that the shard has received. New partitions return NOT_LEADER_OR_FOLLOWER until they are open.
-    /// While this node's disk hangs, the active controller relays the image.
+    /// While this node's disk hangs, it cannot follow the metadata log, so the active controller sends it the image directly.
     fn image(&self) -> Arc<MetadataImage>;
 
     /// The brokers that are unfenced in the image and have probably just died.

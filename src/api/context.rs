@@ -29,7 +29,7 @@ pub struct ApiContext {
     pub client_host: IpAddr,
     /// The authenticated user. It is set before the first request is dispatched and never changes.
     pub principal: Principal,
-    /// The connection's fetches have reached the end of their logs, so the next one will probably have to wait.
+    /// Whether the connection's fetches have reached the log end, so that the next fetch will probably have to wait for new records.
     pub is_tailing: Rc<Cell<bool>>,
     pub gate: GateState,
     pub fetch_session: Rc<ConnectionSession>,

@@ -26,8 +26,8 @@ pub fn items_of_all<R: Clone>(
 
 type CommandOf<R, A, E> = fn(Vec<CoordinatorItem<R>>, ReplyTo<Vec<Result<A, E>>>) -> Command;
 
-/// Sends the items immediately, without waiting for the future to be polled. An item is `None` if the internal topic does not exist, and
-/// then fails with `absent`. The client reacts with FindCoordinator, which creates the topic.
+/// Sends each item to the shard of its coordinator immediately, without waiting for the future to be polled. An item is `None` if the internal
+/// topic does not exist, and then fails with the error `absent`. The client reacts with FindCoordinator, which creates the topic.
 pub fn ask_items<R, A, E: Copy>(
     context: &ApiContext,
     items: Vec<Option<CoordinatorItem<R>>>,

@@ -41,12 +41,13 @@ pub struct Dispatch {
     pub reply: PendingReply,
     /// The connection must not dispatch its next request until this request has completed.
     pub is_exclusive: bool,
-    /// Whether the request's bytes count as in flight until the response is ready. False for a request that may wait for other clients: its
-    /// handler keeps none of the bytes, and counting them could stop the broker from reading those clients' requests.
+    /// Whether the request's size counts against the limit on in-flight request bytes until the response is ready. False for a request that may
+    /// wait for other clients: its handler keeps none of the bytes, and counting them could stop the broker from reading those clients' requests.
     pub holds_bytes: bool,
 }
 
-/// The codec rejected a body that passed the bounds check, or the API has no authorization rule. The broker closes the connection.
+/// The `kafka-protocol` crate could not decode a request body that passed the bounds check, or the API has no authorization rule.
+/// The broker closes the connection.
 #[derive(Debug, thiserror::Error)]
 #[error("{key:?} version {version}: {reason}")]
 pub struct DecodeError {
@@ -78,14 +79,14 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::ShareGroupDescribe
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => ReplySize::OfState,
-        // This includes JoinGroup, although the leader's response carries all members' metadata. Two members may share a connection, so one
-        // JoinGroup must not wait for another.
+        // JoinGroup is in this class although the group leader's response carries all members' metadata. Two members may share a connection,
+        // so one JoinGroup must not have to wait for another.
         _ => ReplySize::OfRequest,
     }
 }
 
-/// The most bytes that a request of this API collects from the shards before it builds its response. `None` if the bytes reserved for
-/// the response already cover that amount.
+/// The most bytes that a request of this API collects from the shards before it builds its response. `None` if the default memory
+/// reservation for a response, `REPLY_GRANT_BYTES_MIN`, already covers that amount.
 #[doc(hidden)]
 pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     let bytes = match key {
@@ -104,7 +105,7 @@ pub fn collected_bytes(context: &ApiContext, key: ApiKey) -> Option<usize> {
     (bytes > REPLY_GRANT_BYTES_MIN).then_some(bytes)
 }
 
-/// Authorizes the request, decodes the body and calls the API's handler. The fetch handlers reserve their own bytes in `replies`.
+/// Authorizes the request, decodes the body and calls the API's handler. The fetch handlers reserve memory for their responses in `replies`.
 pub fn dispatch(
     context: &ApiContext,
     replies: &ReplyBudget,

@@ -200,7 +200,7 @@ fn of_not_stored(error: &NotStored) -> ResponseError {
     }
 }
 
-/// In both cases the change is committed, so a retry finds that the topic already exists or is already deleted.
+/// Maps a metadata change that was committed but has not taken full effect on this broker. A retry finds the topic already created or deleted.
 fn of_not_followed(error: &NotFollowed) -> ResponseError {
     match error {
         NotFollowed::Unopened { .. } => ResponseError::KafkaStorageError,
@@ -256,12 +256,12 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
         | PartitionError::Read(_)
         | PartitionError::Remote(_)
         | PartitionError::Checkpoint(_) => ResponseError::KafkaStorageError,
-        // The client looks for another leader, and finds this broker again once it is back.
+        // The broker is shutting down. This code makes the client look for another leader, or find this broker again once it is back.
         PartitionError::Stopping => ResponseError::NotLeaderOrFollower,
     }
 }
 
-/// Java's share consumer fails on a fetch error that it does not expect, so these are errors after which it fetches again.
+/// Maps a share group error. Java's share consumer fails on a fetch error that it does not expect, so this picks codes after which it retries.
 pub(crate) fn of_share(error: &ShareError) -> ResponseError {
     match error {
         ShareError::Partition(
@@ -323,7 +323,7 @@ pub fn of_group(error: GroupError) -> ResponseError {
 pub fn of_transaction(error: TransactionError) -> ResponseError {
     match error {
         TransactionError::NotCoordinator => ResponseError::NotCoordinator,
-        // The topic was deleted after the request arrived. The client's retry looks the name up again.
+        // `UnknownTopic` means that the topic was deleted after the request arrived. A retriable code makes the client resend, with a new lookup.
         TransactionError::Loading | TransactionError::UnknownTopic => {
             ResponseError::CoordinatorLoadInProgress
         }

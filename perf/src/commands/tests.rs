@@ -1,4 +1,4 @@
-//! Each kind of report, as a file and as a directory, is input for each command that takes a report.
+//! Tests that every command that takes a report accepts every kind of report, both as a file and as a directory.
 
 use std::path::{Path, PathBuf};
 

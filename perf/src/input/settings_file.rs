@@ -49,7 +49,7 @@ impl SettingsFile {
         Self::read_any_keys(path)?.with_keys(known)
     }
 
-    /// For a caller that looks at one key before it calls `with_keys`.
+    /// Reads the file without rejecting unknown keys, for a caller that looks at one key before it calls `with_keys`.
     pub fn read_any_keys(path: &Path) -> Result<Self, FileError> {
         let file = path.display().to_string();
         match text_file::read(path) {
@@ -68,7 +68,7 @@ impl SettingsFile {
             file: file.clone(),
             reason,
         };
-        // A standard library map would silently keep the last of two equal keys.
+        // Parse into `Mapping`, which rejects duplicate keys. A standard library map would silently keep the last.
         let mapping: Mapping =
             serde_norway::from_str(text).map_err(|error| syntax(error.to_string()))?;
         let entries = mapping
@@ -142,7 +142,7 @@ impl SettingsFile {
         mapping.into_iter().flatten().map(entry).collect()
     }
 
-    /// A key without a value counts as absent.
+    /// Whether the file sets `key`. A key without a value counts as absent.
     pub fn has(&self, key: &str) -> bool {
         self.entries.get(key).is_some_and(|value| !value.is_null())
     }
@@ -174,7 +174,7 @@ impl SettingsFile {
             _ => None,
         })
         .map(Option::unwrap_or_default)
-        // The block may hold passwords, so the message does not quote it.
+        // Replace the error with one that does not quote the value, because the properties may hold passwords.
         .map_err(|_| FileError::Value {
             file: self.file().to_owned(),
             key: key.to_owned(),
@@ -198,7 +198,7 @@ fn number(value: &Value) -> Option<f64> {
     (number.is_finite() && number >= 0.0).then_some(number)
 }
 
-/// As in `java.util.Properties`: `=`, `:` or a space ends the name, and a backslash at the end continues the line.
+/// Parses lines as `java.util.Properties` does: `=`, `:` or a space ends the name, and a backslash at the end continues the line.
 fn property_lines(block: &str) -> Option<BTreeMap<String, String>> {
     let mut properties = BTreeMap::new();
     let mut lines = block.lines().map(str::trim_start);

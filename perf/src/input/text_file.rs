@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-/// The text without its byte order mark. UTF-16 needs the mark; other bytes that are not UTF-8 are read as Latin-1.
+/// Reads a text file and strips its byte order mark. UTF-16 is detected only by that mark. Other bytes that are not UTF-8 are read as Latin-1.
 pub fn read(path: &Path) -> io::Result<String> {
     decode(&fs::read(path)?)
 }
@@ -19,7 +19,7 @@ fn decode(bytes: &[u8]) -> io::Result<String> {
     }
 }
 
-/// Windows-1252 has punctuation where Latin-1 has control characters, which YAML forbids even in comments.
+/// Decodes a Latin-1 byte, but replaces 0x80 to 0x9f. They are punctuation in Windows-1252, and as control characters YAML would reject them.
 fn latin1(byte: u8) -> char {
     match byte {
         0x80 => '€',

@@ -17,7 +17,7 @@ const MIN: u16 = 40;
 /// The minimum width of a `Prose` column.
 const PROSE_MIN: usize = 16;
 
-/// The minimum width of a `Range` column. It fits one of the range's two values, or both without their prefix.
+/// The minimum width of a `Range` column. It fits either part of a cell such as `12.3 (11.0-13.5)`.
 const RANGE_MIN: usize = 12;
 
 const GAP: usize = 2;

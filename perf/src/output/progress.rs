@@ -47,7 +47,7 @@ impl Progress {
         }
     }
 
-    /// Shows only notes.
+    /// Creates a display that shows no progress, only the lines passed to `note`.
     pub fn quiet() -> Self {
         Self {
             is_terminal: false,

@@ -14,7 +14,7 @@ pub const OUTAGE_MIN_S: f64 = 1.0;
 /// An outage within a step. It includes the errors of every second that it overlaps.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Outage {
-    /// Since the step's start, warm-up included.
+    /// Seconds since the start of the load step, including its warm-up.
     pub start_s: f64,
     pub seconds: f64,
     /// False if errors occurred but acks continued.
@@ -122,9 +122,9 @@ fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
             continue;
         };
         let waited_s = match second.offered_mb_per_s {
-            // A closed loop always has something to send.
+            // A closed loop always has a request outstanding, so the whole gap between acks was a wait.
             None => first_s - last_ack_s,
-            // A latency is published slightly after its ack, so check the next second too.
+            // At a fixed rate, only the longest latency counts as a wait. It is recorded slightly after its ack, so check the next second too.
             Some(_) => {
                 let latencies_ms = seconds[index..].iter().take(2).filter_map(|it| it.max_ms);
                 let longest_s = latencies_ms.fold(0.0, f64::max) / 1e3;

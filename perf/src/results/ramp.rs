@@ -6,13 +6,13 @@ use serde::Serialize;
 
 use crate::load::timeline::Second;
 
-/// A second below this share of the later rate belongs to the ramp.
+/// An initial second belongs to the ramp if its rate is below this share of the median rate in the window's second half.
 const RISEN_SHARE: f64 = 0.75;
 
-/// One slow second alone is noise.
+/// The shortest ramp that is reported. One slow second alone is noise.
 const RAMP_SECONDS_MIN: usize = 2;
 
-/// With fewer seconds, a ramp cannot be distinguished from noise.
+/// The shortest measured window in which a ramp can be distinguished from noise.
 const SECONDS_MIN: usize = 6;
 
 /// At most this fraction of the seconds after the ramp may be as slow as the ramp. With more, the rate is only noisy.

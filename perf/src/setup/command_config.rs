@@ -1,6 +1,6 @@
 //! The producer and consumer properties of `--command-config` and `--command-property`.
 //!
-//! Unlike a driver file, a client's file is shared with other programs. So an unknown or unsupported property causes a warning, not an error.
+//! Unlike a benchmark driver file, a client properties file is shared with other programs. So an unknown or unsupported property only warns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileTypeExt;
@@ -44,13 +44,13 @@ pub enum CommandConfigError {
 }
 
 pub struct CommandConfig {
-    /// The file, or the flag, for messages.
+    /// The name of the file or flag that supplied the properties, for use in messages.
     pub source: String,
     /// `bootstrap.servers` and the TLS and SASL properties. They may hold secrets.
     pub connection: Entries,
     /// The properties that the load supports. They hold no secrets.
     pub supported: Entries,
-    /// The others, by name.
+    /// The names of the remaining properties, which the load does not apply.
     pub not_applied: Vec<String>,
     /// The driver's TLS and SASL properties that the connection does not use.
     pub unused_of_driver: Vec<String>,
@@ -110,7 +110,7 @@ impl CommandConfig {
         })
     }
 
-    /// Gives up a property, if it is set, because of `reason`.
+    /// Removes a property, if it is set, and lists it in `not_applied` with `reason`.
     pub fn drop_property(&mut self, name: &str, reason: &str) {
         if self.supported.remove(name).is_some() {
             self.not_applied.push(format!("{name} ({reason})"));
@@ -122,7 +122,7 @@ impl CommandConfig {
     }
 }
 
-/// If both names of a property are set, the Java name applies and the other one is reported.
+/// Renames librdkafka's properties to their Java names. If both names are set, the Java name wins and the other is reported as not applied.
 fn with_java_names(mut entries: Entries) -> Entries {
     for (alias, name) in ALIASES {
         if !entries.contains_key(name)

@@ -63,13 +63,13 @@ const REPORT: &str = "Report";
 pub enum ClientFileUse {
     #[default]
     Everything,
-    /// Only those of the connection. `rerun` passes the others as the report recorded them, and the run warns of any that differ.
+    /// Only the connection properties. `rerun` passes the others as the report recorded them, and the run warns of any that differ in the file.
     Recorded,
-    /// Only those of the connection. The subcommand defines its own loads, and warns of the others itself.
+    /// Only the connection properties. The calling subcommand defines its own loads, and itself warns that the others are ignored.
     Connection,
 }
 
-/// What another subcommand sets for a run that is one of its parts.
+/// The options that another subcommand, such as `unit-costs` or `reproduce`, sets for a run that it starts internally.
 #[derive(Clone, Default)]
 pub struct Embedding {
     pub client_file_use: ClientFileUse,
@@ -313,7 +313,7 @@ enum RunCommand {
 }
 
 impl RunArgs {
-    /// From a whole command line, `corelog-perf run ...`. The run uses `--command-config` only to connect.
+    /// Parses a whole `corelog-perf run ...` command line. The resulting run takes only the connection properties from `--command-config`.
     pub fn from_argv(argv: Vec<String>) -> Result<Self, ArgvError> {
         match RunCommand::try_parse_from(&argv)? {
             RunCommand::Run(mut run) => {

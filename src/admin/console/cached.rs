@@ -16,16 +16,16 @@ const FRESH_FOR: Duration = Duration::from_secs(10);
 /// A result older than this is never returned.
 const USABLE_FOR: Duration = Duration::from_secs(60);
 
-/// At this limit the oldest result is dropped.
+/// The most results in the cache. At this limit the oldest result is dropped.
 const KEYS_MAX: usize = 8;
 
-/// By key, the oldest first.
+/// The cached results with their keys, the oldest first.
 type Results<T> = VecDeque<(String, Aged<T>)>;
 
 pub(super) struct Cached<T> {
     results: Arc<Mutex<Results<T>>>,
     running: Arc<Semaphore>,
-    /// The pause after each run. It limits the work that requests for ever new keys can cause.
+    /// The pause after each run of the work. It limits the load that a client can cause by requesting a new key each time.
     rest: Duration,
 }
 
@@ -49,8 +49,8 @@ impl<T: Send + Sync + 'static> Cached<T> {
         }
     }
 
-    /// Returns a fresh result, for which it may run `work` on a new thread. `work` gets the previous result. After `patience` the previous
-    /// result is returned instead, and work that has started continues for later callers.
+    /// Returns the result for `key`. If it is not fresh, this runs `work` on a new thread and passes it the previous result. If that takes longer
+    /// than `patience`, the previous result is returned instead, and work that has started continues for later callers.
     pub(super) async fn get(
         &self,
         key: &str,
@@ -76,7 +76,7 @@ impl<T: Send + Sync + 'static> Cached<T> {
         let started = spawn_low_priority("console-survey", move || {
             let value = Arc::new(work(previous));
             let finished = Instant::now();
-            // Large results are freed outside the lock, which the admin thread also takes.
+            // Keep the replaced result so that it is freed after the lock is released. It may be large, and the admin thread takes the same lock.
             let _replaced = store(&mut lock(&results), key, Aged { value, finished });
             drop(done);
             thread::sleep(rest);

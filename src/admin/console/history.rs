@@ -1,4 +1,4 @@
-//! Keeps the last hour of this node's rates and levels, for the charts.
+//! Keeps the last hour of this node's rates, latencies and gauges, for the console's charts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,22 +13,22 @@ use corelog_base::metrics::{
 
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
 
-/// One hour, in about 45 kB for each shard.
+/// The number of points in one hour of history. They take about 45 kB for each shard.
 const POINTS_MAX: usize = 720;
 
-/// One interval of a shard or of the whole node.
+/// The metrics of one sampling interval, for one shard or for the whole node.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Point {
     /// The end of the interval, since the process started.
     pub(super) uptime_seconds: f32,
-    /// Requests and responses, counted on the shard that has the client's connection.
+    /// The bytes of client requests and responses, counted on the shard that has the client's connection.
     pub(super) bytes_in_per_second: f32,
     pub(super) bytes_out_per_second: f32,
-    /// Appended as a leader or as a follower.
+    /// The records that were appended as a leader or as a follower.
     pub(super) records_per_second: f32,
-    /// The mean over the shards, from 0 to 1.
+    /// The CPU utilization, averaged over the shards, from 0 to 1.
     pub(super) cpu_ratio: f32,
-    /// `None`: nothing was measured in the interval.
+    /// A latency is `None` if the interval had no such operation.
     pub(super) produce_p50_seconds: Option<f32>,
     pub(super) produce_p99_seconds: Option<f32>,
     pub(super) disk_write_p99_seconds: Option<f32>,
@@ -46,11 +46,11 @@ pub(super) struct History {
 #[derive(Debug, Default)]
 struct Track {
     last: Option<Totals>,
-    /// The oldest first.
+    /// The sampled intervals, the oldest first.
     points: VecDeque<Point>,
 }
 
-/// The counters of some shards at one moment.
+/// The cumulative counters of one shard, or summed over all shards, at one moment.
 #[derive(Debug, Default)]
 struct Totals {
     uptime: Duration,
@@ -62,12 +62,12 @@ struct Totals {
     disk_write: Buckets,
 }
 
-/// The largest value in nanoseconds and the count of each bucket of a histogram.
+/// The buckets of a latency histogram, each as its upper bound in nanoseconds and its count.
 #[derive(Debug, Default)]
 struct Buckets(Vec<(u64, u64)>);
 
 impl History {
-    /// `cpu_seconds` has one entry for each shard.
+    /// Records a point for the node and for each shard. `cpu_seconds` has each shard's total CPU time.
     pub(super) fn sample(
         &mut self,
         uptime: Duration,
@@ -161,7 +161,7 @@ impl Buckets {
         }
     }
 
-    /// In seconds, over the values that were recorded after `earlier`.
+    /// The latency quantile, in seconds, of the values that were recorded since the `earlier` copy of this histogram. `None` if there are none.
     fn quantile_since(&self, earlier: &Self, quantile: f64) -> Option<f32> {
         let added = self.0.iter().enumerate().map(|(index, &(ns, count))| {
             let before = earlier.0.get(index).map_or(0, |bucket| bucket.1);

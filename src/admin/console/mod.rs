@@ -54,8 +54,8 @@ pub(super) struct Console {
     /// `None` unless the config lets the console show records.
     records: Option<Records>,
     worker: Worker,
-    /// A request holds its connection while it waits for a survey or for the worker. Half of the listener's connections stay free for
-    /// `/healthz`, `/readyz` and `/metrics`.
+    /// Limits concurrent console requests, each of which holds its connection while it waits for other brokers or for the worker thread.
+    /// Half of the listener's connections stay free for `/healthz`, `/readyz` and `/metrics`.
     requests: Semaphore,
 }
 
@@ -71,7 +71,7 @@ impl Console {
         }))
     }
 
-    /// Never returns.
+    /// Samples the metrics for the console's charts every `history::INTERVAL`. Never returns.
     pub(super) async fn record_history(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(history::INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

@@ -41,7 +41,7 @@ impl Query {
         &self.path
     }
 
-    /// Empty if the parameter is missing.
+    /// The value of the query parameter `name`, or an empty string if it is missing.
     pub(super) fn get(&self, name: &str) -> &str {
         self.parameters.get(name).map_or("", String::as_str)
     }
@@ -111,7 +111,7 @@ impl<T> Paged<T> {
     }
 }
 
-/// Leaves out parameters with an empty value.
+/// Builds a URL from `path` and percent-encoded query parameters. It leaves out parameters with an empty value.
 pub(super) fn link<'a>(
     path: &str,
     parameters: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -133,7 +133,7 @@ fn encode(text: &str, link: &mut String) {
     link.extend(utf8_percent_encode(text, ESCAPED));
 }
 
-/// Like a browser, keeps a `%` that starts no valid escape.
+/// Percent-decodes a part of a query string. Like a browser, it keeps a `%` that starts no valid escape.
 fn decode(text: &str) -> String {
     let text = text.replace('+', " ");
     percent_decode_str(&text).decode_utf8_lossy().into_owned()

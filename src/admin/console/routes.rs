@@ -1,4 +1,4 @@
-//! Maps each path to its survey and its page, and renders the page as HTML or JSON.
+//! Maps each console path to its page and to the survey (queries to the brokers) that the page needs, and renders the page as HTML or JSON.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ async fn serve(
         path => (Format::Html, path),
     };
     let context = Context {
-        // Read here, because shards take the same lock, and a low-priority thread could hold it for long.
+        // Take the cluster view on the admin thread. Shards take the same lock, and the low-priority worker thread could hold it for long.
         view: console.node.cluster.view(),
         query: Query::parse(path, uri.query().unwrap_or_default()),
         viewer,
@@ -162,7 +162,7 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
     }
 }
 
-/// The brokers see only the console's own client, so this is the only check of the viewer's right to the records.
+/// Serves a topic's records. The brokers see only the console's own client, so this is the only check of the viewer's Read permission.
 async fn browse(context: &Context, format: Format, name: &str) -> Result<Response, PageError> {
     let topic = context.topic(name)?;
     let Some(reader) = &context.console.records else {
@@ -212,7 +212,7 @@ fn respond(status: StatusCode, content_type: &'static str, body: impl IntoRespon
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::CACHE_CONTROL, "no-store"),
-        // The listener limits the lifetime of a connection, which could end a reused connection in the middle of a later page.
+        // Disable keep-alive: the listener limits a connection's lifetime, so a reused connection could be closed in the middle of a later page.
         (header::CONNECTION, "close"),
     ];
     (status, headers, body).into_response()

@@ -19,7 +19,7 @@ use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicPartition};
 use corelog_client::connection::{ClientOptions, Connection};
 use corelog_metadata::MetadataImage;
 
-/// Lookups in flight, each with one thread and one socket. Further lookups wait for a slot until their deadline.
+/// The most ListOffsets lookups in flight, each with one thread and one socket. Further lookups wait for a slot until their deadline.
 const LOOKUPS_MAX: usize = 8;
 
 /// The timestamp with which ListOffsets asks for the high watermark.
@@ -41,11 +41,11 @@ pub(super) fn local(samples: &[Arc<ShardSample>]) -> EndOffsets {
         .collect()
 }
 
-/// Asks other brokers, with at most one lookup in flight for each.
+/// Asks other brokers for the high watermarks of the partitions that they lead, with at most one lookup in flight per broker.
 pub(super) struct Leaders {
     config: Arc<BrokerConfig>,
     slots: Arc<Semaphore>,
-    /// An entry can be upgraded until its lookup has ended, which may be after the deadline.
+    /// The latest lookup for each broker. Its `Weak` stays alive while the lookup runs, which may be beyond the deadline of the scrape.
     in_flight: BTreeMap<NodeId, Weak<Lookup>>,
 }
 
@@ -53,7 +53,7 @@ struct Lookup {
     address: String,
     config: Arc<BrokerConfig>,
     image: Arc<MetadataImage>,
-    /// Sorted.
+    /// The partitions to ask for, sorted.
     partitions: Vec<TopicPartition>,
 }
 
@@ -118,7 +118,7 @@ impl Leaders {
 }
 
 impl Lookup {
-    /// The thread is detached, because the runtime's blocking pool would make a shutdown wait for a hung broker or name server.
+    /// Runs the lookup on a detached thread. Tokio's blocking pool would make a shutdown wait for a hung broker or DNS server.
     async fn run_on_thread(self: Arc<Self>, slots: Arc<Semaphore>) -> Option<EndOffsets> {
         let slot = slots.acquire_owned().await.ok()?;
         let (sender, receiver) = oneshot::channel();
@@ -127,7 +127,7 @@ impl Lookup {
                 tracing::debug!(%error, "cannot get end offsets for consumer group lag");
             });
             drop((self, slot));
-            // The send fails if the deadline has passed.
+            // Ignore a failed send: it means that the deadline has passed and the receiver is gone.
             drop(sender.send(found.ok()));
         };
         let builder = thread::Builder::new().name("admin-lag".to_owned());
@@ -135,7 +135,7 @@ impl Lookup {
         receiver.await.ok()?
     }
 
-    /// Leaves out the partitions for which the leader returns an error.
+    /// Sends the ListOffsets request and blocks for the response. Leaves out the partitions for which the leader returns an error.
     fn run(&self) -> Result<EndOffsets, String> {
         let security = own_client::security(&self.config)?;
         let response = Connection::open_secured(&self.address, &CLIENT, &security)

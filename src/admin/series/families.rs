@@ -1,4 +1,4 @@
-//! The names and help texts of the series by topic and by group, and their encoding.
+//! The names, help texts and encoding of the per-topic and per-group Prometheus series.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::groups::GroupSeries;
 use super::topics::{HOSTED_SERIES, TIERED_SERIES, TopicSeries, TopicTotals};
 
-/// A name, its help text, and how its value is read.
+/// A per-topic metric: its name, its help text, and the function that reads its value.
 type TopicFamily = (&'static str, &'static str, fn(&TopicTotals) -> u64);
 
 const TOPIC_COUNTERS: &[TopicFamily] = &[
@@ -81,7 +81,7 @@ const TIERED_GAUGES: [TopicFamily; TIERED_SERIES] = [
 
 const _: () = assert!(TOPIC_COUNTERS.len() + TOPIC_GAUGES.len() == HOSTED_SERIES);
 
-/// The result of the latest collection. Clones share it.
+/// The most recently collected per-topic and per-group series. Clones share the same data.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Families(Arc<Mutex<(TopicSeries, GroupSeries)>>);
 

@@ -1,4 +1,4 @@
-//! Chooses the groups to export, within the limit on the number of series, and computes their lag.
+//! Chooses the consumer groups to export on `/metrics`, within the limit on the number of Prometheus series, and computes their lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,11 +24,11 @@ pub(super) struct Group {
     pub(super) member_count: usize,
     /// Labels of the members that hold up a rebalance.
     pub(super) blockers: BTreeSet<String>,
-    /// `None`: the end offset of at least one partition is unknown.
+    /// The group's lag in each topic. A lag is `None` if the end offset of at least one partition is unknown.
     pub(super) lags: Vec<(TopicName, Option<u64>)>,
 }
 
-/// The groups that fit within the limit, before their lag is known.
+/// The groups that fit within the limit on the number of Prometheus series, before their lag is known.
 pub(super) struct GroupSelection {
     groups: Vec<Selected>,
     omitted_count: usize,
@@ -59,7 +59,7 @@ impl GroupSelection {
             let commits = commits_by_topic(image, group);
             let blockers = group.blocking_members.iter().map(|id| group_label(id));
             let series_count = 1 + commits.len();
-            // Two shortened ids can collide, and Prometheus rejects duplicate series.
+            // Also skip a group whose label is already used: two shortened ids can collide, and Prometheus rejects duplicate series.
             let label = (series_count <= left_count)
                 .then(|| group_label(&group.id))
                 .filter(|label| labels.insert(label.clone()));
@@ -75,7 +75,7 @@ impl GroupSelection {
                 commits,
             });
         }
-        // These series take only what is left, so that a rebalance does not hide another group's lag.
+        // The series of members that block a rebalance get only what is left of `series_max`, so that they cannot displace another group's lag.
         for group in &mut groups {
             let kept_count = group.blockers.len().min(left_count);
             omitted_count += group.blockers.len() - kept_count;
@@ -91,7 +91,7 @@ impl GroupSelection {
         }
     }
 
-    /// The partitions whose end offsets are needed, with repetitions.
+    /// The partitions whose end offsets are needed to compute the lag. A partition may appear more than once.
     pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         let commits = self.groups.iter().flat_map(|group| group.commits.values());
         commits.flatten().map(|(partition, _)| *partition)
@@ -113,7 +113,7 @@ impl GroupSelection {
     }
 }
 
-/// Leaves out the offsets of deleted topics, and negative offsets, which mean "no offset" to a consumer.
+/// Sorts a group's committed offsets by topic name. Leaves out deleted topics, and negative offsets, which mean "no offset" to a consumer.
 fn commits_by_topic(image: &MetadataImage, group: &GroupSample) -> Commits {
     let mut commits = Commits::new();
     for run in group.offsets.chunk_by(|a, b| a.0.topic == b.0.topic) {
@@ -127,7 +127,7 @@ fn commits_by_topic(image: &MetadataImage, group: &GroupSample) -> Commits {
     commits
 }
 
-/// A commit beyond the end of its partition counts as no lag.
+/// The total lag of `commits`, or `None` if an end offset is unknown. A committed offset beyond the end of its partition counts as no lag.
 fn lag(commits: &[(TopicPartition, Offset)], ends: &EndOffsets) -> Option<u64> {
     commits
         .iter()
@@ -137,7 +137,8 @@ fn lag(commits: &[(TopicPartition, Offset)], ends: &EndOffsets) -> Option<u64> {
         })
 }
 
-/// A shortened label is longer than the limit, so it never equals an id that is used unchanged. The encoder does the escaping.
+/// The label value for a group or member id. A long id is truncated and gets a checksum suffix, which makes it longer than
+/// `GROUP_LABEL_BYTES_MAX`, so it never equals an unshortened id. The Prometheus encoder does the escaping.
 fn group_label(id: &str) -> String {
     if id.len() <= GROUP_LABEL_BYTES_MAX {
         return id.to_owned();

@@ -1,4 +1,4 @@
-//! The series by topic and by consumer group on `/metrics`.
+//! The per-topic and per-consumer-group Prometheus series on `/metrics`.
 //!
 //! Owns: which topics and groups are exported, the computation of lag, and the cache between scrapes.
 //! Must never know: how a shard stores its partitions and groups. It reads only samples and the metadata image.
@@ -29,10 +29,10 @@ use topics::TopicSeries;
 /// Scrapes within this time share one collection, which bounds the work that scrapers can cause on shards and other brokers.
 const CACHE_TIME: Duration = Duration::from_secs(2);
 
-/// How long a collection waits for the shards. A shard that is later contributes its previous topic values, and no groups.
+/// How long a collection waits for the shards' samples. A shard that misses this contributes its previous topic values, and no groups.
 const SHARDS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How long a collection waits in all. A lag that needs a later response is omitted.
+/// The total time limit of one collection. A group's lag is omitted if a leader has not reported its end offsets by then.
 const COLLECTION_TIMEOUT: Duration = Duration::from_millis(900);
 
 pub(super) struct Series {
@@ -70,7 +70,7 @@ impl Series {
         }
     }
 
-    /// Encodes the result of the latest `refresh`.
+    /// Returns the Prometheus collector that encodes the result of the latest `refresh`.
     pub(super) fn collector(&self) -> Box<Families> {
         Box::new(self.families.clone())
     }
@@ -85,7 +85,7 @@ impl Series {
             return;
         }
         let families = self.families.clone();
-        // A task of its own finishes and fills the cache even if the scraper disconnects.
+        // Collect in a separate task, so that it finishes and fills the cache even if the scraper disconnects.
         let task = tokio::spawn(async move { collection.collect(&families).await });
         if let Err(error) = task.await {
             tracing::error!(%error, "cannot collect the metrics by topic and group");
@@ -120,12 +120,12 @@ impl Collection {
         self.finished_at = Some(Instant::now());
     }
 
-    /// Returns the samples that arrive before the deadline.
+    /// Asks each shard for a sample of its topic and group metrics. Returns the samples that arrive before the deadline.
     async fn sample_shards(&mut self, deadline: Instant) -> Vec<Arc<ShardSample>> {
         let mut pending = Vec::new();
         for shard in self.metrics.shards() {
             let (sender, receiver) = oneshot::channel();
-            // The send fails if the deadline has passed.
+            // Ignore a failed send: it means that the deadline has passed and the receiver is gone.
             shard.request_sample(move |sample| drop(sender.send(sample)));
             pending.push(receiver);
         }

@@ -1,4 +1,4 @@
-//! Adds up the shards' samples by topic, within the limit on the number of series.
+//! Adds up the shards' metric samples by topic, within the limit on the number of Prometheus series.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use corelog_base::metrics::{ShardSample, Traffic};
 use corelog_base::model::{TopicId, TopicName};
 use corelog_metadata::MetadataImage;
 
-/// The series of a topic on a broker that hosts, or has hosted, one of its replicas.
+/// The number of Prometheus series that a topic has on a broker that hosts, or has hosted, one of its replicas.
 pub(super) const HOSTED_SERIES: usize = 8;
 
-/// Includes the series of offline partitions, so that an outage does not push other topics over the limit.
+/// The series reserved per topic. This includes the one for offline partitions, so that an outage does not push other topics over `series_max`.
 const SERIES_PER_TOPIC: usize = HOSTED_SERIES + 1;
 
-/// The further series of a tiered topic.
+/// The number of additional series of a topic with tiered storage.
 pub(super) const TIERED_SERIES: usize = 3;
 
 #[derive(Debug, Default)]
@@ -40,8 +40,8 @@ pub(super) struct TopicTotals {
 }
 
 impl TopicSeries {
-    /// Keeps the first topics of the whole cluster in name order. Brokers with the same limit therefore keep the same topics, and a sum
-    /// over the cluster is either complete or absent.
+    /// Exports topics in name order until `series_max` is reached, counting all topics of the cluster, not only those hosted here. Brokers with
+    /// the same limit therefore export the same topics, and a sum over the cluster is either complete or absent.
     pub(super) fn new(
         image: &MetadataImage,
         samples: &[Arc<ShardSample>],

@@ -19,7 +19,8 @@ use corelog_shard::log_dirs::{LogDirIndex, MoveRefusal};
 /// A value for each topic and partition.
 type ByPartition<T> = BTreeMap<WireTopicName, BTreeMap<i32, T>>;
 
-/// A move that is answered without an error survives a crash. The shards find the moves in the table, and copy in the background.
+/// Records the requested moves in the broker's table of log directories, and saves it before responding, so an accepted move survives a crash.
+/// The shards pick the moves up from that table and copy the replicas in the background.
 pub async fn handle(
     context: ApiContext,
     request: AlterReplicaLogDirsRequest,
@@ -53,7 +54,7 @@ pub fn refused(request: &AlterReplicaLogDirsRequest, code: i16) -> AlterReplicaL
     response(by_partition(request, |_| code))
 }
 
-/// As in Kafka, the last directory that names a partition counts.
+/// Maps each partition of the request to `of_directory` of its target. As in Kafka, if several directories name a partition, the last one wins.
 fn by_partition<T: Copy>(
     request: &AlterReplicaLogDirsRequest,
     of_directory: impl Fn(&Path) -> T,

@@ -72,12 +72,12 @@ pub async fn handle(
     response
 }
 
-/// At level 1, clients may use the consumer group protocol of KIP-848.
+/// The finalized level of the feature `group.version`. At level 1, clients may use the consumer group protocol of KIP-848.
 pub(super) fn group_version(context: &impl AdminContext) -> i16 {
     consumer_protocol::check_available(context).map_or(0, |()| GROUP_VERSION_MAX)
 }
 
-/// At level 1, clients may use share groups.
+/// The finalized level of the feature `share.version`. At level 1, clients may use share groups.
 pub(super) fn share_version(context: &impl AdminContext) -> i16 {
     if crate::share::are_available(context) {
         SHARE_VERSION_MAX
@@ -86,7 +86,7 @@ pub(super) fn share_version(context: &impl AdminContext) -> i16 {
     }
 }
 
-/// At level 2, Java and franz-go use the transaction protocol of KIP-890.
+/// The finalized level of the feature `transaction.version`. At level 2, Java and franz-go use the transaction protocol of KIP-890.
 pub fn transaction_version(context: &impl AdminContext) -> i16 {
     if are_available(&context.image()) {
         context.config().transactions.version
@@ -95,7 +95,7 @@ pub fn transaction_version(context: &impl AdminContext) -> i16 {
     }
 }
 
-/// Adds the features that every cluster has. Versions before 3 omit them.
+/// Adds the features that every cluster has: Corelog's cluster level and Kafka's `metadata.version`. Response versions before 3 omit features.
 fn with_features(mut response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
     let cluster_levels = [ClusterLevel::OLDEST, ClusterLevel::NEWEST, image.level()];
     for (name, [oldest, newest, level]) in [
@@ -103,7 +103,7 @@ fn with_features(mut response: ApiVersionsResponse, image: &MetadataImage) -> Ap
             ClusterLevel::FEATURE_NAME,
             cluster_levels.map(|level| level.number() as i16),
         ),
-        // With one supported level, no tool proposes an upgrade or a downgrade.
+        // Advertise only one level of `metadata.version`, so that no Kafka tool proposes an upgrade or a downgrade.
         (METADATA_VERSION, [KAFKA_METADATA_LEVEL; 3]),
     ] {
         let name = StrBytes::from_static_str(name);

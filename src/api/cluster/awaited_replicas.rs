@@ -1,4 +1,5 @@
-//! Corelog's addition to Metadata: the replicas that a partition with an unverified leader waits for. See [`AWAITED_REPLICAS`].
+//! Corelog's tagged field in Metadata responses. If a partition's leader is waiting for a second replica, the field lists the replicas that it
+//! waits for. See [`AWAITED_REPLICAS`].
 
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

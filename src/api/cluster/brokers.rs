@@ -24,10 +24,10 @@ impl<'a> Brokers<'a> {
         }
     }
 
-    /// The answering broker is listed even if it is fenced, because a client needs at least one broker to ask again.
+    /// Whether responses list `broker`. The answering broker is listed even if it is fenced, because a client needs at least one broker to ask again.
     pub fn is_listed(&self, broker: &Registration) -> bool {
         if broker.is_fenced && self.image.nodes().keeps_single_replicas(broker.node) {
-            // Its disk hangs, so clients should use it only for the partitions that it still leads.
+            // This broker is fenced for a hung disk, but still leads its single-replica partitions. List it only for those, or if all are fenced.
             let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
             return partitions.any(|partition| partition.leader == Some(broker.node))
                 || self.image.nodes().brokers().all(|other| other.is_fenced);

@@ -31,7 +31,7 @@ pub fn dispatch(
     request: DescribeLogDirsRequest,
 ) -> PendingReply {
     let wants_fault = request.unknown_tagged_fields.contains_key(&STORE_FAULT);
-    // The health check must not wait for a stuck shard.
+    // A health check sends the `STORE_FAULT` tag and an empty topic list. Do not ask the shards for sizes then, because one may be stuck.
     let wants_sizes = !wants_fault
         || request
             .topics
@@ -112,7 +112,7 @@ fn with_space(
 }
 
 /// For each log directory, the requested topics, or all topics if the list is null. Topics and partitions without a replica in the
-/// directory are left out. A replica that is moving also appears in its target.
+/// directory are left out. A replica that is moving between directories also appears in its target directory, as a future replica.
 fn topics(
     context: &ApiContext,
     request: &DescribeLogDirsRequest,
@@ -134,7 +134,7 @@ fn topics(
             let tags = tiers.map(|tiers| (REMOTE_BYTES, tagged(tiers).into()));
             entry(size.size_bytes).with_unknown_tagged_fields(tags.into_iter().collect())
         });
-        // Another shard may have just completed the move.
+        // Ignore a move whose target is already the replica's directory: another shard may have just completed it.
         let moving = (moves.get(&id)).filter(|moving| Some(moving.target) != source);
         let future = moving.map(|moving| {
             let future = entry(moving.progress.copied_bytes).with_is_future_key(true);
@@ -175,7 +175,7 @@ fn topics(
     all
 }
 
-/// Turns `frame`, which is `response` in version 4, into version 5, which the codec lacks.
+/// Turns `frame`, which is `response` encoded in version 4, into version 5, which the `kafka-protocol` crate cannot encode.
 ///
 /// ```text
 /// | size | header | ... | result 1: fields, IsCordoned (new), tags | result 2: ... | tags |
@@ -183,7 +183,7 @@ fn topics(
 fn with_cordons(frame: &[u8], response: &DescribeLogDirsResponse, cordons: &[bool]) -> Bytes {
     let tags_bytes = |tags: &BTreeMap<i32, Bytes>| {
         let bare = DescribeLogDirsTopic::default();
-        // A list without tags takes one byte.
+        // Measure the tagged fields by encoding a struct with and without them. Add 1, because even an empty list of tags takes one byte.
         size_bytes(&bare.clone().with_unknown_tagged_fields(tags.clone())) + 1 - size_bytes(&bare)
     };
     let results_bytes: usize = response.results.iter().map(size_bytes).sum();

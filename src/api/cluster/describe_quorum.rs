@@ -47,7 +47,7 @@ pub async fn handle(
         .expect("a serving broker has joined the cluster");
     let disk_health = context.cluster.disk_health();
     if let Some(image) = disk_health.relayed_image() {
-        // Raft stands still on this node, but the controller that relays its image is active.
+        // This node's disk hangs, so its own Raft state is stale. Report the active controller, which sends it the metadata image directly.
         let view = Arc::make_mut(&mut view);
         (view.leader, view.image_age) = (image.nodes().controller(), Duration::ZERO);
         view.image = image;

@@ -68,7 +68,7 @@ pub async fn unregister(
         .with_error_message(why)
 }
 
-/// Returns an error code and its message. Code 0 means that the change is committed.
+/// Sends a membership change to the controller, and returns an error code and its message. Code 0 means that the metadata log committed it.
 async fn ask(
     context: &impl AdminContext,
     cluster: Option<StrBytes>,

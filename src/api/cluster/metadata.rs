@@ -105,9 +105,9 @@ pub async fn handle(
     };
     super::awaited_replicas::add_if_asked(&request, &image, &mut topics);
     let brokers = Brokers::of(&context);
-    // If the response that names a new leader omits the old leader's broker, librdkafka forgets the new leader until its once-a-second scan.
-    // So a response that waited for the election still lists that broker. The next response omits it, which makes librdkafka drop its
-    // reconnect backoff for that broker.
+    // If the response that names a new leader omits the old leader's broker, librdkafka forgets the new leader until its next periodic topic
+    // scan, up to a second later. So a response that waited for the election still lists the old leader's broker. The next response omits
+    // it, which makes librdkafka drop its reconnect backoff for that broker.
     let listed = brokers
         .all(true)
         .filter(|(broker, _)| replaced.contains(&broker.node) || brokers.is_listed(broker));
@@ -211,7 +211,7 @@ async fn create_missing(
     };
     let failure = |result: Result<_, CreateTopicError>| match result {
         Ok(_) => None,
-        // The topic exists. Partitions that are not open yet return their own errors.
+        // Not a failure: the topic was created. Partitions that are not open yet return their own errors.
         Err(CreateTopicError::NotFollowed(NotFollowed::Unopened { .. })) => None,
         // Another request created the topic first, and this shard has not applied the creation yet. The client retries.
         Err(CreateTopicError::Exists(_)) => Some(ResponseError::LeaderNotAvailable),

@@ -1,5 +1,5 @@
-//! UpdateFeatures (key 57), versions 0 to 2. KIP-584 and KIP-778. Only the cluster level can be updated. As in Kafka 4, one invalid
-//! update fails the whole request.
+//! UpdateFeatures (key 57), versions 0 to 2. KIP-584 and KIP-778. Only the cluster level (Corelog's metadata version) can be updated.
+//! As in Kafka 4, one invalid update fails the whole request.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -80,7 +80,7 @@ async fn update(
     }
 }
 
-/// Returns `None` for a no-op: an update that sets a feature other than the cluster level to its current level.
+/// Validates one update and returns the cluster level that it asks for. Returns `None` for a no-op that sets another feature to its current level.
 fn requested_level(
     context: &impl AdminContext,
     update: &FeatureUpdateKey,

@@ -23,7 +23,7 @@ pub enum ConfigResourceError {
     EmptyGroupId,
 }
 
-/// Topics and groups have their own ACLs. All other configs belong to the cluster.
+/// Checks the ACL for a config resource. Topics and groups have their own ACLs, and all other configs need the permission on the cluster.
 pub fn authorize(
     gate: &impl Gate,
     operation: Operation,

@@ -22,7 +22,7 @@ use corelog_metadata::MetadataImage;
 /// The first version whose response has config types and, on request, documentation.
 const TYPES_FROM: i16 = 3;
 
-/// Kafka's source of a value that is set for one group.
+/// Kafka's `ConfigSource` code for a value that is set for one group.
 const DYNAMIC_GROUP_CONFIG: i8 = 8;
 
 pub async fn handle(
@@ -36,10 +36,10 @@ pub async fn handle(
         types: version >= TYPES_FROM,
         documentation: version >= TYPES_FROM && request.include_documentation,
     };
-    // All configs of a resource are listed only once, because they are much larger than its name.
+    // Drop repeated requests for all configs of one resource, so that a small request cannot cause a huge response.
     let mut seen = KeyedSet::default();
     let resources = request.resources.into_iter().filter(|resource| {
-        // A broker id has many spellings.
+        // Normalize a broker id before looking for repeats, because it has many spellings, such as `1` and `01`.
         let parsed = config_resource(resource.resource_type, &resource.resource_name);
         let name = match parsed {
             Ok(ConfigResource::Broker(node)) => text(node),
@@ -204,7 +204,7 @@ mod tests {
                     let mut entries = result.configs.iter();
                     let Some(entry) = entries.find(|entry| entry.name.as_str() == setting.name)
                     else {
-                        // An unset throttle is not described.
+                        // Only throttle configs may be missing from the response, because an unset throttle is not described.
                         assert!(
                             setting.name.ends_with(".throttled.rate")
                                 || setting.name.starts_with("replica.alter.log.dirs."),

@@ -11,13 +11,13 @@ use corelog_controller::{ConfigChange, ConfigResource};
 use corelog_io::blocking;
 use corelog_io::tls::ServerTls;
 
-/// Rejects each change whose stores fail to load. The controller's planner does all other validation.
+/// Rejects a change to this broker's configs if the key or trust stores that it names fail to load. The controller does all other validation.
 pub async fn check(
     context: &impl AdminContext,
     changes: &mut [Result<ConfigChange, ChangeRefusal>],
 ) {
     let own = ConfigResource::Broker(context.config().node_id);
-    // The planner refuses a resource that a request names twice.
+    // Checking the first match is enough, because the controller rejects a resource that a request names twice.
     let Some(slot) = changes
         .iter_mut()
         .find(|change| matches!(change, Ok(change) if change.resource == own))

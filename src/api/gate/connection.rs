@@ -1,4 +1,4 @@
-//! The gate of a client connection, with a cache for the topics that it produces to and fetches from.
+//! The authorization checks of a client connection, with a cache of its permissions on the topics that it produces to and fetches from.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -18,10 +18,10 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::authorizer::Authorizer;
 use corelog_metadata::{Acls, Topic};
 
-/// At this limit, the rights on further topics are looked up in the ACL table each time.
+/// The most topics in a connection's permission cache. The permissions on further topics are looked up in the ACL table each time.
 const CACHED_TOPICS_MAX: usize = 1024;
 
-/// A connection logs at most one denial in this time, because one request can hold thousands. The log limits the rate of all connections.
+/// A connection logs at most one denial in this time, because one request can cause thousands. The logger also limits all connections together.
 const DENIAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Longer resource names are truncated in the log.
@@ -30,15 +30,16 @@ const LOGGED_NAME_CHARS_MAX: usize = 249;
 /// The per-connection state that is checked before a request is dispatched.
 #[derive(Clone)]
 pub struct GateState {
-    /// `None` on a broker without an authorizer.
+    /// The cached topic permissions and the rate limit for logging denials. `None` on a broker without an authorizer.
     remembered: Option<Rc<Remembered>>,
-    /// Only `dispatch` uses it, on the connection's own context, so clones need not share it.
+    /// The last consumer group member that left on this connection. Only `dispatch` uses it, on the connection's own context, so clones need
+    /// not share it.
     pub(crate) last_leave: LastLeave,
 }
 
 #[derive(Default)]
 struct Remembered {
-    /// The table from which `topics` was derived. The weak reference keeps its address from being reused.
+    /// The ACL table from which `topics` was derived. Changes are detected by address, and the weak reference keeps that address from being reused.
     acls: RefCell<Weak<Acls>>,
     topics: RefCell<FxHashMap<TopicId, Rights>>,
     logs_from: Cell<Monotonic>,
@@ -52,7 +53,7 @@ impl GateState {
         }
     }
 
-    /// Connections have different principals, so they must not share their state.
+    /// Creates empty state for a new connection. Connections have different principals, so they must not share cached permissions.
     #[must_use]
     pub fn for_new_connection(&self) -> Self {
         Self {
@@ -76,7 +77,7 @@ impl ApiContext {
         self.authorize_topic(operation, &topic).map(|()| topic)
     }
 
-    /// An unknown id has no name to authorize, and cannot be guessed, so it is reported as unknown to every client.
+    /// Like `topic_for`, by topic id. An unknown id gives UNKNOWN_TOPIC_ID to every client: it has no name to authorize, and ids cannot be guessed.
     pub fn topic_by_id_for(
         &self,
         operation: Operation,

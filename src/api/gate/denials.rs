@@ -16,7 +16,7 @@ pub trait Deniable: Request {
 
 const MESSAGE: Option<StrBytes> = Some(StrBytes::from_static_str(DENIED));
 
-/// For responses that need only their top-level error code, and the listed fields.
+/// Implements `Deniable` for requests whose denial sets only the response's top-level error code and any fields listed in the macro call.
 macro_rules! deny_at_top_level {
     ($($request:ty $(: $($with:ident($value:expr)),+)?;)*) => {$(
         impl Deniable for $request {

@@ -1,4 +1,4 @@
-//! The rule of each API. `src/api/README.md` lists the same rules as a table.
+//! The authorization rule of each API. `src/api/README.md` lists the same rules as a table.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::*;
@@ -14,7 +14,7 @@ pub enum Verdict {
     Admitted,
     /// The response to a request that is denied as a whole.
     Denied(Result<Reply, response::ResponseError>),
-    /// The API has no rule, so the request must not be handled.
+    /// The API has no authorization rule, so the request must not be handled.
     NoRule,
 }
 
@@ -168,8 +168,8 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
     }
 }
 
-/// Decodes the request and applies `rule`. The handler decodes the request again, which keeps it unaware of the gate. The second decoding
-/// is cheap, because none of these APIs carries records.
+/// Decodes the request and applies the authorization `rule`. The handler decodes the request again, so that it need not know about this
+/// check. The second decoding is cheap, because none of these APIs carries records.
 fn require<R: Deniable>(
     body: &Body,
     rule: impl FnOnce(&R) -> Result<(), ResponseError>,

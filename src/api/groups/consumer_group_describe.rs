@@ -33,13 +33,13 @@ use corelog_shard::command::GroupReply;
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-/// After the response's groups: no tagged fields.
+/// The encoded bytes after the response's array of groups: one byte for an empty list of tagged fields.
 const AFTER_GROUPS_BYTES: usize = 1;
 
-/// After a group's members: the authorized operations, and no tagged fields.
+/// The encoded bytes after a group's array of members: four for the authorized operations, and one for an empty list of tagged fields.
 const AFTER_MEMBERS_BYTES: usize = 5;
 
-/// A group without its members, and those members.
+/// A group's response entry with an empty member list, and its members, which are encoded separately.
 type Described = (DescribedGroup, Vec<DescribedConsumer>);
 
 pub fn dispatch(
@@ -52,7 +52,7 @@ pub fn dispatch(
     let unavailable = check_available(context).err();
     for group in &mut groups {
         if unavailable.is_some() {
-            // Admin clients then use DescribeGroups.
+            // The KIP-848 protocol is unavailable. UNSUPPORTED_VERSION makes admin clients fall back to DescribeGroups.
             *group = Err(ResponseError::UnsupportedVersion);
         } else if group.as_ref().is_ok_and(|group| group.as_str().is_empty()) {
             *group = Err(ResponseError::InvalidGroupId);
@@ -90,7 +90,8 @@ pub fn dispatch(
     })
 }
 
-/// Encodes one member at a time, because 1,000 members take 30 ms and the codec cannot pause.
+/// Encodes the response one member at a time, so that the shard can run other tasks in between. 1,000 members take 30 ms, and the
+/// `kafka-protocol` crate cannot yield within a message.
 async fn encode_in_slices(
     id: RequestId,
     image: &MetadataImage,
@@ -130,7 +131,8 @@ async fn encode_in_slices(
     })
 }
 
-/// `frame` ends with an empty compact array and `REST` more bytes. Gives the array a length of `count`, and cuts off and returns the rest.
+/// Reopens the last array of `frame` so that `count` elements can be appended. `frame` must end with an empty compact array and `REST` more
+/// bytes. This rewrites the array's length, and removes and returns those `REST` bytes for the caller to append after the elements.
 fn reopen_array<const REST: usize>(frame: &mut BytesMut, count: usize) -> [u8; REST] {
     let rest = *frame.last_chunk::<REST>().expect("the fields were encoded");
     let start = frame.len() - REST - 1;
@@ -145,7 +147,7 @@ fn reopen_array<const REST: usize>(frame: &mut BytesMut, count: usize) -> [u8; R
     rest
 }
 
-/// Fails with an error code and its message.
+/// Converts the coordinator's reply into a group's response entry and its members. Fails with an error code and its message.
 fn describe(
     context: &impl AdminContext,
     image: &MetadataImage,
@@ -218,7 +220,7 @@ fn describe_member(image: &MetadataImage, member: &DescribedConsumer) -> Member 
         .with_unknown_tagged_fields(blocking_tag(member.is_blocking))
 }
 
-/// Omits deleted topics.
+/// Converts a member's partitions into the response's `Assignment`. Omits deleted topics.
 fn assignment_of(image: &MetadataImage, partitions: &[TopicPartition]) -> Assignment {
     let topics = by_topic(partitions).filter_map(|(id, indexes)| {
         let topic = TopicPartitions::default()
@@ -268,7 +270,7 @@ mod tests {
             epoch: MemberEpoch(3),
             assignment_epoch: MemberEpoch(3),
             assignor: Assignor::Range,
-            // The length of this array takes two bytes.
+            // With 127 members, the array's varint length takes two bytes.
             members: vec![member; 127],
         };
         for (version, member_type) in [(0, -1), (1, CLASSIC_MEMBER)] {

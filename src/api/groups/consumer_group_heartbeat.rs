@@ -27,8 +27,8 @@ use corelog_shard::command::GroupReply;
 /// From this version on, even a joining member has an id.
 const OWN_MEMBER_ID_FROM: i16 = 1;
 
-/// A new assignment waits this long if it answers a change of the subscription, so that an application can finish a series of such
-/// changes. If librdkafka 2.12 unsubscribes while it revokes partitions, it can lose its next subscription and never join again.
+/// How long to delay a response with a new assignment after the member changed its topic subscription, so that an application can finish a
+/// series of such changes. If librdkafka 2.12 unsubscribes while it revokes partitions, it can lose its next subscription and never join again.
 const RESUBSCRIPTION_DELAY: Duration = Duration::from_millis(100);
 
 type Failure = (ResponseError, String);
@@ -66,7 +66,8 @@ pub fn dispatch(
     })
 }
 
-/// A join, and a request that repeats all fields after an error, also carry the rebalance timeout.
+/// Whether the heartbeat changes the member's topic subscription. A join, and a request that repeats all fields after an error, also carry a
+/// subscription, but differ in that they set the rebalance timeout.
 fn is_resubscription(request: &ConsumerGroupHeartbeatRequest) -> bool {
     has_subscription(request) && request.rebalance_timeout_ms == UNCHANGED_TIMEOUT
 }
@@ -75,7 +76,7 @@ fn has_subscription(request: &ConsumerGroupHeartbeatRequest) -> bool {
     request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some()
 }
 
-/// Makes the checks that need no group, in Kafka's order. Returns the assignor that the request names.
+/// Performs the checks that need no group state, in Kafka's order. Returns the server-side assignor that the request names.
 fn admit(
     context: &impl AdminContext,
     last_leave: &LastLeave,
@@ -101,7 +102,7 @@ fn admit(
         .transpose()
 }
 
-/// The messages are Kafka's, because clients show them and users search for them.
+/// Validates the request's fields. The error messages match Kafka's, because clients show them and users search for them.
 fn check_fields(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Result<(), &'static str> {
     let is_blank = |text: &str| text.chars().all(|character| character <= ' ');
     let epoch = MemberEpoch(request.member_epoch);
@@ -157,7 +158,7 @@ fn assignor_named(enabled: &[Assignor], name: &str) -> Result<Assignor, Failure>
     })
 }
 
-/// Copies all text, because a slice of the request would keep the whole receive buffer alive.
+/// Converts the request for the coordinator. It copies all strings, because a slice of the request would keep the whole receive buffer alive.
 fn heartbeat_of(
     request: &ConsumerGroupHeartbeatRequest,
     assignor: Option<Assignor>,
@@ -200,7 +201,7 @@ fn heartbeat_of(
     }
 }
 
-/// An illegal name can never match a topic, and a missing topic is no error.
+/// The subscribed topic names as a sorted set. Illegal names are dropped: they can never match a topic, and subscribing to a missing one is valid.
 pub fn subscription_of(names: &[kafka_protocol::messages::TopicName]) -> TopicNames {
     sorted_set(names.iter().filter_map(|name| TopicName::new(name).ok())).into()
 }

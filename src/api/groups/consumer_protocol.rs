@@ -7,7 +7,7 @@ use crate::admin_context::AdminContext;
 use corelog_base::model::{TopicId, TopicPartition};
 use corelog_metadata::ClusterLevel;
 
-/// Nodes of lower levels cannot load the protocol's records in `__consumer_offsets`.
+/// The cluster level (metadata version) that KIP-848 needs. Nodes of lower levels cannot load its records in `__consumer_offsets`.
 const NEEDED_LEVEL: ClusterLevel = ClusterLevel::Tiering;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +34,7 @@ pub fn check_available(context: &impl AdminContext) -> Result<(), Unavailable> {
     Ok(())
 }
 
-/// The partition indexes of each topic. `partitions` is sorted.
+/// Groups the partition indexes by topic. `partitions` must be sorted.
 pub fn by_topic(partitions: &[TopicPartition]) -> impl Iterator<Item = (TopicId, Vec<i32>)> {
     partitions.chunk_by(|a, b| a.topic == b.topic).map(|run| {
         let indexes = run.iter().map(|partition| partition.partition.0);

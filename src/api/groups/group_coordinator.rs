@@ -68,7 +68,7 @@ pub fn instance(id: Option<&StrBytes>) -> Option<InstanceId> {
     id.map(|id| InstanceId::new(id))
 }
 
-/// The tagged fields of a described member. Versions without tagged fields omit them.
+/// The tagged fields of a described member: Corelog's `HOLDS_UP_REBALANCE` tag if `is_blocking`. Versions without tagged fields omit it.
 pub fn blocking_tag(is_blocking: bool) -> BTreeMap<i32, Bytes> {
     let tag = is_blocking.then(|| (HOLDS_UP_REBALANCE, Bytes::new()));
     tag.into_iter().collect()

@@ -1,8 +1,8 @@
 //! Recognizes the incomplete join that librdkafka can send after it has left a consumer group.
 //!
-//! librdkafka 2.12 resets its epoch to 0 when the response to its leave arrives. Depending on the state in which that response finds it,
-//! its next heartbeat has only the changed fields. Kafka's INVALID_REQUEST for such a join is fatal to the consumer. UNKNOWN_MEMBER_ID makes
-//! it give up any partitions and join with all fields.
+//! librdkafka 2.12 resets its member epoch to 0 when the response to its leave arrives. Depending on its state at that moment, its next
+//! heartbeat has epoch 0 (a join) but only the changed fields. Kafka answers such a join with INVALID_REQUEST, which is fatal to the consumer.
+//! Corelog answers UNKNOWN_MEMBER_ID instead, which makes the consumer give up any partitions and join again with all fields.
 
 use std::cell::Cell;
 use std::hash::BuildHasher;
@@ -20,7 +20,7 @@ pub(super) const UNCHANGED_TIMEOUT: i32 = -1;
 pub struct LastLeave(Cell<Option<u64>>);
 
 impl LastLeave {
-    /// A leave counts whatever its response is, as it does for librdkafka.
+    /// Remembers `request` if it is a leave. It counts even if the coordinator rejects it, because librdkafka resets its epoch after any response.
     pub(super) fn note(&self, request: &ConsumerGroupHeartbeatRequest) {
         let epoch = MemberEpoch(request.member_epoch);
         if matches!(epoch, MemberEpoch::LEAVE | MemberEpoch::STATIC_LEAVE) {

@@ -23,7 +23,7 @@ const MEMBERS_PER_STEP_MAX: usize = 128;
 /// A member id and its optional group instance id.
 type Named = (StrBytes, Option<StrBytes>);
 
-/// The connection's next request must wait for such a request, or it could overtake the later steps.
+/// Whether the members are removed in several steps. If so, the connection's next request must wait, or it could overtake the later steps.
 pub(crate) fn takes_several_steps(request: &LeaveGroupRequest) -> bool {
     request.members.len() > MEMBERS_PER_STEP_MAX
 }

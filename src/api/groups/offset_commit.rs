@@ -26,7 +26,7 @@ const LEADER_EPOCH_FROM: i16 = 6;
 /// From this version on the generation may be a member epoch.
 const MEMBER_EPOCH_FROM: i16 = 9;
 
-/// A partition of the request. `refusal` is `None` if its offset was sent to the coordinator.
+/// One partition of the request. `refusal` is the error if it was rejected here, or `None` if its offset was sent to the coordinator.
 struct PartitionSlot {
     index: i32,
     refusal: Option<ResponseError>,

@@ -16,7 +16,7 @@ use corelog_coordinator::group::{
     DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest,
 };
 
-/// A topic of the request. `refusal` is `None` if the topic was sent to the coordinator.
+/// One topic of the request. `refusal` is the error if it was rejected here, or `None` if the topic was sent to the coordinator.
 struct TopicSlots {
     name: WireTopicName,
     indexes: Vec<i32>,

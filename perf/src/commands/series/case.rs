@@ -49,7 +49,7 @@ pub struct Case {
     what: String,
     /// The arguments after `corelog-perf run`.
     flags: Vec<String>,
-    /// Added for cluster B alone, such as a topic config that A does not have.
+    /// Extra flags for cluster B of a `versus` comparison, such as a topic config that cluster A does not have.
     flags_of_b: Vec<String>,
     /// The flags of the case file that the command line replaced, with their values.
     overridden: Vec<String>,
@@ -105,7 +105,7 @@ impl Case {
         Ok(case)
     }
 
-    /// The case as cluster B runs it.
+    /// Returns this case with cluster B's extra flags appended.
     pub fn of_b(&self) -> Self {
         Self {
             flags: [&self.flags[..], &self.flags_of_b].concat(),
@@ -138,7 +138,8 @@ impl Case {
         self.known_arguments(&[]).plan()
     }
 
-    /// One round of the case's load on `topic`, without baselines, reads or audit. `duration` is the measured part.
+    /// Builds the arguments of one warm-up round: the case's load on `topic`, without machine baselines, read benchmarks or the data-loss audit.
+    /// `duration` is the measured part of the round.
     pub fn warm_up_round(
         &self,
         bootstrap: &str,
@@ -167,7 +168,7 @@ impl Case {
             "--read-duration=0s".to_owned(),
             "--audit=off".to_owned(),
         ]);
-        // A backlog from a workload file would make the round last until it is built and drained.
+        // Skip the workload file's consumer backlog, or the round would last until that backlog is built and drained.
         arguments.skip_backlog = true;
         arguments.keep_topic = false;
         Ok(arguments)
@@ -220,8 +221,8 @@ struct SetCase {
     warmed_by: Option<String>,
 }
 
-/// The cases of a file in its order, those that `wanted` names, or all where it names none; each with `more` flags, which
-/// replace the case's own of the same name. `defaults` apply only where neither has the flag.
+/// Reads the cases that `wanted` names from a YAML file, in file order. An empty `wanted` selects all cases.
+/// Each case also gets the flags in `more`, which replace its own flags of the same name. `defaults` apply only where neither has the flag.
 pub fn read_set(
     path: &Path,
     wanted: &[String],
@@ -287,14 +288,14 @@ pub fn read_set(
         .collect()
 }
 
-/// Ignores values after `=`.
+/// Whether `words` contains `flag`. Only the flag names are compared, not any value after `=`.
 fn has_flag(words: &[String], flag: &str) -> bool {
     words
         .iter()
         .any(|word| word.split('=').next() == flag.split('=').next())
 }
 
-/// Returns the words that stay, and the flags that `more` also has, with their values.
+/// Splits a case's command-line `words` in two: those to keep, and the flags (with their values) that `more` overrides.
 fn split_overridden(words: Vec<String>, more: &[String]) -> (Vec<String>, Vec<String>) {
     let mut awaits_value = false;
     words.into_iter().partition(|word| {

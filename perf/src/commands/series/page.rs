@@ -1,4 +1,4 @@
-//! The series as a page: the answer over all cases, then each case with its runs, then ratios and command lines.
+//! The HTML report of a series: a summary of all cases, then each case with its runs, then ratios and command lines.
 
 use maud::{Markup, html};
 
@@ -15,7 +15,7 @@ use crate::results::report::number;
 
 const STEP_AT_MAX: &str = "produce, max";
 
-/// The metrics that the overview shows for each step or read.
+/// The metrics that the overview table shows for each load step or read benchmark.
 const OVERVIEW: [Metric; 8] = [
     Metric::Throughput,
     Metric::Consumed,
@@ -69,13 +69,13 @@ pub fn html(report: &SeriesReport) -> String {
     page(&heading, &body)
 }
 
-/// The range of each ratio over the cases: the last cluster against the first.
+/// Summarizes all cases: for each main metric, the lowest and highest ratio of the last cluster to the first.
 fn answer_of_all(cases: &[CaseReport]) -> String {
     let range = |(metric, name): (Metric, &str)| {
         let rows = cases
             .iter()
             .filter_map(|case| case.comparison.main_row(metric));
-        // A fixed rate that both clusters reach says nothing about their throughput.
+        // Compare throughput only at the maximum rate. A fixed rate that both clusters reach says nothing about their throughput.
         let rows = rows.filter(|row| metric != Metric::Throughput || row.phase == STEP_AT_MAX);
         let ratios = rows.filter_map(|row| Some(row.cells.last()?.as_ref()?.against_first?.ratio));
         let ratios: Vec<f64> = ratios.collect();
@@ -110,7 +110,7 @@ fn answer_of_all(cases: &[CaseReport]) -> String {
     }
 }
 
-/// Cases are different loads, so no curve connects them.
+/// Draws each case's throughput as bars. Cases are different loads, so a line through them would mean nothing.
 fn throughput_chart(cases: &[CaseReport]) -> Markup {
     let groups = cases.iter().filter_map(|case| {
         let row = case.comparison.main_row(Metric::Throughput)?;
@@ -120,7 +120,7 @@ fn throughput_chart(cases: &[CaseReport]) -> Markup {
     bars("Highest throughput of each case", &groups, Scale::Shared)
 }
 
-/// Each cluster's median and their ratio. Cases and steps are heading rows, so that the numbers fit on a phone.
+/// Renders the table of each cluster's medians and their ratio. Cases and load steps are heading rows, so that the numbers fit on a phone.
 fn overview(report: &SeriesReport) -> Markup {
     let contenders = report
         .cases
@@ -163,7 +163,7 @@ fn median(cell: &Option<Cell>) -> String {
         .map_or_else(|| "-".to_owned(), |cell| number(cell.median))
 }
 
-/// `scripts/pack-results` replaces the links to the runs when it archives them.
+/// Renders one case, with links to the reports of its runs. `scripts/pack-results` replaces these links when it archives the runs.
 fn case_section(index: usize, case: &CaseReport, has_own_answer: bool) -> Markup {
     html! {
         h2 id=(anchor(index)) { (case.name) }

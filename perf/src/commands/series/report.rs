@@ -80,7 +80,7 @@ impl SeriesReport {
         })
     }
 
-    /// Names the cases and sides that were measured without having become steady.
+    /// Returns a warning that names each cluster and case whose warm-up ended before its performance was steady.
     fn unsteady_warning(&self) -> Option<String> {
         let mut unsteady = Vec::new();
         for case in &self.cases {

@@ -6,16 +6,16 @@
 
 use serde::Serialize;
 
-/// Fewer rounds cannot tell a trend from noise.
+/// The minimum number of warm-up rounds. With fewer, a trend cannot be distinguished from noise.
 pub const ROUNDS_MIN: usize = 8;
 
-/// The rule looks at this many of the latest rounds, or at the later half of a longer warm-up.
+/// Steadiness is judged on this many of the latest rounds, or on the later half of all rounds if that is more.
 const WINDOW_ROUNDS: usize = 12;
 
-/// Independent noise exceeds this Mann-Kendall score in one window of ten. A false alarm usually costs only a few more rounds.
+/// A Mann-Kendall score above this counts as a trend. Pure noise exceeds it one time in ten, which usually costs only a few more rounds.
 const TREND_SCORE_MAX: f64 = 1.645;
 
-/// The largest change across the window that always counts as steady, as a share of their median.
+/// A change across the judged rounds of at most this share of their median always counts as steady.
 const CHANGE_MAX: f64 = 0.05;
 
 /// One measured interval of a warm-up.
@@ -32,7 +32,7 @@ pub enum Steadiness {
     Steady,
     TooFewRounds,
     ThroughputChanging,
-    /// At a fixed rate, only the CPU cost shows that a broker is still warming up.
+    /// Throughput is steady, but the CPU time per GB is not. At a fixed rate, only this shows that a broker is still warming up.
     CpuChanging,
 }
 
@@ -46,7 +46,7 @@ pub fn steadiness(rounds: &[Round]) -> Steadiness {
     if !is_level(&rates) {
         return Steadiness::ThroughputChanging;
     }
-    // Inverted, so that higher is better, as with throughput.
+    // Invert CPU-s/GB, because `is_level` expects higher values to be better.
     let gb_per_cpu_s: Option<Vec<f64>> = latest
         .iter()
         .map(|round| round.broker_cpu_s_per_gb.filter(|cost| *cost > 0.0))

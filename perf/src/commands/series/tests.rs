@@ -1,4 +1,4 @@
-//! Tests whole series against the null broker.
+//! Tests whole series of runs against the null broker, a stub that acknowledges records without storing them.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

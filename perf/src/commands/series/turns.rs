@@ -28,11 +28,11 @@ use crate::setup::run_flags::RunArgs;
 /// Guards against a typo in `--runs`.
 const RUNS_MAX: u32 = 1_000;
 
-/// One side of a comparison.
+/// One of the clusters that a series measures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contender {
     name: String,
-    /// None uses the address in the case's flags or driver file.
+    /// The cluster's bootstrap servers. If None, the address in the case's flags or driver file is used.
     bootstrap: Option<String>,
 }
 
@@ -68,13 +68,13 @@ pub struct Series {
     contenders: Vec<Contender>,
     /// Runs per case and cluster.
     runs: u32,
-    /// None for `run --runs`.
+    /// The limits of each warm-up. None for `run --runs`, which has no separate warm-up.
     warm_up: Option<WarmUpLimits>,
     /// Extra warm-up of the first cluster in the first case.
     warm_first_a: Duration,
     lagged_latencies: LaggedLatencies,
     notes: Vec<String>,
-    /// Runs before each warm-up and run, with the cluster's name as its argument, and must succeed.
+    /// The `--switch` command. It runs before each warm-up and run, with the cluster's name as its argument, and must succeed.
     switch: Option<PathBuf>,
     pub directory: PathBuf,
 }
@@ -99,7 +99,7 @@ pub enum NotReady {
 }
 
 impl NotReady {
-    /// Whether the arguments are at fault.
+    /// Whether this is a usage error, caused by the command-line arguments.
     pub fn is_usage(&self) -> bool {
         matches!(self, Self::Run(error) if error.is_usage())
     }
@@ -211,7 +211,7 @@ impl Series {
         interrupt: &Interrupt,
     ) -> Result<WarmUpReport, Failure> {
         let plan = case.plan().map_err(|error| Failure::Run(error.into()))?;
-        // A case without producers reads an existing topic, so it has no load for a temporary one.
+        // Also skip the warm-up of a case without producers: it reads an existing topic, so it has no load to put on a temporary topic.
         if limits.skips() || plan.only_reads() || interrupt.is_asked() {
             return Ok(WarmUpReport::skipped());
         }

@@ -1,4 +1,4 @@
-//! Warms one cluster with one case's load, in rounds, until `steadiness` accepts the rounds or the time is up.
+//! Warms up one cluster with one case's load, in rounds, until the `steadiness` module finds its performance steady or the time is up.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -55,7 +55,7 @@ enum WarmUpError {
 }
 
 impl WarmUpLimits {
-    /// A skipped warm-up stays skipped.
+    /// Adds `time` to the minimum and maximum warm-up time, unless the warm-up is disabled.
     pub fn longer_by(self, time: Duration) -> Self {
         if self.skips() {
             return self;

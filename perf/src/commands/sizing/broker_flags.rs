@@ -126,7 +126,7 @@ fn millicores(text: &str) -> Result<u64, String> {
 }
 
 impl BrokerArgs {
-    /// The values of a machine list replace the flags, which fill its gaps.
+    /// Returns these flags with the values of `machine`, an entry of the `--machines` file. The flags apply where the entry has no value.
     pub fn with_machine(&self, machine: &Machine) -> Self {
         let size =
             |field, flag: Option<Bytes>| machine.amount(field, flag.map(|size| size.0)).map(Bytes);
@@ -150,7 +150,7 @@ impl BrokerArgs {
         }
     }
 
-    /// The disk flags that give a number of disks.
+    /// The name and disk count of each flag whose value includes a count, as `--disk-space 12x28TB` does.
     fn disk_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let flags = [
             ("disk-space", self.disk_space),
@@ -175,7 +175,7 @@ impl BrokerArgs {
         }
     }
 
-    /// A reader may take a plain rate beside `--disk-space 12x28TB` for that of one disk.
+    /// Warns if a broker has several disks but `--disk-rate` has no disk count. The rate is then their total, which the user may not have meant.
     pub fn shared_rate_warning(&self) -> Option<String> {
         let disks = self.disks().filter(|disks| *disks > 1)?;
         let rate = self.disk_rate.filter(|rate| rate.disks.is_none())?.total;
@@ -185,7 +185,7 @@ impl BrokerArgs {
         ))
     }
 
-    /// Refuses to assume what often decides the result.
+    /// Fails if an input is missing that is too important for a default: the disk space, the cost of TLS, or a remote broker's hardware.
     pub fn check(&self, measured: &Measured, demand: &Demand) -> Result<(), SizeError> {
         let disk_bytes = known(total(self.disk_space), &measured.disk_bytes);
         let needs_space = demand.has_fixed_retention();
@@ -208,7 +208,7 @@ impl BrokerArgs {
         Ok(())
     }
 
-    /// A flag takes precedence over a report, and a report over the default.
+    /// Builds the capacity of one broker. For each value, a flag takes precedence over a report, and a report over the default.
     pub fn capacity(&self, measured: &Measured, demand: &Demand) -> BrokerCapacity {
         let per_mb = |factor: f64| (factor * 1e6).round() as u64;
         let factor = |flag: Option<f64>, measured, source| {
@@ -221,7 +221,7 @@ impl BrokerArgs {
         } else {
             Source::Derived
         };
-        // --disk-rate describes another disk than the measured one.
+        // Ignore the measured read rate if --disk-rate is set, because the plan is then for a different disk.
         let measured_reads = measured
             .disk_read_bytes_per_s
             .clone()
@@ -268,7 +268,7 @@ impl BrokerArgs {
                 &measured.written_bytes_per_mb,
                 written_source,
             ),
-            // Another product has no ack buffer.
+            // 0 turns off the check of the write factor against the ack buffer's write size, because only Corelog has an ack buffer.
             measured_gather_bytes: if measured.is_other_product {
                 0
             } else {
@@ -283,7 +283,8 @@ impl BrokerArgs {
         }
     }
 
-    /// Measured costs and an assumed machine would give a count that fits neither, so nothing of the machine may be assumed.
+    /// Fails unless flags or reports give the remote broker's cores, memory and disks. Measured costs combined with default hardware would give
+    /// a broker count that is right for neither machine.
     fn check_remote(&self, measured: &Measured, lacks_space: bool) -> Result<(), SizeError> {
         let lacking = [
             ("--cores", self.cores.is_none() && measured.cores.is_none()),

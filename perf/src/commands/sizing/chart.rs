@@ -21,7 +21,7 @@ pub struct Curve<'a> {
     pub bold: bool,
 }
 
-/// A vertical line marks the load that was asked for.
+/// Draws the broker count against the ingest rate, with a vertical line at the requested rate, `ingest_bytes_per_s`.
 pub fn brokers_against_ingest(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> String {
     let mut svg = String::new();
     draw(&mut svg, ingest_bytes_per_s, curves).expect("drawing on a string does not fail");

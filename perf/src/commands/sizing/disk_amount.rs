@@ -12,7 +12,7 @@ const IOPS_MAX: u64 = 1_000_000_000;
 pub struct DiskAmount {
     /// None if the value does not say how many disks there are.
     pub disks: Option<u64>,
-    /// Of all disks together.
+    /// The space, rate or IOPS of all disks together.
     pub total: u64,
 }
 
@@ -57,7 +57,7 @@ impl DiskAmount {
         })
     }
 
-    /// The total on a machine with `disks`. An amount for each disk grows with their number.
+    /// The total on a machine with `disks` disks. A per-disk value such as `12x28TB` is scaled to that count, and a plain total stays as it is.
     pub fn total_of(self, disks: Option<u64>) -> u64 {
         match self.disks.zip(disks) {
             Some((own, disks)) => (self.total / own).saturating_mul(disks),

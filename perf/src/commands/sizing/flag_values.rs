@@ -1,4 +1,4 @@
-//! What the groups of flags of `size` share: the check of a time, and the choice between a flag, a report and a default.
+//! Helpers for the flags of `size`: validating a duration, and choosing between a flag's value and a measured value.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub fn seconds(flag: &'static str, time: Option<Duration>) -> Result<Option<u64>
     }
 }
 
-/// A flag comes before a report.
+/// Returns the flag's value if the flag is set, or else the value that a report measured.
 pub fn known<T: Clone>(flag: Option<T>, measured: &Option<Sourced<T>>) -> Option<Sourced<T>> {
     let flag = flag.map(|value| Sourced::new(value, Source::Flag));
     flag.or_else(|| measured.clone())

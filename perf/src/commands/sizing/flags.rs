@@ -11,10 +11,10 @@ use super::load_flags::DemandArgs;
 use super::tiering_flags::TieringArgs;
 use crate::input::quantity::{self, Percent};
 
-/// The load of the reference estimate, on disks that are large enough for three brokers.
+/// The flags for the reference estimate (the worked example of `size --reference`), with disks that are large enough for three brokers.
 pub const REFERENCE_FLAGS: &str = "--ingest 1GB/s --disk-space 1000TB";
 
-/// Below this value, `--headroom` was probably meant as the share that stays free.
+/// `--headroom` is the share that may be used. A value below this (50 %) was probably meant as the share that stays free.
 const HEADROOM_DOUBTFUL_MAX: Percent = Percent { hundredths: 5_000 };
 
 #[derive(Args)]

@@ -1,4 +1,4 @@
-//! The chart with which every sizing page opens: the resources of the fullest broker.
+//! The first chart of every HTML sizing report: the resource utilization of the most loaded broker.
 
 use corelog_sizing::constraint::ConstraintReport;
 use corelog_sizing::demand::LostBroker;
@@ -14,7 +14,7 @@ use crate::output::page::bars::{Bar, Group, Scale, bars};
 use crate::output::page::series::{Known, Series};
 use crate::output::plural::counted;
 
-/// Nothing if no machine of a list can carry the load.
+/// Draws the utilization chart. Returns empty markup if no machine type in the `--machines` file can carry the load.
 pub fn chart(sizing: &Sizing) -> Markup {
     match (sizing, deciding_estimate(sizing)) {
         (_, Some(estimate)) => of_estimate(estimate),
@@ -33,7 +33,7 @@ pub fn deciding_estimate(sizing: &Sizing) -> Option<&Estimate> {
     }
 }
 
-/// The fullest first. The replication factor is a constraint, but nothing that a broker uses.
+/// The broker's resources, the most utilized first. The replication factor is left out: it constrains the broker count, but is not a resource.
 fn resources(estimate: &Estimate) -> Vec<&ConstraintReport> {
     let all = estimate.constraints.iter();
     let mut used: Vec<_> = all
@@ -50,7 +50,7 @@ fn brokers(estimate: &Estimate) -> String {
 fn of_estimate(estimate: &Estimate) -> Markup {
     let heals = estimate.answer.lost_broker == LostBroker::Heal;
     let group = |used: &ConstraintReport| {
-        // A failure that adds nothing to the loss of one broker gets no bar.
+        // Show a bar for another failure scenario only if its utilization is higher than with one broker lost.
         let if_worse = |share: Option<f64>| share.filter(|_| share > used.utilisation_one_lost);
         let shares = [
             (Known::Utilization, Some(used.utilisation)),
@@ -99,7 +99,7 @@ fn of_sides(sides: &Sides) -> Markup {
     figure("The fullest broker of each cluster", &groups, headroom)
 }
 
-/// The reference estimate knows one resource, and spreads its load evenly.
+/// Draws the chart for the reference estimate without measured inputs. It models only disk bandwidth, spread evenly over the brokers.
 fn of_assumptions(reference: &Walkthrough) -> Markup {
     let (part, load) = (&reference.text, walkthrough::demand(1));
     let stored = (load.ingest_bytes_per_s.value * load.replication_factor.value) as f64;

@@ -125,7 +125,7 @@ fn ingest(text: &str) -> Result<Ingest, String> {
 }
 
 impl DemandArgs {
-    /// Fills in what is assumed and refuses what contradicts itself. With `has_brokers`, the ingest may be left open.
+    /// Builds the load to size for: fills in defaults and rejects contradictory flags. With `has_brokers` (`--brokers`), `--ingest` is optional.
     pub fn demand(&self, has_brokers: bool, measured: &MeasuredLoad) -> Result<Demand, SizeError> {
         let message_size = self.message_size.map(|size| size.0);
         let message_bytes = chosen(message_size, &measured.message_bytes, MESSAGE_BYTES);

@@ -28,7 +28,7 @@ const LATENCIES_UNUSED: &str = "The load generator lagged in a run. That makes i
 const MACHINE_SHARED: &str =
     "The measured brokers shared one machine. A broker with a machine of its own may carry more.";
 
-/// Some costs depend on the requests and the compression of `demand`.
+/// Extracts the sizing inputs from `reports`. `demand` is needed because some costs depend on its request size and compression ratio.
 pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredError> {
     let mut measured = unit_costs(&reports.units, demand);
     if let Some(first) = reports.first_path() {
@@ -105,7 +105,7 @@ fn add_throughput(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand
     }));
 }
 
-/// Fills in the CPU costs that no report of unit costs has.
+/// Derives the CPU costs from run reports. Used when no `unit-costs` report supplies them.
 fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
     let rate = median(runs, "", 1e6, |run| {
         run.stored_at_ratio_mb_per_s(demand.compression_ratio.value)
@@ -121,7 +121,7 @@ fn add_run_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand:
     if measured.lead_ns_per_gb.is_some() {
         return;
     }
-    // The runs measured only the sum of several costs, which is divided in the ratio of the assumed ones.
+    // The runs measured only the brokers' total CPU cost. Split it into the separate costs in the proportions of their defaults.
     let what = format!("an assumed part of the brokers' whole CPU at {rate}");
     let part = |assumed_ns: u64| {
         median(runs, &what, 1e9, |run| {
@@ -216,7 +216,7 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured 
         send_ns_per_gb: replica_median("leader CPU per follower", 1e9, &|it| it.send_cpu_s_per_gb),
         follow_ns_per_gb: replica_median("follower CPU", 1e9, &|it| it.follow_cpu_s_per_gb),
         wire_bytes_per_mb: replica_median("network bytes per follower", 1e6, &|cost| {
-            // A follower receives at least the record batches.
+            // Clamp the ratio to at least 1: a follower cannot receive fewer bytes than the record batches have.
             (cost.wire_per_byte / cost.framed_per_byte).max(1.0) * demand.framing_factor.value
         }),
         lead_ns_per_gb: of_segment("bytes produced", produce, |of| of.cpu_s_per_gb),

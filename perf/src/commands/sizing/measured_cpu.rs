@@ -1,4 +1,4 @@
-//! What reports of runs tell about a broker's CPU: its quota, its use at saturation, and how that use falls with the load.
+//! Derives CPU inputs from run reports: a broker's cgroup quota, its CPU use at saturation, and how that use falls with the load.
 
 use std::path::PathBuf;
 
@@ -13,13 +13,13 @@ use super::reported::median;
 use super::run_report::RunReport;
 use crate::results::report::LimitKind;
 
-/// A smaller share of CPU for first touching memory needs no remark.
+/// The output gets a remark if the broker spent at least this share of its CPU time on pre-faulting memory after its start.
 const START_UP_SHARE_MIN: f64 = 0.05;
 
-/// A broker below this share of its CPU was limited by one thread, and a plan stays within the bytes that it stored.
+/// A CPU-limited broker that used less than this share of its cores was limited by one thread. The plan is then capped at its measured byte rate.
 const ALL_CPU_MIN: f64 = 0.85;
 
-/// `median` returns whole numbers.
+/// Fractions are scaled by this factor, because `median` returns whole numbers.
 const PRECISION: f64 = 1e9;
 
 const ONE_RATE: &str = "The reports have one rate, so the CPU use at a lower load is assumed. Measure it with a run such as --rate max,10%.";
@@ -29,7 +29,7 @@ pub fn add_quota(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     measured.cpu_quota_millicores = median(runs, what, 1e3, RunReport::quota_cores);
 }
 
-/// A run without replicas does not show what they cost.
+/// Estimates the replication costs from the produce and fetch costs, if they were not measured, as in a run with replication factor 1.
 pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     if measured.follow_ns_per_gb.is_some() {
         return;
@@ -45,7 +45,7 @@ pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunRepor
     measured.send_ns_per_gb = part(&measured.fetch_ns_per_gb, Batches::send_share);
 }
 
-/// What a broker has for the planned load, if the measured one used all its CPU.
+/// The CPU that a broker has for the planned load, in millicores. None unless the broker used nearly all its CPU in every run.
 fn saturated_millicores(runs: &[(PathBuf, RunReport)], demand: &Demand) -> Option<u64> {
     let is_limit = |run: &RunReport| {
         let limit = run.limit.as_ref();
@@ -64,7 +64,7 @@ fn saturated_millicores(runs: &[(PathBuf, RunReport)], demand: &Demand) -> Optio
     Some(millicores)
 }
 
-/// Only for costs that come from `runs`.
+/// Adds the CPU use at saturation and the curve of CPU use against load. Call it only if the CPU costs also come from `runs`.
 pub fn add_use(measured: &mut Measured, runs: &[(PathBuf, RunReport)], demand: &Demand) {
     measured.saturated_millicores = saturated_millicores(runs, demand);
     let start_up = runs.iter().filter_map(|(_, run)| run.start_up_share());

@@ -1,4 +1,4 @@
-//! What runs tell about their load. A plan from them is for the same kind of records, unless flags say otherwise.
+//! The message size, compression and write path of the measured runs. Sizing assumes the same for the planned load, unless flags override them.
 
 use corelog_sizing::demand::{Demand, WritePath};
 use corelog_sizing::measured::Measured;
@@ -10,10 +10,10 @@ use super::run_report::RunReport;
 
 pub struct MeasuredLoad {
     pub message_bytes: Option<Sourced<u64>>,
-    /// None without compression. The ratio includes the framing, whose factor is then 1.
+    /// None if the runs had no compression. The ratio already accounts for record framing, so `framing_factor` is then 1.
     pub compression_ratio: Option<Sourced<f64>>,
     pub framing_factor: Option<Sourced<f64>>,
-    /// None unless a config or transactions chose another path than the default.
+    /// How batches reached the disk. None unless a config or transactions made them bypass the default path, the ack buffer.
     pub write_path: Option<Sourced<WritePath>>,
 }
 
@@ -44,7 +44,7 @@ impl MeasuredLoad {
         }
     }
 
-    /// What to know if the plan or the runs have compression.
+    /// Returns a warning if the plan takes its compression ratio from a run, or if only one of the plan and the runs has compression.
     pub fn compression_warning(&self, demand: &Demand, measured: &Measured) -> Option<String> {
         let planned = &demand.compression_ratio;
         if matches!(planned.source, Source::Report(_)) {

@@ -1,4 +1,4 @@
-//! Chooses the measured write factor for a load. Without one, the model derives the factor from the write path.
+//! Chooses the measured write factor (bytes written to disk per payload byte) for a load. Without one, the model derives it from the write path.
 
 use corelog_sizing::demand::{Demand, WritePath};
 use corelog_sizing::measured::Measured;
@@ -13,10 +13,10 @@ use crate::commands::unit_costs::{DISK_WRITES_MESSAGE_BYTES, WriteFactor};
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
 
-/// Below this rate per broker, checkpoints and the kernel's write-back of the ack buffers are a large part of the writes.
+/// Runs below this rate per broker give no write factor: checkpoints and the kernel's write-back of the ack buffer files distort it.
 const STORED_MB_PER_S_MIN: f64 = 5.0;
 
-/// Each measured factor includes the framing of its own records, which is exchanged for that of `demand`.
+/// Sets the write factor from `reports`. A measured factor includes its own run's record framing, so it is rescaled to the framing of `demand`.
 pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &Demand) {
     let planned = demand.write_path.value;
     let of_runs = reports.runs.iter().map(|(_, run)| run.write_path());
@@ -72,7 +72,7 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
     measured.written_bytes_per_mb = of_table.or_else(|| match &demand.batch_bytes {
         Some(size) => of_run(what, &|run| run.write_factor(size.value)),
         None => of_cluster().or_else(|| match batch_bytes {
-            // Without an ack buffer, smaller requests than the run's may be written twice.
+            // Without an ack buffer, smaller requests than the run's may be written twice (journal and segment). `write_factor` rejects such a run.
             Some(size) if planned != WritePath::AckBuffer => {
                 of_run(what, &|run| run.write_factor(size))
             }
@@ -81,7 +81,7 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
     });
 }
 
-/// From the tables of `unit-costs` reports.
+/// Looks up the write factor for `batch_bytes` in the tables of the `unit-costs` reports, and returns the median.
 fn of_table(
     measured: &mut Measured,
     reports: &Reported,

@@ -54,12 +54,12 @@ use crate::input::text_file;
 use crate::output::columns::Columns;
 
 impl Sizing {
-    /// The count, the deciding resource and the warnings, in at most 15 lines.
+    /// The summary: the broker count, the limiting resource and the warnings, in at most 15 lines.
     pub fn short_text(&self, columns: Columns) -> String {
         Summary::of(self).text(columns)
     }
 
-    /// Of the reference estimate: the broker counts and the first warning, one on each line.
+    /// The broker counts and the first warning of the reference estimate (`size --reference`), one per line. None for any other result.
     pub fn reference_lines(&self) -> Option<String> {
         match self {
             Self::Walkthrough(walkthrough) => summary::reference_lines(walkthrough),
@@ -169,7 +169,7 @@ fn for_each_side(
     }
 }
 
-/// The load, and what the reports have measured for it.
+/// Returns the load to size for, and the inputs that the reports measured for that load.
 fn inputs(arguments: &SizeArgs, reports: &Reported) -> Result<(Demand, Measured), SizeError> {
     let load = MeasuredLoad::of(reports);
     let mut demand = arguments
@@ -186,7 +186,7 @@ fn inputs(arguments: &SizeArgs, reports: &Reported) -> Result<(Demand, Measured)
     Ok((demand, measured))
 }
 
-/// Sizes the load of `arguments` for one machine. `reports` supply what `machine` leaves open.
+/// Sizes the load of `arguments` for one machine type. `reports` supply the values that `machine` does not set.
 fn estimate(
     arguments: &SizeArgs,
     machine: &BrokerArgs,
@@ -194,7 +194,7 @@ fn estimate(
 ) -> Result<Estimate, SizeError> {
     let (demand, mut measured) = inputs(arguments, reports)?;
     check_replication_factor(&demand, machine.brokers)?;
-    // The disks of a listed machine are of an unknown kind, so the measured rates are not multiplied for them.
+    // Scale the measured disk rates to the number of disks, but not with --machines: those machines' disks may be of another kind.
     if let Some(disks) = machine.disks().filter(|_| arguments.machines.is_none()) {
         measured.scale_to_disks(disks);
     }
@@ -231,7 +231,7 @@ fn reference(
     let tiering = tiering.expect("the local retention has a default");
     let flags = SizeArgs::of_reference();
     let (demand, measured) = inputs(&flags, reports)?;
-    // What the reports do not tell of the machine is assumed, as it is in the reference estimate itself.
+    // Hardware values that the reports lack take their defaults, as in the reference estimate without reports.
     let with_reports = reports.first_path().map(|_| {
         let broker = flags.broker.capacity(&measured, &demand);
         (

@@ -1,4 +1,4 @@
-//! What `size` answers.
+//! The result types of `corelog-perf size`.
 
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::machines::Ranking;
@@ -14,7 +14,7 @@ pub enum Sizing {
     Machines(Box<Ranking>),
 }
 
-/// The same question, answered for each side of a `versus` report.
+/// One sizing result for each cluster (side) of a `versus` report, all for the same load.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sides {
     pub schema: &'static str,

@@ -27,7 +27,7 @@ use crate::output::plural::counted;
 /// The number of constraints that the chart shows in addition to the recommended count. It picks those that need the most brokers.
 const CONSTRAINT_CURVES: usize = 4;
 
-/// A cloud's price list has hundreds of machines.
+/// The cost chart shows at most this many machine types, because a cloud's price list has hundreds.
 const COST_BARS_MAX: usize = 10;
 
 pub fn of(sizing: &Sizing) -> String {
@@ -60,7 +60,7 @@ fn body(sizing: &Sizing) -> Markup {
         },
     };
     let details = html! { ul { @for detail in &summary.details { li { (detail) } } } };
-    // Where the headline lacks the counts or the remedies, the details complete the answer.
+    // Put the details above the chart if the headline alone lacks the broker counts, or the advice for a load that cannot be sized.
     let details_first = match sizing {
         Sizing::Estimate(estimate) => estimate.answer.problem.is_some(),
         Sizing::Sides(_) | Sizing::Walkthrough(_) => true,
@@ -76,7 +76,7 @@ fn body(sizing: &Sizing) -> Markup {
     }
 }
 
-/// The summary of several sides names only their case, so the page adds their counts.
+/// The page's headline. For a `versus` report, the text summary's headline names only the case, so this adds each cluster's broker count.
 fn headline(sizing: &Sizing, of_summary: &str) -> String {
     let Sizing::Sides(sides) = sizing else {
         return of_summary.to_owned();
@@ -269,7 +269,7 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     curves
 }
 
-/// A resource has one colour, whatever its rank. The most common ones get the most distant hues.
+/// The chart series for a resource. Its colour is the same in every chart, and the resources that limit most often get the most distinct hues.
 fn series_of(resource: Resource) -> Series {
     const BY_HUE: [Resource; 11] = [
         Resource::DiskBandwidth,

@@ -445,7 +445,7 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     write_remarks(out, &estimate.remarks)
 }
 
-/// Of the fullest broker: with all brokers up, with one lost, with a rack lost, and after the repair of a lost broker.
+/// Formats one resource's utilization on the most loaded broker: with all brokers up, one broker lost, a rack lost, and after self-healing.
 pub fn utilisations(constraint: &ConstraintReport) -> [String; 4] {
     [
         Some(constraint.utilisation),

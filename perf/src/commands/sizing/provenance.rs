@@ -12,7 +12,7 @@ const CORELOG_CONFIG: &str = "admin.listener";
 
 #[derive(Deserialize)]
 pub struct Provenance {
-    /// Of `corelog-perf`.
+    /// The machine that ran `corelog-perf`, which need not be the broker's.
     machine: Machine,
     broker: Option<Broker>,
 }
@@ -31,7 +31,7 @@ struct Broker {
     security_protocol: Option<String>,
     /// Absent in older reports.
     is_remote: Option<bool>,
-    /// As the brokers' admin endpoints describe them.
+    /// The brokers' machines, as their admin endpoints describe them.
     #[serde(default)]
     machines: Vec<Machine>,
     process: Option<Process>,
@@ -89,7 +89,7 @@ impl Provenance {
         Some(number("log.ack.buffer.bytes")? * number("shard.count")?)
     }
 
-    /// The path of batches that need no sync. None unless the report has the configs of a Corelog broker.
+    /// How the broker wrote batches that need no sync: through the ack buffer or the journal. None unless the report has a Corelog broker's configs.
     pub fn write_path(&self) -> Option<WritePath> {
         self.broker
             .as_ref()?

@@ -15,7 +15,7 @@ pub fn heading(ranking: &Ranking) -> String {
     }
 }
 
-/// What follows the summary.
+/// Renders the ranking of machine types, which is printed after the summary.
 pub fn text(ranking: &Ranking, columns: Columns) -> String {
     let mut parts = Vec::new();
     if !ranking.ranked.is_empty() {

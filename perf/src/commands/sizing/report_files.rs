@@ -12,7 +12,7 @@ use crate::results::report::{Schema, StoredReport};
 pub enum Found {
     /// Reports that describe one kind of broker.
     One(Reported),
-    /// One case of a `versus` report.
+    /// One case (workload) of a `versus` report, with separate reports for each compared cluster.
     Sides {
         case: String,
         other_cases: Vec<String>,
@@ -20,7 +20,7 @@ pub enum Found {
     },
 }
 
-/// `case` selects a case of a report that has several.
+/// Reads the reports at `paths`. `case` selects a case (workload) of a report that has several.
 pub fn find(paths: &[PathBuf], case: Option<&str>) -> Result<Found, MeasuredError> {
     let (mut reports, mut warnings) = (Vec::new(), Vec::new());
     let mut has_cases = false;
@@ -104,7 +104,8 @@ fn read(contender: &Contender, from: &Path) -> Result<Vec<StoredReport>, Measure
     Ok(reports)
 }
 
-/// The unit costs, and the first run at full load if it measured the same kind of broker. The topics' runs have no CPU of the brokers.
+/// Picks the usable parts of a `reproduce` report: its unit costs, and its first full-load run that measured the same kind of broker.
+/// The per-topic runs are not used, because they do not measure the brokers' CPU.
 fn of_reproduce(
     opened: &Collection,
     from: &Path,
@@ -112,7 +113,7 @@ fn of_reproduce(
 ) -> Result<Vec<StoredReport>, MeasuredError> {
     let mut reports = Vec::new();
     if let Ok(costs) = opened.case(Some(UNIT_COSTS_CASE)) {
-        // `reproduce` itself predicts with costs whose check has failed, and says so.
+        // Use the costs even if they failed their validation, but warn, as `reproduce` itself does.
         let costs = collection::read(&costs.contenders[0].reports[0])?;
         if let Some(reason) = costs.at("/reason").as_str() {
             warnings.push(format!("The unit costs failed their check: {reason}."));

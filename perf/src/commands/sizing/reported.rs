@@ -9,7 +9,7 @@ use super::run_report::RunReport;
 use super::unit_cost_report::UnitCostReport;
 use crate::results::report::{Schema, StoredReport};
 
-/// Fields that must match in all reports of one kind. Otherwise the reports measured different things.
+/// JSON fields that must match in all run reports, and in all unit-cost reports. Otherwise the reports measured different things.
 const SAME_IN_ALL: [&str; 10] = [
     "/provenance/machine/cpu_model",
     "/provenance/machine/cores",
@@ -38,12 +38,12 @@ pub struct Reported {
     pub units: Vec<(PathBuf, UnitCostReport)>,
     /// Whether the load generator lagged in a run.
     pub has_lagged: bool,
-    /// About the choice of the reports.
+    /// Warnings about which reports were used or skipped.
     pub warnings: Vec<String>,
 }
 
 impl Reported {
-    /// None without reports.
+    /// The path of the first report, preferring run reports. None if there are no reports.
     pub fn first_path(&self) -> Option<&PathBuf> {
         let of_runs = self.runs.iter().map(|(path, _)| path);
         of_runs
@@ -67,7 +67,7 @@ impl Reported {
             compare(first, report, &SAME_IN_ALL)?;
         }
         if let (Some(run), Some(units)) = (first_run, first_units) {
-            // A broker that was measured through its metrics page has no executable, as in the unit costs of `reproduce`.
+            // Compare the executable only if both reports have it. It is null for a broker measured through its metrics endpoint, as by `reproduce`.
             let is_known = |pointer: &&str| {
                 *pointer != SAME_IN_ALL[3]
                     || [run, units]

@@ -15,17 +15,17 @@ use super::provenance::Provenance;
 use crate::kafka::compression::Compression;
 use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
-/// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
+/// Corelog writes a partition's batches from the journal (its write-ahead log) to the segment file once this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
 
-/// The thread of a Corelog broker that makes new memory resident. It works only while the cache grows.
+/// The Corelog broker thread that pre-faults new memory. It works only while the cache grows after a start.
 const START_UP_THREAD: &str = "page-toucher";
 
 /// A journal write is padded to this size.
 const PAGE_BYTES: f64 = 4096.0;
 
-/// Reads have a limit of their own if the writes kept this share of the disk's write rate beside reads of at least
-/// `READ_SHARE_MIN` of it. One limit for both would not allow the sum.
+/// Disk reads count as having a separate bandwidth limit if writes kept this share of the disk's write rate while reads ran at
+/// `READ_SHARE_MIN` of that rate or more. The sum exceeds 100 %, which a shared limit would not allow.
 const WRITE_SHARE_MIN: f64 = 0.9;
 const READ_SHARE_MIN: f64 = 0.25;
 
@@ -37,7 +37,7 @@ pub struct RunReport {
     baseline_before: Option<Baseline>,
     baseline_after: Option<Baseline>,
     baseline_write: Option<Write>,
-    /// What limited the highest rate. None if the run has no step.
+    /// The bottleneck at the run's highest rate. None if the run has no load step.
     #[serde(skip)]
     pub limit: Option<Limit>,
     steps: Vec<Step>,
@@ -52,7 +52,7 @@ struct Workload {
     durability: Option<Durability>,
     topics: Option<u32>,
     partitions_per_topic: Option<u32>,
-    /// None without keys.
+    /// The number of distinct record keys. None if the records have no keys.
     key_count: Option<u64>,
     #[serde(default)]
     producer_config: BTreeMap<String, String>,
@@ -84,13 +84,13 @@ struct MeasuredDisk {
 #[derive(Deserialize)]
 struct Write {
     mb_per_s: f64,
-    /// Only if several disks were written at once.
+    /// The result of each disk. Empty unless the baseline wrote to several disks at once.
     #[serde(default)]
     disks: Vec<Write>,
 }
 
 impl Write {
-    /// The disks of a broker get equal loads, so the slowest one counts.
+    /// The write rate per disk. A broker loads its disks equally, so with several disks this is the rate of the slowest.
     fn disk_mb_per_s(&self) -> f64 {
         let rates = self.disks.iter().map(|disk| disk.mb_per_s);
         rates.reduce(f64::min).unwrap_or(self.mb_per_s)
@@ -100,17 +100,17 @@ impl Write {
 #[derive(Deserialize)]
 struct Step {
     acked_mb_per_s: f64,
-    /// After compression.
+    /// The rate of Produce request bytes, after compression.
     wire_mb_per_s: Option<f64>,
     sent_mb_per_s: Option<f64>,
     produce_requests_per_s: Option<f64>,
     seconds: Option<f64>,
     consumed_mb_per_s: f64,
-    /// Replays, backlogs and transactions add to the broker's CPU time, and their share cannot be separated.
+    /// These three fields reveal replays, backlogs and transactions. Those add to the broker's CPU time, and their share cannot be separated.
     replay_mb_per_s: Option<f64>,
     backlog: Option<IgnoredAny>,
     transactions: Option<IgnoredAny>,
-    /// Summed over all replicas, including journal writes.
+    /// Bytes written to disk per payload byte, summed over all replicas, including journal writes.
     write_amplification: Option<f64>,
     cpu: Cpu,
 }
@@ -150,7 +150,7 @@ struct Thread {
 }
 
 impl Cpu {
-    /// The share of the brokers' CPU time that a broker with a full cache would not spend.
+    /// The share of the brokers' CPU time that went to `START_UP_THREAD`. A broker whose cache is already full would not spend it.
     fn start_up_share(&self) -> f64 {
         let with_threads = |broker: &&Process| !broker.threads.is_empty();
         let brokers = || self.brokers.iter().filter(with_threads);
@@ -192,7 +192,7 @@ impl RunReport {
             .map_or(brokers, |count| brokers.min(count * replicas))
     }
 
-    /// Of the average broker. Steps with a replay or a backlog are left out.
+    /// The throughput and the average broker's CPU utilization in each load step. Steps with a replay or a backlog are left out.
     pub fn cpu_samples(&self) -> Vec<CpuSample> {
         let sample = |step: &Step| {
             Some(CpuSample {
@@ -208,8 +208,8 @@ impl RunReport {
         Some(self.quota_cores().map_or(cores, |quota| quota.min(cores)))
     }
 
-    /// The cores that the average broker had for its load at the highest rate. The start-up thread runs only on idle cores, but it takes
-    /// from a quota what the load would otherwise get.
+    /// The cores that the average broker had for its load at the highest rate. Under a cgroup quota, the time of `START_UP_THREAD` is added
+    /// back: that thread runs only on idle cores, but it uses up quota that the load would otherwise get.
     pub fn busy_cores(&self) -> Option<f64> {
         let step = self.busiest_step()?;
         let of_quota = self
@@ -218,12 +218,13 @@ impl RunReport {
         Some(self.cores_in(step)? / (1.0 - of_quota))
     }
 
-    /// At the highest rate.
+    /// The share of the brokers' CPU time that `START_UP_THREAD` used in the step with the highest rate.
     pub fn start_up_share(&self) -> Option<f64> {
         Some(self.busiest_step()?.cpu.start_up_share())
     }
 
-    /// At the highest rate. A request with keys has a batch for each partition of its broker. None if the report has no size of either.
+    /// The size and compression of the record batches at the highest rate. None if the report has neither a request size nor `batch.size`.
+    /// With keyed records, a request is assumed to hold one batch for each partition on its broker.
     pub fn batches(&self) -> Option<Batches> {
         let config = &self.workload.producer_config;
         let size_max = config.get("batch.size").and_then(|size| size.parse().ok());
@@ -249,7 +250,7 @@ impl RunReport {
         })
     }
 
-    /// What a partition gathered in the ack buffer before each write, at the highest rate.
+    /// The bytes that a partition accumulated in the ack buffer before each disk write, at the highest rate.
     pub fn gathered_bytes(&self) -> Option<f64> {
         let replicas = (self.partitions()? * self.workload.replication_factor) as f64;
         let replicas = replicas / self.used_brokers() as f64;
@@ -260,7 +261,7 @@ impl RunReport {
         ))
     }
 
-    /// Of the broker with the fewest. None unless each broker has several.
+    /// The number of disks of the broker that has the fewest. None unless each broker has several.
     pub fn disk_count(&self) -> Option<usize> {
         let brokers = self.busiest_step()?.cpu.brokers.iter();
         let counts = brokers.map(|broker| broker.volumes.len());
@@ -283,13 +284,13 @@ impl RunReport {
         quotas.reduce(f64::min)
     }
 
-    /// The same for the run's uncompressed rate, had its records compressed by `ratio`.
+    /// Like `stored_mb_per_s`, but as if the run's records had compressed by `ratio` at the same uncompressed rate.
     pub fn stored_at_ratio_mb_per_s(&self, ratio: f64) -> Option<f64> {
         Some(self.stored_mb_per_s()? / self.compressed_share() / ratio)
     }
 
-    /// What a saturated broker can store of records that compress by `ratio`. A disk limits the stored bytes, and the leader's CPU
-    /// the uncompressed bytes.
+    /// The MB/s that a saturated broker can store if records compress by `ratio`. A CPU limit applies to uncompressed bytes, so it is rescaled
+    /// by `ratio`. A disk limit applies to stored bytes, so it is not.
     pub fn limit_mb_per_s(&self, ratio: f64) -> Option<f64> {
         let reached = self.reached_mb_per_s()?;
         match self.limit.as_ref()?.kind {
@@ -298,13 +299,14 @@ impl RunReport {
         }
     }
 
-    /// What one broker stored if it was saturated.
+    /// The MB/s that one broker stored. None unless the run saturated the broker.
     fn reached_mb_per_s(&self) -> Option<f64> {
         self.stored_mb_per_s()
             .filter(|_| self.limit.as_ref().is_some_and(Limit::saturates_broker))
     }
 
-    /// The write rate of a broker's disks: their baseline, or what the broker wrote if that is more. Without a baseline, only a saturated broker tells it.
+    /// The write rate of a broker's disks: their baseline (measured without a broker), or the rate that the broker wrote if that is higher.
+    /// Without a baseline, the rate is known only if the run saturated the broker.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
         let assumed = || self.framing_factor().unwrap_or(1.0) * PADDING_FACTOR;
         let factor = self.written_per_byte().unwrap_or_else(assumed);
@@ -315,19 +317,19 @@ impl RunReport {
         }
     }
 
-    /// What one broker delivered from its disk to replay consumers while it wrote at the disk's full rate. None if the run does not
-    /// show that reads have a limit of their own.
+    /// The MB/s that one broker read from disk for replay consumers while it wrote at the disk's full rate. None if the run does not
+    /// show that reads have a separate bandwidth limit.
     pub fn disk_read_mb_per_s(&self) -> Option<f64> {
         let (step, disk) = (self.busiest_step()?, self.disk_mb_per_s()?);
         let written = self.stored_mb_per_s()? * self.written_per_byte()?;
         let from_disk = step.cpu.broker.as_ref()?.disk_read_bytes? / 1e6 / step.seconds?;
-        // Read-ahead that no consumer receives must not count, nor what the cache served.
+        // Take the lower of the disk's read rate and the consumers' rate, to count neither unused read-ahead nor cache hits.
         let read = from_disk.min(step.replay_mb_per_s?) / self.provenance.broker_count() as f64;
         (written >= WRITE_SHARE_MIN * disk && read >= READ_SHARE_MIN * disk).then_some(read)
     }
 
-    /// One disk's sustained write rate, or in a report without one its best burst; the mean of before and after. None without
-    /// O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
+    /// One disk's write rate without a broker, averaged over the baselines before and after the load: the sustained rate, or else the best burst.
+    /// None without O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
     fn baseline_mb_per_s(&self) -> Option<f64> {
         if self.provenance.is_remote() {
             return None;
@@ -363,9 +365,10 @@ impl RunReport {
         Some(per_replica / self.compressed_share()).filter(|factor| *factor >= 1.0)
     }
 
-    /// The same for batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would then be too low.
+    /// Like `written_per_byte`, for a plan with batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would
+    /// then be too low.
     ///
-    /// Without an ack buffer, a run counts journal writes but not the write-back after its end, so the most that can be pending is added.
+    /// Without an ack buffer, a run misses the segment writes that happen after its end, so an upper bound for those pending bytes is added.
     pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {
         let config = &self.workload.producer_config;
         let run_batch_bytes: u64 = config.get("batch.size")?.parse().ok()?;
@@ -383,7 +386,7 @@ impl RunReport {
         Some((written + pending).min(most).max(written))
     }
 
-    /// No byte is written more than twice. Each request may also pad a journal page on every shard.
+    /// An upper bound for `written_per_byte`: each byte is written twice (journal and segment), and each request pads a journal page on every shard.
     fn written_per_byte_max(&self) -> Option<f64> {
         let step = self.busiest_step()?;
         let with_framing = step.wire_mb_per_s? / step.sent_mb_per_s?;
@@ -408,7 +411,7 @@ impl RunReport {
         Some(whole - readers * self.fetch_s_per_gb()? * self.compressed_share())
     }
 
-    /// The brokers' whole CPU cost, divided by what the assumed costs predict for this run.
+    /// The brokers' measured CPU cost, divided by the cost that the default unit costs predict for this run.
     pub fn cost_scale(&self) -> Option<f64> {
         let (whole, readers) = self.whole_cost()?;
         let (write, send) = (LEAD_NS_PER_GB as f64 / 1e9, FETCH_NS_PER_GB as f64 / 1e9);
@@ -421,24 +424,24 @@ impl RunReport {
         self.workload.message_size
     }
 
-    /// Payload per byte of the requests. None without compression.
+    /// Uncompressed payload bytes per byte of the Produce requests. None without compression.
     pub fn compression_ratio(&self) -> Option<f64> {
         self.is_compressed().then(|| 1.0 / self.compressed_share())
     }
 
-    /// Bytes of the requests per payload byte. With compression, the ratio includes them.
+    /// Produce request bytes per payload byte. With compression this is 1, because `compression_ratio` already accounts for the framing.
     pub fn framing_factor(&self) -> Option<f64> {
         let step = self.busiest_step()?;
         let factor = step.wire_mb_per_s? / step.sent_mb_per_s? / self.compressed_share();
         factor.is_normal().then_some(factor)
     }
 
-    /// None unless the report has the configs of a Corelog broker.
+    /// How the run's batches reached the disk. None unless the report has the configs of a Corelog broker.
     pub fn write_path(&self) -> Option<WritePath> {
         self.chosen_write_path().or(self.provenance.write_path())
     }
 
-    /// The path that the run's configs or transactions chose instead of the ack buffer.
+    /// The write path that the run's configs or transactions forced instead of the default ack buffer, if any.
     pub fn chosen_write_path(&self) -> Option<WritePath> {
         self.provenance.write_path()?;
         let durability = self.workload.durability.as_ref();
@@ -454,8 +457,8 @@ impl RunReport {
         self.workload.replication_factor > 1
     }
 
-    /// The CPU-s per uncompressed GB of all brokers at the highest rate, and how often each byte was consumed.
-    /// None if a replay or a backlog had a part in it.
+    /// The CPU-s per uncompressed GB of all brokers at the highest rate, and how many times each byte was consumed.
+    /// None if that step also had a replay or a backlog, whose CPU time cannot be separated.
     fn whole_cost(&self) -> Option<(f64, f64)> {
         let step = self.busiest_step()?;
         if step.replay_mb_per_s.is_some() || step.backlog.is_some() {

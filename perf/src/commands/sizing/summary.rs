@@ -1,4 +1,4 @@
-//! The short answer that comes before the derivation, in the text and on the page.
+//! The summary of a sizing result. It comes before the detailed calculation, in both the text and the HTML report.
 
 use corelog_sizing::capacity::{Capacity, Carried};
 use corelog_sizing::demand::LostBroker;
@@ -15,7 +15,7 @@ use super::ranking_text::{heading, money};
 use crate::output::columns::Columns;
 use crate::output::plural::counted;
 
-/// Warnings that would exceed this are only counted. The derivation ends with all of them.
+/// The summary's maximum length. Warnings that do not fit are only counted, and the detailed calculation lists them all at its end.
 const LINES_MAX: usize = 15;
 
 pub struct Summary {
@@ -171,7 +171,8 @@ impl Summary {
     }
 }
 
-/// For a screen that has other results too. The derivation has all warnings. None without measured inputs.
+/// A compact summary of the reference estimate, to print among other results: two broker counts and only the first warning.
+/// None without measured inputs.
 pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
     let part = walkthrough.measured.as_ref()?;
     let estimate = part.estimate.as_ref()?;
@@ -215,7 +216,7 @@ fn headline(estimate: &Estimate) -> String {
     }
 }
 
-/// One side's deciding resource, beside its headline.
+/// Describes what limits one cluster of a `versus` report, for the line with that cluster's headline.
 fn deciding(estimate: &Estimate) -> String {
     match &estimate.capacity {
         Some(capacity) => format!("Saturation: {}.", ingest(&capacity.at_full)),
@@ -349,7 +350,7 @@ fn reserve(estimate: &Estimate) -> String {
     )
 }
 
-/// None for brokers with one disk.
+/// Describes the effect of losing one disk. None for brokers with a single disk.
 fn lost_disk(estimate: &Estimate) -> Option<String> {
     let disks = estimate.disks.as_ref()?;
     let replicas = counted(count(disks.replicas_max), "replica");
@@ -368,7 +369,7 @@ fn lost_disk(estimate: &Estimate) -> Option<String> {
     ))
 }
 
-/// None if a lost broker leaves no replica.
+/// Describes whether the plan waits for a lost broker's replacement or self-heals. None if a lost broker leaves no replica to recover from.
 fn lost_broker(estimate: &Estimate) -> Option<String> {
     let answer = &estimate.answer;
     let waits = "Lost broker: the plan waits for a replacement";

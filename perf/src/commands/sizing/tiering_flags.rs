@@ -47,7 +47,7 @@ fn price(text: &str) -> Result<f64, String> {
 }
 
 impl TieringArgs {
-    /// `None` if neither the flag nor `default_s` gives a local retention.
+    /// Builds the tiered storage settings. `None` if neither `--local-retention` nor `default_s` gives a local retention.
     pub fn tiering(
         &self,
         demand: &Demand,

@@ -52,7 +52,7 @@ pub struct Segment {
     pub request_cpu_s: f64,
 }
 
-/// Returns the segment for this request size, or the nearest segment if the size is out of range.
+/// Returns the `Segment` (a range of request sizes with its costs) for this request size, or the nearest one if the size is out of range.
 pub fn segment_of(segments: &[Segment], request_bytes: u64) -> Option<&Segment> {
     let within = segments
         .iter()
@@ -78,7 +78,7 @@ impl UnitCostReport {
         ReplicaCost::at(&self.replication.as_ref()?.costs, request_bytes)
     }
 
-    /// The rate at which the costs were measured: all but a few runs have it.
+    /// The produce rate at which the costs were measured. This is the median over the runs, nearly all of which use the same rate.
     pub fn mb_per_s(&self) -> Option<f64> {
         let mut rates: Vec<f64> = self
             .measurements
@@ -98,7 +98,7 @@ impl UnitCostReport {
         self.cold().map(|read| read.broker_cpu_s_per_gb)
     }
 
-    /// The bytes read from disk per byte of the cold read.
+    /// The bytes that the broker read from disk per byte that it sent, in the cold-read benchmark.
     pub fn disk_share(&self) -> Option<f64> {
         self.cold().map(|read| read.from_disk)
     }
@@ -107,7 +107,7 @@ impl UnitCostReport {
         self.reads.iter().find(|read| read.what == "start")
     }
 
-    /// The memory of a partition in use.
+    /// The memory per partition: the larger of the measurements before and after its first write.
     pub fn partition_memory_bytes(&self) -> f64 {
         let memory = &self.partitions;
         memory.written_memory_bytes.max(memory.idle_memory_bytes) as f64

@@ -22,8 +22,8 @@ impl Load {
     }
 }
 
-/// The cost per GB and per request, for request sizes from `request_bytes_min` up to the previous segment. Requests get cheaper as their
-/// rate rises, so a single linear fit does not hold for all sizes.
+/// One piece of a piecewise linear cost model: the cost per GB and per request, for request sizes from `request_bytes_min` up to the next
+/// larger piece. Requests get cheaper as their rate rises, so a single linear fit does not hold for all sizes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Segment {
     pub request_bytes_min: u64,
@@ -43,7 +43,7 @@ pub struct Costs {
     pub fetch: Vec<Segment>,
 }
 
-/// Returns the segment for this request size, or the nearest segment if the size is out of range.
+/// Returns the `Segment` (a range of request sizes with its costs) for this request size, or the nearest one if the size is out of range.
 fn segment_of(segments: &[Segment], bytes_per_request: f64) -> Segment {
     let within = segments
         .iter()
@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_load_costs_what_its_units_add_up_to() {
-        // 0.01 + 0.01 + 0.2 + 0.1 + 0.1, and each request is read twice: 0.1.
+        // Cores: 0.01 idle, 0.01 partitions, 0.2 bytes produced, 0.1 Produce requests, 0.1 bytes read, and 0.1 for reading each request twice.
         assert!((costs().cores(&LOAD) - 0.52).abs() < 1e-12);
     }
 

@@ -1,10 +1,10 @@
-//! Measures the write factor for several batch sizes.
+//! Measures the write factor (bytes written to disk per payload byte) for several batch sizes.
 //!
-//! Small batches reach their segments after their acks: within `flush.ms` from an ack buffer, and much later from the journal. The disk
-//! writes during a short run miss those bytes. Each run therefore ends with a flush: every partition gets a batch that is large enough to
-//! bypass the journal. A segment is written in order, so all earlier batches are written when that batch is: before its ack or, with an
-//! ack buffer, within `flush.ms`. The flush's payload is subtracted. Its framing and padding are not, which makes the factor slightly too
-//! high.
+//! Small batches reach their segment files only after they are acknowledged: within `flush.ms` from the ack buffer (a mapped file), and much
+//! later from the journal (the shard's write-ahead log). A short run would miss those writes. Each run therefore ends with a "flush": it
+//! produces to every partition a batch that is large enough to bypass the journal. A segment is written in order, so all earlier batches are
+//! written when that batch is: before its ack or, with an ack buffer, within `flush.ms`. The flush's payload is subtracted from the written
+//! bytes. Its framing and padding are not, which makes the factor slightly too high.
 
 use std::time::Duration;
 
@@ -21,16 +21,16 @@ use crate::results::report::Report;
 
 const BATCH_BYTES: [u64; 6] = [1_024, 4_096, 16_384, 32_768, 131_072, 1_000_000];
 
-/// With few partitions, each gathers more bytes for a write, which would make the factor too low for a larger topic.
+/// The runs use at least this many partitions. With fewer, each disk write is larger, so the factor would be too low for a larger topic.
 const PARTITIONS_MIN: u32 = 100;
 
 const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;
-/// Fits the default `message.max.bytes`, and exceeds the 512 KiB at which a partition is written back in any case.
+/// Fits the default `message.max.bytes`, and exceeds the 512 KiB at which a broker always writes a partition's pending batches to its segment.
 const FLUSH_BATCH_BYTES_MAX: u64 = 1_000_000;
 const FLUSH_DURATION_MIN: Duration = Duration::from_millis(200);
-/// The default `flush.ms`.
+/// How long to wait for the broker to write its ack buffers to disk: the default `flush.ms`.
 const ACK_BUFFER_WAIT: Duration = Duration::from_secs(1);
-/// A flush can miss a partition whose leader is slower than the others.
+/// A flush is repeated up to this many times, because it can miss a partition whose leader is slower than the others.
 const FLUSH_ATTEMPTS_MAX: usize = 5;
 
 pub struct DiskWrites<'a> {
@@ -40,11 +40,11 @@ pub struct DiskWrites<'a> {
     pub rate_bytes_per_s: u64,
 }
 
-/// The table from small batches to large ones, or the reason why the report has none.
+/// The write factors from small batches to large ones, or the reason why they could not be measured.
 pub type WriteFactors = Result<Vec<WriteFactor>, String>;
 
 impl DiskWrites<'_> {
-    /// The table and its runs.
+    /// Measures the write factors on a temporary topic. Also returns the measurement of each run.
     pub fn measure(&self) -> Result<(WriteFactors, Vec<Measurement>), UnitCostsError> {
         let name = format!("corelog-perf-writes-{:08x}", rand::random::<u32>());
         let cluster = Cluster::connect(&self.flags.bootstrap)?;
@@ -80,7 +80,7 @@ impl DiskWrites<'_> {
             }
             Ok::<_, UnitCostsError>(flush_bytes)
         };
-        // The first write to a partition creates its files, which is not part of the factor.
+        // Write to every partition before measuring. The first write creates a partition's files, which must not count in the write factor.
         write_all()?;
         let (mut table, mut measurements) = (Vec::new(), Vec::new());
         for batch_bytes in BATCH_BYTES {
@@ -109,7 +109,7 @@ impl DiskWrites<'_> {
         Ok((table, measurements))
     }
 
-    /// One batch for each partition, and one more because the last batch of a run may not be full.
+    /// The parameters of a flush run: one large batch for each partition, and one more because the last batch of a run may not be full.
     fn flush_shape(&self, topic: &str, batch_bytes: u64) -> Shape {
         let bytes = (u64::from(self.partitions() + 1) * batch_bytes) as f64;
         let duration =
@@ -128,7 +128,7 @@ impl DiskWrites<'_> {
         }
     }
 
-    /// Returns the payload bytes that the flush produced.
+    /// Repeats the flush run until every partition has received a large batch. Returns the payload bytes that this produced.
     fn flush(
         &self,
         cluster: &Cluster,
@@ -158,7 +158,7 @@ fn acked_bytes(report: &Report) -> u64 {
     report.audit.records_acked * report.workload.message_size as u64
 }
 
-/// 0 if the broker does not report the config.
+/// The value of the broker's numeric config `name`, or 0 if the broker does not report it.
 fn number(broker: &Settings, name: &str) -> u64 {
     let value = broker
         .get(name)
@@ -179,7 +179,7 @@ fn factor(written_bytes: u64, flush_bytes: u64, payload_bytes: u64) -> f64 {
     }
 }
 
-/// A failed flush spoils only the write factors, so the costs that were measured before it are still reported.
+/// Turns an incomplete flush into missing write factors instead of an error, so that the other measured costs are still reported.
 fn outcome(
     measured: Result<(Vec<WriteFactor>, Vec<Measurement>), UnitCostsError>,
 ) -> Result<(WriteFactors, Vec<Measurement>), UnitCostsError> {
@@ -192,7 +192,7 @@ fn outcome(
     }
 }
 
-/// A broker writes each byte at least once. A factor below 1 means that writes were missed, and then no row can be trusted.
+/// Rejects the whole table if any factor is below 1. A broker writes each byte at least once, so some disk writes were not counted.
 fn if_complete(table: Vec<WriteFactor>) -> WriteFactors {
     if table.iter().any(|row| row.written_per_byte < 1.0) {
         return Err("fewer disk writes were visible than bytes produced; needs read access to /proc/PID/io of all brokers, \

@@ -67,7 +67,7 @@ pub enum UnitCostsError {
 }
 
 impl UnitCostsError {
-    /// Whether the arguments are at fault.
+    /// Whether this is a usage error, caused by the command-line arguments.
     pub fn is_usage(&self) -> bool {
         match self {
             Self::Zero { .. }

@@ -31,23 +31,23 @@ const CHECK_BATCH_BYTES: u64 = 65_536;
 /// The default rate in bytes per second, if the broker is fast enough.
 const RATE_DEFAULT: u64 = 50_000_000;
 
-/// The highest accepted `--rate`, as a fraction of the broker's maximum. A broker cannot sustain more reliably.
+/// The highest accepted `--rate`, as a fraction of the broker's maximum. A broker cannot reliably sustain a higher rate.
 const ASKED_SHARE_MAX: f64 = 0.9;
 const DEFAULT_SHARE_MAX: f64 = 0.5;
 
-/// A broker whose maximum is lower is starved of resources, so a measurement would be meaningless.
+/// The lowest acceptable maximum produce rate. A slower broker is starved of resources, so a measurement would be meaningless.
 const TAKES_MB_PER_S_MIN: f64 = 2.0;
 
 /// The duration of the run that finds the broker's maximum rate.
 const PROBE_DURATION: Duration = Duration::from_secs(2);
 
-/// The default fill time, as a multiple of `--duration`. In our runs, this made the log larger than the broker's cache.
+/// The default `--fill-duration`, as a multiple of `--duration`. In our runs, this made the log larger than the broker's cache.
 const FILL_DURATIONS: u32 = 2;
 
 /// A read counts as cold only if at least this fraction of its bytes came from disk.
 const COLD_FROM: f64 = 0.9;
 
-/// The resolution of the kernel's CPU times. A cost that is lost in the noise counts as one such step, and the validation run checks this.
+/// The resolution of the kernel's CPU times. A cost too small to measure is rounded up to this, and the validation run checks the result.
 const CPU_SEEN_S_MIN: f64 = 0.01;
 /// The report warns if other programs used more than this fraction of the machine, because that may change the costs.
 const OTHERS_NOTED: f64 = 0.1;
@@ -176,7 +176,7 @@ pub fn measure(
     ))
 }
 
-/// A sum that lacks a broker, or counts one twice, would give wrong costs.
+/// Checks that `--broker-metrics` has one distinct URL per broker. A CPU total that lacks a broker, or counts one twice, would give wrong costs.
 fn check_pages(flags: &UnitCostsArgs) -> Result<(), UnitCostsError> {
     let pages = &flags.broker_metrics;
     if pages.is_empty() {
@@ -215,7 +215,8 @@ fn probe(flags: &UnitCostsArgs) -> Shape {
     }
 }
 
-/// The rate of all paced runs, and the maximum. Known before anything is measured, and with it that the broker's CPU can be seen at all.
+/// Finds the broker's maximum rate in a short probe run. Returns the rate for all fixed-rate runs, and that maximum, in bytes per second.
+/// The probe also fails early if the broker's CPU time cannot be read.
 fn paced_rate(
     flags: &UnitCostsArgs,
     shape: &Shape,
@@ -232,7 +233,7 @@ fn paced_rate(
     Ok((rate, probe.produced_mb_per_s * 1e6))
 }
 
-/// Returns the requested rate, or an error if it is too close to the broker's maximum. Without a request, it picks a safe rate.
+/// Returns the `--rate` value `asked`, or an error if it is too close to the broker's maximum. Without `--rate`, it picks a safe rate.
 fn rate_of(asked: Option<u64>, preferred: u64, takes_mb_per_s: f64) -> Result<u64, UnitCostsError> {
     if takes_mb_per_s < TAKES_MB_PER_S_MIN {
         return Err(UnitCostsError::TakesTooLittle { takes_mb_per_s });
@@ -286,7 +287,7 @@ fn fitted(
     Ok((costs, Fits { produce, fetch }))
 }
 
-/// Fits one segment between each run and the run with the next smaller batches.
+/// Fits one `Segment` of the piecewise linear cost model between each run and the run with the next smaller batches.
 fn segments(
     known: &Costs,
     what: &str,
@@ -348,13 +349,13 @@ fn read_cost(read: &ReadReport) -> Option<ReadCost> {
     if read.failure.is_some() {
         return None;
     }
-    // If the disk reads are unknown, `whole` adds a remark that the source of the bytes is unknown.
+    // Treat unknown disk reads as 0. The function `whole` then adds a remark that the source of the bytes is unknown.
     let disk_read_bytes = read.cpu.broker.as_ref()?.disk_read_bytes.unwrap_or(0);
     Some(ReadCost {
         what: match read.kind {
             ReadKind::Recent => ReadFrom::Memory,
             ReadKind::Backlog => ReadFrom::Start,
-            // Only runs on an existing topic have a replay.
+            // A replay occurs only in runs on an existing topic, so it gives no unit cost.
             ReadKind::Replay => return None,
         },
         mb_per_s: read.mb_per_s,
@@ -568,7 +569,7 @@ mod tests {
             &measurement(1_000_000, false),
             &measurement(1_000_000, true),
         );
-        // 1.0 and 0.5 at 1,000 requests per GB. Both costs also include the 16 partitions.
+        // Produce costs 1.0 and fetch 0.5 CPU-s/GB, plus 0.4 and 0.1 for 1,000 requests per GB. The produce cost also includes the 16 partitions.
         assert!(
             (large.lead_cpu_s_per_gb - 1.4 - 16e-5 / 0.05).abs() < 1e-9,
             "{large:?}"

@@ -12,7 +12,7 @@ use crate::input::interrupt::Interrupt;
 use crate::results::report::{AuditOutcome, Report};
 use crate::setup::run_flags::RunArgs;
 
-/// Long enough that every batch fills, so that requests have the intended size.
+/// The producers' `linger.ms`: long enough that every batch fills, so that requests have the intended size.
 const LINGER_MS: u64 = 10_000;
 
 /// A fixed-rate run that reaches less than this fraction of its rate has overloaded the broker.
@@ -21,7 +21,7 @@ const RATE_MET: f64 = 0.97;
 /// One stall of the disk can make a short run miss its rate. After this many misses the command fails with `RateMissed`.
 const RATE_ATTEMPTS_MAX: usize = 5;
 
-/// One such record with its framing fits a batch of 1 KiB.
+/// The record size of the write-factor runs. One such record with its framing fits a batch of 1 KiB.
 pub const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
 /// The purpose of a run.
@@ -37,13 +37,13 @@ pub enum Measures {
 #[derive(Clone, Debug)]
 pub struct Shape {
     pub name: String,
-    /// None means the maximum rate.
+    /// The produce rate. None means as fast as possible.
     pub rate_bytes_per_s: Option<u64>,
     pub duration: Duration,
     pub batch_bytes: u64,
     pub has_consumer: bool,
     pub partitions: u32,
-    /// None creates a temporary topic.
+    /// An existing topic to use. If None, the run creates a temporary topic.
     pub topic: Option<String>,
     pub reads_back: bool,
     pub replication_factor: u16,
@@ -97,7 +97,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     for url in &flags.broker_metrics {
         flag("broker-metrics", url.to_string());
     }
-    // The flush after a run for disk writes relies on one producer that visits every partition.
+    // Write-factor runs use one producer, because their final flush (see `disk_writes`) relies on it writing to every partition in turn.
     let client_count = match shape.measures {
         Measures::Cpu => flags.workers.len().clamp(1, shape.partitions as usize),
         Measures::DiskWrites => 1,
@@ -145,7 +145,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
         reason,
     };
     let mut run = RunArgs::from_argv(argv).map_err(|error| refused(error.to_string()))?;
-    // Parsing applies $CORELOG_COMMAND_CONFIG, which is not meant for the plaintext runs beside --tls-bootstrap.
+    // Overwrite the parsed security flags: parsing applies $CORELOG_COMMAND_CONFIG, which with --tls-bootstrap must not affect the plaintext runs.
     run.security.clone_from(&flags.security);
     run.embedding.is_quiet = flags.is_quiet;
     run.embedding.ignores_processes = !flags.broker_metrics.is_empty();
@@ -204,7 +204,7 @@ fn measurement(shape: &Shape, report: &Report) -> Result<Measurement, UnitCostsE
         .steps
         .first()
         .ok_or_else(|| not_valid("no load was measured".to_owned()))?;
-    // A window holds whole batches, so it may miss one of each producer.
+    // Tolerance for the rate check: only whole batches are counted, so the measured window may miss one batch per producer.
     let batch_mb = shape.batch_bytes as f64 / 1e6;
     let unseen_mb_per_s = f64::from(report.workload.producers_per_topic) * batch_mb / step.seconds;
     if let Some(offered) = step.offered_mb_per_s

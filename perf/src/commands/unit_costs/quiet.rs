@@ -12,9 +12,9 @@ use crate::setup::run_flags::RunArgs;
 const LOOK: Duration = Duration::from_millis(400);
 /// After this many checks, the next run starts even if the brokers are still busy.
 const LOOKS_MAX: usize = 50;
-/// The allowed rise in wake-ups over the idle level. Wake-ups reveal activity faster than CPU time, which advances in steps of 10 ms.
+/// The allowed rise in thread wake-ups over the idle level. Wake-ups reveal activity faster than CPU time, which advances in steps of 10 ms.
 const MORE_WAKE_UPS_PER_S: f64 = 100.0;
-/// Metrics pages have no wake-ups. There each broker may use one step of CPU time more.
+/// The resolution of CPU time. Metrics endpoints report no wake-ups, so CPU time is compared instead, with a tolerance of one step per broker.
 const CPU_STEP_S: f64 = 0.01;
 const MORE_SHARE: f64 = 0.3;
 
@@ -25,7 +25,7 @@ pub struct Quiet<'a> {
     activity_max: f64,
 }
 
-/// Wake-ups per second, or cores where those are not known.
+/// How busy the brokers are, in thread wake-ups per second, or in cores if the wake-ups are unknown.
 struct Activity {
     level: f64,
     noise: f64,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// All values are relative to the payload and include the per-request costs.
+/// The cost of replication at one batch size. All values are per byte or GB of payload, and include the per-request costs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaCost {
     pub batch_bytes: u64,
@@ -12,7 +12,7 @@ pub struct ReplicaCost {
     pub follow_cpu_s_per_gb: f64,
     /// The bytes that each replica writes, including record framing, indexes, and blocks that are written twice.
     pub written_per_byte: f64,
-    /// Between the leader and each follower, both ways. Includes TCP's headers, unless it comes from metrics pages.
+    /// The network bytes between the leader and each follower, both ways. Includes TCP headers, unless it was read from the brokers' metrics.
     pub wire_per_byte: f64,
     /// The bytes of the producer's batches, including record framing. The log stores them unchanged.
     pub framed_per_byte: f64,

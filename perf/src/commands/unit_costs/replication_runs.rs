@@ -1,6 +1,6 @@
-//! Measures the cost of replication. The extra cost of replication factor 3 over 1, with normal placement, gives the sum of c_send and
-//! c_follow. To split that sum, one broker leads all partitions, first alone and then with two followers. Those brokers are busier than
-//! usual at that rate and so pay less per byte, which is why only the proportion is used.
+//! Measures the CPU cost of replication: c_send (the leader's cost per follower) and c_follow (each follower's cost). The extra cost of
+//! replication factor 3 over 1, with normal placement, gives their sum. To split that sum, one broker leads all partitions, first alone and
+//! then with two followers. Those brokers are busier than usual and so spend less CPU per byte, which is why only the proportion is used.
 
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
@@ -19,13 +19,13 @@ const REPLICATION_FACTOR: u16 = 3;
 const FOLLOWERS: f64 = REPLICATION_FACTOR as f64 - 1.0;
 
 pub struct ReplicationRuns<'a> {
-    /// With the leader as the bootstrap and the first metrics page, which makes it the first broker of each report.
+    /// The flags, changed so that the broker that will lead all partitions is the bootstrap server and comes first in each report.
     flags: UnitCostsArgs,
     interrupt: &'a Interrupt,
     quiet: &'a Quiet<'a>,
     cluster: Cluster,
     brokers: Vec<i32>,
-    /// Of the runs in which one broker leads all partitions.
+    /// The highest produce rate for the runs in which one broker leads all partitions.
     led_bytes_per_s_max: u64,
     measurements: Vec<Measurement>,
 }
@@ -40,8 +40,8 @@ struct Used {
 }
 
 impl<'a> ReplicationRuns<'a> {
-    /// None: there are too few brokers, only one is watched, or their metrics pages do not name their nodes. `cluster_bytes_per_s`: a rate that the
-    /// cluster takes with ease.
+    /// Prepares the runs. Returns None if there are too few brokers, if `--broker-pid` measures only one, or if no metrics endpoint identifies
+    /// the leading broker's node. `cluster_bytes_per_s` is a produce rate that the cluster sustains easily.
     pub fn of(
         flags: &UnitCostsArgs,
         interrupt: &'a Interrupt,
@@ -61,7 +61,7 @@ impl<'a> ReplicationRuns<'a> {
                 return Ok(None);
             };
             broker_metrics.swap(0, leader);
-            // On a machine of its own, a broker takes only its share of the cluster's rate.
+            // Brokers on separate machines: a single leader can sustain only its share of the cluster's rate.
             led_bytes_per_s_max = cluster_bytes_per_s as u64 / brokers.len() as u64;
         }
         Ok(Some(Self {
@@ -191,7 +191,7 @@ impl<'a> ReplicationRuns<'a> {
 }
 
 impl Used {
-    /// None unless all brokers were measured.
+    /// Extracts the resource use from a run's report. None unless all brokers were measured.
     fn of(report: &Report, broker_count: usize) -> Option<Self> {
         let step = report
             .steps
@@ -202,7 +202,7 @@ impl Used {
         let of_clients = network.client_sent_bytes + network.client_received_bytes;
         let between_bytes = match cpu.broker.as_ref()?.replication_sent_bytes {
             Some(bytes) => bytes,
-            // The brokers share this machine's loopback interface with the client.
+            // No replication metric, so the brokers are local. Take the loopback interface's traffic minus the client's.
             None => network
                 .interface
                 .as_ref()?

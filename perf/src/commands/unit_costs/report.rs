@@ -34,7 +34,7 @@ pub struct UnitCostsReport {
     pub replication: Option<ReplicationCosts>,
     /// Measured only with `--tls-bootstrap`.
     pub tls: Option<TlsCost>,
-    /// From small batches to large ones. Empty if the brokers' disk writes were not visible.
+    /// The disk bytes per payload byte, from small batches to large ones. Empty if the brokers' disk writes could not be measured.
     pub write_factors: Vec<WriteFactor>,
     pub absent: Vec<Absent>,
     pub fits: Fits,
@@ -94,7 +94,7 @@ pub struct PartitionCosts {
     pub before: IdleWindow,
     /// Measured after the partitions were created, before any write.
     pub idle: IdleWindow,
-    /// After every partition was written to.
+    /// The broker's resident memory after every partition was written to.
     pub written_rss_bytes: u64,
     /// The memory per partition before and after its first write.
     pub idle_memory_bytes: u64,
@@ -105,7 +105,7 @@ pub struct PartitionCosts {
 pub struct ReplicationCosts {
     /// The number of brokers whose CPU time is summed in all runs of the report.
     pub brokers: usize,
-    /// From large batches to small ones.
+    /// The replication costs for each batch size, from large batches to small ones.
     pub costs: Vec<ReplicaCost>,
     pub check: Check,
     pub byte_checks: [ByteCheck; 2],

@@ -11,18 +11,18 @@ use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
 
-/// Runs on each listener.
+/// The number of runs on each listener.
 const RUN_COUNT: usize = 2;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct TlsCost {
-    /// The mean of decrypting a produced GB and encrypting a fetched one.
+    /// The CPU time that TLS adds: the mean of decrypting a produced GB and encrypting a fetched GB.
     pub cpu_s_per_gb: f64,
     pub plaintext_cores: f64,
     pub tls_cores: f64,
 }
 
-/// The flags for `--bootstrap`, and those for `--tls-bootstrap`. Checks that the latter accepts connections.
+/// Splits `flags` into those for the plaintext `--bootstrap` and those for `--tls-bootstrap`. Checks that the TLS listener accepts connections.
 pub fn split(
     flags: &UnitCostsArgs,
 ) -> Result<(UnitCostsArgs, Option<UnitCostsArgs>), UnitCostsError> {

@@ -5,7 +5,7 @@ use super::message::ToolVersion;
 use super::wire::WireError;
 use crate::load::ledger_part::DamagedLedger;
 
-/// A worker's failure, as the coordinator sees it.
+/// A worker's failure, as the coordinator (the `corelog-perf run` process) sees it.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
     #[error("cannot connect to a worker at {address}: {source}")]

@@ -1,4 +1,4 @@
-//! A coordinator's connection to one worker.
+//! The connection from the coordinator (the `corelog-perf run` process) to one load-generating worker.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -21,7 +21,7 @@ use crate::probe::clock::Clock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The number of exchanges per clock measurement. The fastest exchange is used.
+/// How many times the worker is asked for its time in one clock measurement. The fastest round trip is used.
 const CLOCK_EXCHANGES: usize = 20;
 
 /// How long a worker may take to connect its producers.
@@ -68,7 +68,7 @@ impl Link {
         Self::open_in_group(address, clock, None)
     }
 
-    /// Shares the worker with the other runs of `group`.
+    /// Like `open`, but other runs with the same `group` id may use the worker at the same time.
     pub fn open_in_group(
         address: &str,
         clock: Clock,

@@ -1,4 +1,4 @@
-//! The messages between a coordinator and a worker.
+//! The messages between the coordinator (the `corelog-perf run` process) and a load-generating worker.
 //!
 //! The coordinator sends a greeting and the worker answers. Each load step then has `Clock` exchanges, `Prepare` and `Ready`, `Begin`, and
 //! `News` until `Ended`. Any change to a message must raise [`PROTOCOL_VERSION`].
@@ -46,11 +46,11 @@ impl fmt::Display for ToolVersion {
     }
 }
 
-/// The first frame, from the coordinator. Every version can read it and the answer.
+/// The first frame, from the coordinator. Every protocol version can parse this frame and `GreetingAnswer`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Greeting {
     pub coordinator: ToolVersion,
-    /// Runs of the same group may use the worker at the same time.
+    /// An id shared by runs that may use the worker at the same time. It is not a consumer group.
     pub group: Option<u64>,
 }
 
@@ -81,7 +81,7 @@ pub enum ToWorker {
     Prepare {
         order: Box<LoadOrder>,
         origin_unix_ns: i64,
-        /// The worker must connect in the same way, with its own credentials.
+        /// The coordinator's `security.protocol`. The worker must connect to the brokers with the same protocol, using its own credentials.
         security_protocol: String,
     },
     /// The load starts at this instant of the worker's clock.
@@ -104,20 +104,20 @@ pub enum FromWorker {
         at_ns: u64,
     },
     Ready,
-    /// The order cannot be carried out.
+    /// The worker cannot set up the load that `Prepare` asked for.
     CannotPrepare {
         reason: String,
     },
     News(LoadEvent),
     Ledger(LedgerPart),
     Scan(Box<Scan>),
-    /// All threads have ended, and all ledgers and scans were sent.
+    /// All load threads have exited, and all `Ledger` and `Scan` messages were sent.
     Ended(Box<Ended>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ended {
-    /// Without its ledgers and scans.
+    /// The load's results without the audit data (ledgers and scans), which is sent in separate messages.
     pub load: LoadResult,
     /// None if the worker could not read its own process statistics.
     pub cpu: Option<CpuUse>,

@@ -1,4 +1,4 @@
-//! A worker serves one run at a time, or the runs of one group.
+//! Reserves a worker for one run at a time, or for several runs that share a group id.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long one run waits for the end of another.
+/// How long a new run waits for the previous run to release the worker.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Tracks which run has reserved the worker.

@@ -92,7 +92,7 @@ fn worker() -> String {
     worker.address().to_string()
 }
 
-/// Starts a null broker, which accepts connections until it is dropped.
+/// Starts a null broker (a stub that acknowledges records), which accepts connections until it is dropped.
 fn null_broker() -> (NullBroker, String) {
     let any_port = "127.0.0.1:0".parse().expect("an address");
     let broker = NullBroker::start(any_port, 2).expect("it listens");
@@ -163,7 +163,7 @@ fn rates_of_two_workers_add_up_and_the_merged_histogram_holds_every_record() {
     assert!(acked > 0 && acked <= records, "{acked}");
 }
 
-/// Audits each topic's log with the ledgers from the workers.
+/// Checks each topic's log against the workers' ledgers, which list the records that were acknowledged.
 fn audit(load: &LoadResult, logs: &[Vec<Appended>]) -> AuditFindings {
     let mut findings = AuditFindings::default();
     for (topic, log) in logs.iter().enumerate() {

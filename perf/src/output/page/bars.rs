@@ -9,14 +9,14 @@ const LABEL_HEIGHT_PX: usize = 22;
 const BAR_HEIGHT_PX: usize = 17;
 const GAP_PX: usize = 6;
 
-/// The rest of the width is for the value after the longest bar.
+/// The width of the longest bar. The rest of the chart's width is for the value that is printed after the bar.
 const BAR_WIDTH_PERCENT_MAX: f64 = 66.0;
 
-/// A resource at three times its capacity is no more informative than one at twice. The value after the bar is the true one.
+/// Utilization bars are clipped at 200 %, because a longer bar would add no information. The value printed after the bar is not clipped.
 const UTILIZATION_SHOWN_MAX: f64 = 2.0;
 
 pub struct Bar {
-    /// Drawn end to end.
+    /// The sections of a stacked bar, drawn end to end.
     parts: Vec<(Series, f64)>,
     /// The value with its unit.
     shown: String,
@@ -32,7 +32,7 @@ impl Bar {
         Self { parts, shown }
     }
 
-    /// `share` 1 is 100 %.
+    /// A bar that is labelled with a percentage. A `share` of 1 is 100 %.
     pub fn share(series: impl Into<Series>, share: f64) -> Self {
         let shown = format!("{:.0} %", share * 100.0);
         Self::new(series, share.min(UTILIZATION_SHOWN_MAX), shown)
@@ -66,7 +66,7 @@ pub struct Prediction {
     pub measured: f64,
 }
 
-/// `show` formats a value with its unit.
+/// Draws a predicted and a measured bar for each quantity. `show` formats a value with its unit.
 pub fn predicted_against_measured(
     caption: &str,
     predictions: &[Prediction],
@@ -83,7 +83,7 @@ pub fn predicted_against_measured(
     bars(caption, &groups, Scale::Shared)
 }
 
-/// Every bar starts at zero. Nothing where there are no bars.
+/// Draws a bar chart in which every bar starts at zero. Returns empty markup if there are no bars.
 pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Markup {
     let groups: Vec<&Group> = groups
         .iter()
@@ -123,7 +123,7 @@ pub fn bars(caption: &str, groups: &[Group], scale: Scale) -> Markup {
     let svg = html! {
         svg class="bars" width="100%" height=(top_px) role="img" aria-label=(caption) { @for row in rows { (row) } }
     };
-    // The caption names a single series.
+    // A chart with a single series needs no legend, because the caption names the series.
     if key.len() == 1 {
         key.clear();
     }

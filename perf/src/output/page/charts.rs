@@ -8,7 +8,7 @@ use plotters::prelude::*;
 
 use super::series::Series;
 
-/// Narrow enough that its text can still be read on a phone.
+/// The chart's width and height: narrow enough that its text can still be read on a phone.
 const SIZE: (u32, u32) = (480, 300);
 const FONT: (&str, u32) = ("sans-serif", 16);
 pub const GRID: RGBColor = RGBColor(128, 128, 128);
@@ -63,7 +63,7 @@ pub fn lines(caption: &str, axes: Axes<'_>, lines: &[Line]) -> Markup {
     drawn(caption, lines, svg)
 }
 
-/// Points are (MB/s, ms), and `x` says which rate that is. The latency axis is logarithmic, because latency grows a hundredfold near saturation.
+/// Draws points of (MB/s, ms). `x` labels the throughput axis. The latency axis is logarithmic, because latency grows a hundredfold near saturation.
 pub fn latency_against_throughput(caption: &str, x: &str, lines: &[Line]) -> Markup {
     let axes = Axes {
         x,
@@ -124,7 +124,7 @@ fn by_decades(lines: &[Line]) -> Range<f64> {
     let (_, y_max) = maxima(lines);
     let points = lines.iter().flat_map(|line| &line.points);
     let y_min = points.map(|(_, y)| *y).fold(y_max, f64::min).max(0.001);
-    // Whole decades, because a shorter range can lie between two labels.
+    // Round the range out to powers of ten, because a shorter range could contain no axis label.
     let decade = |exponent: f64| 10f64.powf(exponent);
     decade(y_min.log10().floor())..decade(y_max.log10().floor() + 1.0)
 }
@@ -148,7 +148,7 @@ fn drawn(caption: &str, lines: &[Line], draw: impl Fn(&mut String)) -> Markup {
     keyed_figure(caption, &svg, drawn.map(|line| &line.series))
 }
 
-/// A chart with its caption and its key.
+/// Wraps a chart with its caption and its legend, `key`.
 pub fn keyed_figure<'a>(
     caption: &str,
     svg: &str,

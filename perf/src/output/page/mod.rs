@@ -33,12 +33,12 @@ pub fn page(heading: &str, body: &Markup) -> String {
     page.into_string()
 }
 
-/// What a page opens with. One chart follows it.
+/// Renders the one-sentence result at the top of a page. Exactly one chart follows it.
 pub fn answer(sentence: &str) -> Markup {
     html! { p class="answer" { (sentence) } }
 }
 
-/// What a page ends with.
+/// Renders the last section of a page: the command lines that produced it.
 pub fn command_lines(lines: impl IntoIterator<Item = String>) -> Markup {
     html! {
         h2 { "Command lines" }
@@ -62,7 +62,7 @@ pub fn remarks(remarks: &[String]) -> Markup {
     html! { @for remark in remarks { p class="remark" { (remark) } } }
 }
 
-/// Checks the rules that all reports follow. `caption` starts that of the opening chart.
+/// Checks the layout rules that all HTML reports follow. The first chart's caption must start with `caption`.
 #[cfg(test)]
 #[track_caller]
 pub fn assert_layout(page: &str, caption: &str) {

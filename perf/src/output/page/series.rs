@@ -1,8 +1,8 @@
-//! The series that charts show. A series brings its colour, so it has the same one in every chart of every page.
+//! The data series that charts show. Each series has a fixed colour, which is the same in every chart of every page.
 
 use plotters::style::{Color, HSLColor, RGBColor};
 
-// All are readable on light and on dark paper.
+// All colours are readable on light and on dark backgrounds.
 const BLUE: RGBColor = RGBColor(31, 119, 214);
 const ORANGE: RGBColor = RGBColor(230, 120, 20);
 const GREEN: RGBColor = RGBColor(40, 160, 80);
@@ -27,7 +27,7 @@ pub struct Series {
     pub colour: RGBColor,
 }
 
-/// The series that several charts or pages have.
+/// The data series that appear in several charts or pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Known {
     Offered,
@@ -84,12 +84,12 @@ impl From<Known> for Series {
 }
 
 impl Series {
-    /// One series for each name. The first Corelog is blue and the first Kafka grey, as in the README's chart.
+    /// Returns one series for each cluster name. The first Corelog cluster is blue and the first Kafka cluster grey, as in the README's chart.
     pub fn clusters<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
         let mut products = vec![("corelog", BLUE), ("kafka", GREY)];
         let mut others = 0;
         let series = |name: &str| {
-            // A name can be a path, such as `versus-kafka/corelog-1`: the product that it names last counts.
+            // A name can be a path with both product names, such as `versus-kafka/corelog-1`. The last one decides the colour.
             let lowercase = name.to_lowercase();
             let named = ["corelog", "kafka"].into_iter();
             let named = named.filter_map(|product| Some((lowercase.rfind(product)?, product)));
@@ -119,7 +119,7 @@ impl Series {
         Self { name, colour }
     }
 
-    /// The same series with a name that says more.
+    /// Returns `series` with the same colour but a more specific name.
     pub fn named(series: impl Into<Self>, name: String) -> Self {
         Self {
             name,

@@ -9,7 +9,7 @@ use crate::input::text_file;
 
 const ARCHIVE: &str = "runs.tar.xz";
 
-/// Reads the file, or if it is missing, the member of that name in the archive of a directory above it.
+/// Reads the file at `path`. If it is missing, reads it from the tar archive in one of its parent directories.
 pub fn read(path: &Path) -> io::Result<String> {
     let archive_of =
         |directory: &Path| Some((archive(directory)?, path.strip_prefix(directory).ok()?));

@@ -18,7 +18,7 @@ const fn first_version(name: &'static str) -> Schema {
 
 pub const UNIT_COSTS: Schema = first_version("corelog-perf-unit-costs");
 pub const COMMITS: Schema = first_version("corelog-perf-commits");
-/// Of `versus` and of `run --runs`.
+/// The schema of the reports of `versus` and of `run --runs`.
 pub const SERIES: Schema = first_version("corelog-perf-series");
 pub const REPRODUCE: Schema = first_version("corelog-perf-reproduce");
 const SCHEMAS: [Schema; 5] = [Schema::RUN, UNIT_COSTS, COMMITS, SERIES, REPRODUCE];
@@ -27,7 +27,7 @@ const REPORT: &str = "report.json";
 
 /// The case of a `reproduce` report that has its unit costs.
 pub const UNIT_COSTS_CASE: &str = "unit-costs";
-/// The start of the names of its cases at the full load of a broker.
+/// The name prefix of the cases in a `reproduce` report that run a broker at full load.
 pub const FULL_LOAD_CASES: &str = "full-load";
 
 #[derive(Debug, thiserror::Error)]
@@ -52,16 +52,16 @@ pub enum CollectionError {
 pub struct Collection {
     /// The report at the path. None for a directory without a `report.json` of a known schema.
     pub top: Option<StoredReport>,
-    /// At least one. A report without cases has one without a name.
+    /// The workloads in the report; never empty. A report that is not divided into cases gets a single case with an empty name.
     pub cases: Vec<Case>,
     path: PathBuf,
 }
 
-/// One load.
+/// One workload, with the reports of each cluster that ran it.
 #[derive(Deserialize)]
 pub struct Case {
     pub name: String,
-    /// Two in a `versus` report, and otherwise one.
+    /// The clusters that ran the case: two in a `versus` report, and otherwise one.
     pub contenders: Vec<Contender>,
 }
 
@@ -84,7 +84,7 @@ impl Case {
         }
     }
 
-    /// Named after its file or directory.
+    /// A case that consists of one report and is named after that report's file or directory.
     fn of_one(report: PathBuf) -> Self {
         let name = report
             .file_stem()
@@ -99,7 +99,7 @@ impl Collection {
     pub fn open(path: &Path) -> Result<Self, CollectionError> {
         let top = match read(path) {
             Ok(top) => Some(top),
-            // A script's directory has a summary of its own beside the reports.
+            // Not an error: a benchmark script's directory has a `report.json` in its own format beside the run reports.
             Err(StoredError::Schema { .. }) if path.is_dir() => None,
             Err(StoredError::Io { .. }) if path.is_dir() && !path.join(REPORT).exists() => None,
             Err(error) => return Err(error.into()),
@@ -114,7 +114,7 @@ impl Collection {
         match (cases.is_empty(), &top) {
             (false, _) => Ok(Self { top, cases, path }),
             (true, Some(_)) => Err(CollectionError::NoRuns { path }),
-            // The error of its summary says more, if it has one.
+            // The directory has an unusable `report.json`. Return that file's error, which says more than `NoReport`.
             (true, None) if path.join(REPORT).is_file() => {
                 Err(read(&path).expect_err("it has no report").into())
             }
@@ -170,7 +170,7 @@ fn file_of(path: &Path) -> PathBuf {
     if path.is_dir() || !path.exists() && path.extension().is_none_or(|suffix| suffix != "json") {
         return path.join(REPORT);
     }
-    // The page and the text of a report stand for its JSON.
+    // A path to a report's HTML or text file means the JSON file beside it.
     let json = path.with_extension("json");
     let is_for_readers = path
         .extension()
@@ -196,7 +196,7 @@ pub fn read(path: &Path) -> Result<StoredReport, StoredError> {
     StoredReport::parse(file, &text, &SCHEMAS)
 }
 
-/// The command line in a report of any schema, also in that of a script.
+/// The command line that is stored in a report of any schema, including a benchmark script's own format.
 pub fn command_line(path: &Path) -> Option<Vec<String>> {
     let text = files::read(&file_of(path)).ok()?;
     let report = corelog_base::checked_json::value(text.as_bytes()).ok()?;
@@ -236,7 +236,7 @@ fn series_cases(series: &StoredReport) -> Result<Vec<Case>, StoredError> {
     Ok(cases)
 }
 
-/// The runs at full load, the topics' runs, and then the unit costs.
+/// The cases of a `reproduce` report, in order: the runs at full load, the per-topic runs, and then the unit costs.
 fn reproduce_cases(reproduce: &StoredReport) -> Result<Vec<Case>, StoredError> {
     let files = loose_reports(directory_of(reproduce))?;
     let parts = files.into_iter().filter(|(_, schema)| *schema != REPRODUCE);
@@ -251,7 +251,7 @@ fn reproduce_cases(reproduce: &StoredReport) -> Result<Vec<Case>, StoredError> {
     Ok(cases)
 }
 
-/// The loose reports are of one load. Without any, each report in the archive is a case.
+/// The cases of a plain directory. All unarchived reports together form one case. If there are none, each report in the archive is a case.
 fn directory_cases(directory: &Path) -> Result<Vec<Case>, StoredError> {
     let loose = loose_reports(directory)?;
     if !loose.is_empty() {

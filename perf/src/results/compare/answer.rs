@@ -1,4 +1,4 @@
-//! The answer of a comparison in a sentence, and the chart that shows it.
+//! The one-sentence conclusion of a comparison, and the chart that shows it.
 
 use maud::Markup;
 
@@ -10,7 +10,7 @@ use crate::output::page::charts::{Line, latency_against_throughput};
 use crate::output::page::series::Series;
 use crate::results::report::number;
 
-/// A longer name is a list of paths, which a sentence calls by its letter.
+/// If a side's name is longer than this, as a list of paths is, all sides are called by their letters (A, B) instead.
 const NAME_CHARS_MAX: usize = 24;
 
 impl Comparison {
@@ -36,7 +36,7 @@ impl Comparison {
         Some(row.cells[side].as_ref()?.median)
     }
 
-    /// Of the step with the highest throughput, among those that the most sides measured.
+    /// The row to headline for `metric`: among the load steps that the most sides measured, the one with the highest throughput.
     pub fn main_row(&self, metric: Metric) -> Option<&Row> {
         let measured = |row: &Row| row.cells.iter().flatten().count();
         let highest = |row: &Row| {
@@ -51,7 +51,7 @@ impl Comparison {
         })
     }
 
-    /// Throughput, latency and CPU, each with its name in a sentence.
+    /// The headline rows for throughput, latency and CPU, each with the name that the conclusion sentence uses for it.
     fn main_rows(&self) -> Vec<(String, &Row)> {
         let rate = self
             .main_row(Metric::Throughput)
@@ -103,7 +103,7 @@ impl Comparison {
         sentences.join(" ")
     }
 
-    /// Latency against throughput where a side has two fixed rates, or else the medians of the answer as bars.
+    /// Draws the main chart: latency against throughput if a side measured two or more fixed rates, or else the headline medians as bars.
     pub fn chart(&self) -> Markup {
         self.latency_chart(Metric::P99).unwrap_or_else(|| {
             let rows = self.main_rows().into_iter();
@@ -129,7 +129,7 @@ impl Comparison {
         }
     }
 
-    /// One line of medians for each side. None unless a side has two points.
+    /// Draws the latency `metric` against throughput, with one line of medians per side. None unless a side has at least two points.
     pub fn latency_chart(&self, metric: Metric) -> Option<Markup> {
         let line = |(side, series): (usize, Series)| {
             let rows = self.rows.iter().filter(|row| row.metric == metric);

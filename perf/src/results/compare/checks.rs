@@ -1,6 +1,6 @@
-//! Whether a step measured a broker as it runs for hours: with consumers that keep up, a cache that evicts and segments that roll.
+//! Checks whether a load step measured a broker in steady state: with consumers that keep up, a cache that evicts and segments that roll.
 //!
-//! The last two checks follow from the acknowledged bytes and the broker's configs. They assume that the run began with an empty
+//! The last two checks are inferred from the acknowledged bytes and the broker's configs. They assume that the run began with an empty
 //! cache and empty partitions, as a run on a temporary topic does.
 
 use std::collections::BTreeMap;
@@ -11,14 +11,14 @@ use serde_json::Value;
 use crate::output::plural::counted;
 use crate::results::report::LimitKind;
 
-/// Consumers keep up if they read this share of what is acknowledged in the window. The rest allows for the window's edges.
+/// Consumers keep up if they read this share of the bytes acknowledged in the measured window. The margin covers records in flight at its ends.
 const CONSUMED_SHARE_MIN: f64 = 0.95;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
     ConsumersKeptUp,
-    /// The average broker had received more than its cache holds when the window opened.
+    /// The cache was already evicting: before the measured window began, the average broker had received more than its cache holds.
     CacheReused,
     /// The busiest partition passed a multiple of `segment.bytes` within the window.
     SegmentsRolled,
@@ -30,14 +30,14 @@ pub struct Tally {
     pub runs: usize,
 }
 
-/// The checks of one step over the runs of one side.
+/// The check results of one load step, over all runs of one side of the comparison.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepChecks {
     #[serde(rename = "stretch")]
     pub phase: String,
     #[serde(flatten)]
     pub tallies: BTreeMap<Check, Tally>,
-    /// How many runs had each limit, other than the offered rate.
+    /// How many runs were limited by each kind of bottleneck. Runs that simply reached the offered rate are not counted.
     pub limits: BTreeMap<LimitKind, usize>,
 }
 
@@ -84,7 +84,7 @@ pub fn of_steps(report: &Value) -> Vec<BTreeMap<Check, bool>> {
     let mut steps = Vec::new();
     for step in items(&report["steps"]) {
         let mut checks = BTreeMap::new();
-        // A backlog pauses the consumers on purpose.
+        // Skip this check for a step with a backlog, which pauses the consumers on purpose.
         if let Some(count) = subscriptions.filter(|_| step["backlog"].is_null()) {
             let needed = CONSUMED_SHARE_MIN * count * number(&step["acked_mb_per_s"]);
             checks.insert(
@@ -95,7 +95,7 @@ pub fn of_steps(report: &Value) -> Vec<BTreeMap<Check, bool>> {
         let opened_bytes = earlier_bytes + logged_bytes(step, warmup_s);
         let closed_bytes = earlier_bytes + logged_bytes(step, warmup_s + number(&step["seconds"]));
         earlier_bytes += logged_bytes(step, f64::INFINITY);
-        // The trials of a search write bytes that no step accounts for.
+        // Skip these checks for a rate search: its trials write bytes that the report's steps do not include.
         if report["search"].is_null() {
             if let Some(cache_bytes) = cache_bytes {
                 checks.insert(

@@ -1,4 +1,4 @@
-//! The comparison: each side against the first.
+//! Compares each side (a cluster, or a set of runs) with the first side.
 
 use serde::Serialize;
 
@@ -35,10 +35,10 @@ pub enum CompareError {
     NotMeasured { metric: Metric, missing: String },
 }
 
-/// One metric of one step or read, on every side that measured it.
+/// One metric of one load step or read benchmark, on every side that measured it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// The first side's name for the step or read.
+    /// The name of the load step or read benchmark, as the first side calls it.
     #[serde(rename = "stretch")]
     pub phase: String,
     pub metric: Metric,
@@ -54,7 +54,7 @@ pub struct Cell {
     pub max: f64,
     /// One value per run.
     pub values: Vec<f64>,
-    /// None on the first side, and if the first side lacks the metric.
+    /// The difference from the first side. None for the first side itself, and if the first side lacks the metric.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub against_first: Option<Difference>,
 }
@@ -94,7 +94,7 @@ pub struct SideSummary {
     pub runs: usize,
     /// The runs and latencies that were excluded, with the reasons.
     pub left_out: Vec<String>,
-    /// Latencies that count although the load generator lagged.
+    /// Notes on the latencies that were kept although the load generator lagged, and so are only upper bounds.
     pub lagged: Vec<String>,
     pub checks: Vec<StepChecks>,
 }
@@ -108,7 +108,7 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    /// Compares the sides. Fails if their conditions differ, unless `anyway` is set.
+    /// Compares the sides. Fails if their test conditions (hardware, workload, configs) differ, unless `anyway` is set.
     pub(super) fn checked(sides: &[Side], anyway: bool) -> Result<Self, CompareError> {
         let (base, others) = sides.split_first().expect("the command line asks for two");
         let unlike = sides.iter().flat_map(|side| &side.unlike).next();
@@ -137,7 +137,7 @@ impl Comparison {
         Ok(Self::of(sides))
     }
 
-    /// `sides` is not empty.
+    /// Compares the sides, and only lists any test conditions that differ. `sides` must not be empty.
     pub fn of(sides: &[Side]) -> Self {
         let (base, others) = sides.split_first().expect("there is a side to compare");
         let within_a_side = sides.iter().flat_map(|side| side.unlike.iter().cloned());
@@ -194,7 +194,7 @@ impl Comparison {
         }
     }
 
-    /// Fails if a side did not measure a bounded metric, because the bound would otherwise pass without being checked.
+    /// Fails if a side did not measure a metric that `--fail-on` names, because that bound would otherwise pass without being checked.
     pub fn check_bounds(&self, bounds: &[FailOn]) -> Result<(), CompareError> {
         bounds.iter().try_for_each(|bound| {
             let metric = bound.metric;
@@ -214,7 +214,7 @@ impl Comparison {
         })
     }
 
-    /// The metrics that exceed a bound.
+    /// The metrics that got worse by more than their `--fail-on` bound.
     pub fn failures<'a>(&'a self, bounds: &'a [FailOn]) -> impl Iterator<Item = Failure<'a>> {
         self.rows.iter().flat_map(move |row| {
             let named = self.sides.iter().zip(&row.cells);
@@ -262,7 +262,7 @@ impl Cell {
 }
 
 impl Difference {
-    /// The verdict, and the lowest and highest ratio within a pair of runs.
+    /// Formats the verdict and, if the sides ran alternately, the lowest and highest ratio between two adjacent runs.
     pub fn in_words(&self) -> String {
         let verdict = self.verdict.in_words();
         match self.pairs {

@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-/// A metric of one step or read of a run.
+/// A metric of one load step or read benchmark of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Metric {
     Throughput,
-    /// Per subscription, so it equals the throughput if the consumers keep up.
+    /// The consume rate per subscription (set of consumers that reads the whole topic). It equals the throughput if the consumers keep up.
     Consumed,
     P50,
     P90,

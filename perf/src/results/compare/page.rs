@@ -30,13 +30,13 @@ pub fn page(comparison: &Comparison) -> String {
     page::page("Comparison", &body)
 }
 
-/// The latency curves beside the one of `Comparison::chart`.
+/// Draws the p50 and p99.9 latency curves. `Comparison::chart` draws the p99 curve.
 pub fn other_charts(comparison: &Comparison) -> Markup {
     let charts = [Metric::P50, Metric::P999].map(|metric| comparison.latency_chart(metric));
     html! { div class="charts" { @for chart in charts.into_iter().flatten() { (chart) } } }
 }
 
-/// What is compared, and what limits the comparison.
+/// Describes each side of the comparison, with the caveats: steady-state checks, excluded runs and test conditions that differ.
 pub fn sides(comparison: &Comparison) -> Markup {
     html! {
         @for (number, side) in comparison.sides.iter().enumerate() {

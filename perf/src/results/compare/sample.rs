@@ -11,11 +11,11 @@ pub const SPREAD_RUNS_MIN: usize = 3;
 #[derive(Clone, Debug, Default)]
 pub struct Sample {
     values: Vec<f64>,
-    /// The same values by the number of their pair. Empty unless the sides ran in alternation.
+    /// The same values by pair number, where pair N is the Nth run of each side. Empty unless the sides ran alternately.
     by_pair: BTreeMap<u32, f64>,
 }
 
-/// The ratios within pairs of adjacent runs. A slow minute of the machine affects both runs of a pair.
+/// Statistics of the ratios between adjacent runs of two sides. These cancel noise, because a slow period of the machine affects both runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct PairRatios {
     pub count: usize,
@@ -30,7 +30,7 @@ impl Sample {
         self.by_pair.extend(pair.map(|pair| (pair, value)));
     }
 
-    /// None with fewer than two complete pairs, which have no spread.
+    /// The ratios of these runs to their adjacent runs in `base`. None with fewer than two complete pairs, because one ratio has no spread.
     pub fn pair_ratios(&self, base: &Self) -> Option<PairRatios> {
         let mut ratios = Self::default();
         for (pair, value) in &self.by_pair {

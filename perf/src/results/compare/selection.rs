@@ -9,14 +9,15 @@ use crate::results::collection::{self, Collection, CollectionError, Contender};
 /// Which runs to take from a report that has several.
 #[derive(Clone, Copy, Default)]
 pub struct Selection<'a> {
-    /// None: the first case of the first such report.
+    /// The case (workload) to compare. None selects the first case of the first report that has cases.
     pub case: Option<&'a str>,
-    /// None: the last side, which in a `versus` report is the cluster under test.
+    /// The cluster to take from the case. None selects the last, which in a `versus` report is the cluster under test.
     pub side: Option<&'a str>,
 }
 
 impl Comparison {
-    /// Each argument is a side, and may have several paths with commas between them. A `versus` report alone is compared with itself.
+    /// Builds a comparison with one side per argument. An argument may list several paths, separated by commas.
+    /// If the only argument is a `versus` report, its two clusters are the sides.
     pub fn select(
         arguments: &[String],
         selection: Selection<'_>,
@@ -59,7 +60,7 @@ impl Comparison {
         Self::checked(&sides, anyway)
     }
 
-    /// The sides of one case, or whatever else the path holds.
+    /// Compares the clusters of one case of `reports` with each other. A report of a single cluster gives a single side.
     pub fn within(reports: &Collection, case: Option<&str>) -> Result<Self, CompareError> {
         let of_contender = |contender: &Contender| {
             let mut side = Side::empty(if contender.name.is_empty() {
@@ -111,7 +112,7 @@ fn add(
     add_runs(side, contender)
 }
 
-/// As in a series, a run whose load generator lagged counts without its latencies.
+/// Adds a cluster's runs to `side`. As in `versus`, a run whose load generator lagged is included, but without the affected latencies.
 fn add_runs(side: &mut Side, contender: &Contender) -> Result<(), CompareError> {
     if contender.reports.is_empty() {
         return Err(CompareError::NoRun {

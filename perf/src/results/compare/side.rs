@@ -13,7 +13,7 @@ use crate::input::quantity::Bytes;
 use crate::results::collection::{COMMITS, UNIT_COSTS};
 use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 
-/// The phase in which a metric was measured: a step, by index, or a read, by kind.
+/// The phase in which a metric was measured: a load step, by index, or a read benchmark, by kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     Step(usize),
@@ -50,11 +50,11 @@ pub struct Side {
     /// Latencies that are in the samples although the load generator lagged.
     pub lagged: Vec<String>,
     lagged_latencies: LaggedLatencies,
-    /// By step.
+    /// The results of the steady-state checks, by load step index.
     tallies: BTreeMap<usize, BTreeMap<Check, Tally>>,
-    /// By step: how many runs had each limit, other than the offered rate.
+    /// By load step index: how many runs were limited by each kind of bottleneck. Runs that simply reached the offered rate are not counted.
     limits: BTreeMap<usize, BTreeMap<LimitKind, usize>>,
-    /// The pair of the run that is being added, if the sides ran in alternation.
+    /// The pair number of the run that is being added, if the sides ran alternately. Pair N is the Nth run of each side.
     pair: Option<u32>,
     /// The conditions in which this side's runs differ from each other.
     pub unlike: Vec<Unlike>,
@@ -102,7 +102,7 @@ const CONDITIONS: [(&str, &str); 25] = [
 ];
 
 impl Side {
-    /// The runs of a series, each with the number of its pair. A failed run is left out, and the side says so.
+    /// Builds a side from the runs of a series, each with its pair number. A failed run is skipped and listed in `left_out`.
     pub fn of_runs(
         name: &str,
         reports: impl IntoIterator<Item = (u32, impl AsRef<Path>)>,
@@ -206,7 +206,7 @@ impl Side {
     fn add_run(&mut self, report: &StoredReport) -> Result<(), StoredError> {
         let stored: StoredResults = report.fields()?;
         if self.rates.len() < stored.steps.len() {
-            // A search's steps do not match the requested rates, so they are named by the rates that they offered.
+            // Name each step after its requested rate. The steps of a rate search do not match those rates, so use the rates that they offered.
             let asked = stored.workload.producer_rates;
             self.rates = match asked.len() == stored.steps.len() {
                 true => asked,
@@ -279,7 +279,7 @@ impl Side {
                 latency.map(|latency| latency.p99_ms),
             );
         }
-        // A closed loop hides queueing delay, so its latency is not compared.
+        // Skip the latency of a closed-loop step (one without an offered rate), because it hides queueing delay.
         let (Some(latency), Some(_open)) = (&step.publish_latency, step.offered_mb_per_s) else {
             return;
         };

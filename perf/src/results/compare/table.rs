@@ -78,7 +78,7 @@ fn value(cell: &Option<Cell>) -> String {
     }
 }
 
-/// Ratio and verdict.
+/// The two table cells that compare a value with the first side: the ratio and the verdict.
 fn against_first(cell: &Option<Cell>) -> [String; 2] {
     match cell.as_ref().and_then(|cell| cell.against_first) {
         None => Default::default(),

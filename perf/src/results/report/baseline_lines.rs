@@ -1,4 +1,4 @@
-//! Formats the baselines as lines of text.
+//! Formats the baselines (what the machine's disk and network do without a broker) as lines of text.
 
 use std::fmt::{self, Display, Formatter};
 

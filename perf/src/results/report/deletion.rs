@@ -9,9 +9,9 @@ use crate::output::plural::counted;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verifier {
-    /// Those of the first subscription.
+    /// The workload's own consumers: those of its first subscription (set of consumers that reads the whole topic).
     Consumers,
-    /// The workload has no consumers.
+    /// A reader that was added for the audit, because the workload has no consumers.
     ExtraReader,
 }
 

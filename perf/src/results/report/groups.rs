@@ -24,7 +24,7 @@ pub struct GroupsReport {
     /// Acknowledged OffsetCommit requests.
     pub commits: u64,
     pub commit_latency: Option<LatencySummary>,
-    /// Which of the log's records the groups received. None if the log end offsets are unknown.
+    /// Whether the groups received every record in the log. None if the log end offsets are unknown.
     pub consumption: Option<Consumption>,
 }
 
@@ -68,7 +68,7 @@ pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     )
 }
 
-/// Writes the groups' consumption, which follows the log's audit in the report.
+/// Writes whether the consumer groups received every record. In the text report, this follows the audit of the log.
 pub fn write_consumption(out: &mut String, report: &Report) -> std::fmt::Result {
     let has_groups = report.steps.iter().any(|step| step.groups.is_some());
     match &report.audit.consumption {

@@ -7,27 +7,27 @@ use crate::baseline::Baseline;
 use crate::baseline::null_load::NullLoadBaseline;
 use crate::probe::histogram::LatencySummary;
 
-/// The baseline of the same requests against the null broker.
+/// The name of the baseline that sends the same requests to the null broker, a stub that acknowledges records without storing them.
 const NULL_BROKER: &str = "null broker, same requests";
 
-/// The baseline latency of a broker that did nothing but write.
+/// The name of the latency baseline: the time that a broker would need if it only wrote to disk.
 const APPEND: &str = "a 16 KiB disk append";
 
-/// For throughput, `what` holds only the name of the step or read, without this word.
+/// The name of the throughput metric. Unlike other metric names, it is left out of `Ratio::what`.
 const THROUGHPUT: &str = "throughput";
 
-/// Programs look results up by `what`, so JSON keeps this name. Readers see "concurrent replay".
+/// The replay metric's name in JSON, which must not change because programs look results up by it. Text and HTML show "concurrent replay".
 const REPLAY: &str = "replay beside it";
 const BROKER_CPU: &str = "broker CPU";
 const BROKER_CPU_BEYOND: &str = "broker CPU beyond the null broker";
 
 type Quantile = fn(&LatencySummary) -> f64;
 
-/// A result and its baseline. On a shared machine, a result alone says little.
+/// A result and its baseline, which is what the same machine does without a real broker. On a shared machine, a result alone says little.
 #[derive(Clone, Debug, Serialize)]
 pub struct Ratio {
     pub what: String,
-    /// The two parts of `what`: the step or read, and the metric.
+    /// The name of the load step or read benchmark. `what` combines it with `metric`.
     #[serde(skip)]
     pub phase: String,
     #[serde(skip)]
@@ -78,7 +78,7 @@ impl Ratio {
 }
 
 impl Ratio {
-    /// The unit for text and HTML. JSON keeps its released spelling.
+    /// The unit as text and HTML show it. JSON keeps `s/GB` for compatibility.
     pub fn shown_unit(&self) -> &'static str {
         match self.unit {
             "s/GB" => "CPU-s/GB",
@@ -157,7 +157,7 @@ fn loopback(baseline: &Baseline) -> Option<f64> {
 pub struct HeadlineRow<'a> {
     /// The name of the step or read, only in its first row.
     pub phase: Option<&'a str>,
-    /// The metric's name, without a prefix that repeats the previous row's name. None: the previous metric against another baseline.
+    /// The metric's name, minus a prefix that repeats the previous row's name. None if the row shows the previous metric against another baseline.
     pub metric: Option<String>,
     pub ratio: &'a Ratio,
 }

@@ -71,7 +71,7 @@ pub struct Report {
     pub workload: WorkloadReport,
     pub baseline_before: Option<Baseline>,
     pub baseline_after: Option<Baseline>,
-    /// From `--baseline-write`.
+    /// The disk's sustained write rate without a broker, measured if `--baseline-write` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline_write: Option<SustainedWrite>,
     pub steps: Vec<StepReport>,
@@ -82,7 +82,7 @@ pub struct Report {
     pub audit: AuditReport,
     /// The main results, each against this run's baseline.
     pub headline: Headline,
-    /// What limited the highest rate. `with_limits` fills it in, like those of the steps.
+    /// The bottleneck at the highest rate. `with_limits` fills in this field and the `limit` of each step.
     pub limit: Option<Limit>,
 }
 
@@ -95,7 +95,7 @@ pub struct WorkloadReport {
     pub topics: u32,
     pub partitions_per_topic: u32,
     pub replication_factor: u16,
-    /// With a distribution, its rounded mean.
+    /// The record size in bytes. With a size distribution, this is the distribution's rounded mean.
     pub message_size: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_size_distribution: Option<SizeMix>,
@@ -108,15 +108,15 @@ pub struct WorkloadReport {
     pub producers_per_topic: u32,
     pub subscriptions_per_topic: u32,
     pub consumer_per_subscription: u32,
-    /// How a subscription's consumers got their partitions: `fixed`, or the assignor of their group.
+    /// How consumers got their partitions: `fixed` (manual assignment), or the assignor of their consumer group.
     pub consumer_assignment: &'static str,
     /// `classic` or `consumer`; None without groups.
     pub group_protocol: Option<&'static str>,
     pub warmup_seconds: f64,
     pub test_duration_seconds: f64,
-    /// The requested rate of each step, or the search.
+    /// The requested rate of each load step, or a description of the rate search.
     pub producer_rates: Vec<String>,
-    /// In units of 2^30 bytes of payload over all subscriptions, as the benchmark counts it.
+    /// The consumer backlog to build, in 2^30 bytes of payload summed over all subscriptions, as the OpenMessaging Benchmark counts it.
     #[serde(
         rename = "consumerBacklogSizeGB",
         skip_serializing_if = "Option::is_none"
@@ -130,10 +130,10 @@ pub struct WorkloadReport {
     pub replay_from: Option<ReplayFrom>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_once: Option<bool>,
-    /// Absent without a driver file.
+    /// The name of the OpenMessaging Benchmark driver (a file of client configs). Absent without a driver file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
-    /// What the run applied of `--command-config` and `--command-property`. `rerun` applies them again.
+    /// The properties from `--command-config` and `--command-property` that the run applied. `rerun` applies them again.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub command_properties: BTreeMap<String, String>,
     /// The warnings and notes about settings of the user's files that the run did not follow.
@@ -145,7 +145,7 @@ pub struct WorkloadReport {
     pub durability: Durability,
 }
 
-/// Runs with different durability are not comparable.
+/// The settings that decide how durable an acknowledged record is. Runs that differ in them are not comparable.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Durability {
     pub acks: i16,
@@ -180,14 +180,14 @@ pub enum Loop {
     Closed,
 }
 
-/// One offered rate.
+/// The results of one load step: a period of load at one offered rate.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepReport {
     pub rate: Rate,
     pub load: Loop,
     /// The length of the measured window, without the warm-up.
     pub seconds: f64,
-    /// None in a closed loop.
+    /// The rate that the producers were scheduled to send. None in a closed loop, which sends as fast as the broker responds.
     pub offered_mb_per_s: Option<f64>,
     pub sent_mb_per_s: f64,
     /// The rate of whole Produce requests after compression, including keys, headers and framing.
@@ -199,7 +199,7 @@ pub struct StepReport {
     pub consumed_mb_per_s: f64,
     /// Fetch responses per second, including empty responses.
     pub fetches_per_s: f64,
-    /// The time from the intended send to the ack, for records intended within the window.
+    /// The time from a record's scheduled send to its ack, for records scheduled within the measured window.
     pub publish_latency: Option<LatencySummary>,
     /// The time from the intended send until a consumer receives the record.
     pub end_to_end_latency: Option<LatencySummary>,
@@ -245,7 +245,7 @@ pub struct StepReport {
     pub network: NetworkReport,
     /// The periods without acks or with errors.
     pub outages: Vec<Outage>,
-    /// Absent if the rate did not rise within the measured part.
+    /// A slow start within the measured window, which means that the warm-up was too short. Absent if there was none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
     /// Each worker's part of the step. Empty without workers.
@@ -254,14 +254,14 @@ pub struct StepReport {
     pub timeline: Vec<Second>,
 }
 
-/// A backlog, in GB of payload over all subscriptions.
+/// The results of building and draining a consumer backlog. Sizes are GB of payload, summed over all subscriptions.
 #[derive(Clone, Debug, Serialize)]
 pub struct BacklogReport {
     pub asked_gb: f64,
     /// The backlog's size when the consumers resumed. None if it never reached the requested size.
     pub built_gb: Option<f64>,
     pub build_s: Option<f64>,
-    /// None: it was not drained.
+    /// How long the consumers took to drain the backlog. None if they did not finish.
     pub drain_s: Option<f64>,
     /// The consumers' rate during the drain, including the records that were produced meanwhile.
     pub drain_mb_per_s: Option<f64>,
@@ -276,7 +276,7 @@ pub struct BacklogReport {
 #[derive(Clone, Debug, Serialize)]
 pub struct StageReport {
     pub stage: LoadStage,
-    /// Since the step's start, warm-up included.
+    /// When the stage began, in seconds since the start of the load step, including its warm-up.
     pub at_s: f64,
     pub seconds: f64,
     pub acked_mb_per_s: f64,
@@ -306,7 +306,7 @@ pub struct GeneratorReport {
 /// The CPU use during a step or read.
 #[derive(Clone, Debug, Serialize)]
 pub struct CpuReport {
-    /// The divisor of the per-GB values.
+    /// The payload that was transferred. The CPU times are divided by it to get the per-GB values.
     pub payload_gb: f64,
     /// None unless every broker has a local process or a metrics page.
     pub broker_cpu_s_per_gb: Option<f64>,
@@ -323,9 +323,9 @@ pub struct CpuReport {
 /// One broker's resource use.
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerUse {
-    /// Its process, or the URL of its metrics page.
+    /// Where the measurement came from: the broker's process, or the URL of its metrics endpoint.
     pub source: String,
-    /// False for the metrics page of a local broker whose process is measured too, so that the broker is not counted twice.
+    /// Whether this entry counts in the brokers' total. False for the metrics endpoint of a broker whose process is also measured.
     pub in_sum: bool,
     /// The reason why `used` is absent.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -395,7 +395,7 @@ pub struct ReplayReport {
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct ReplaySecond {
-    /// Since the reading began, warm-up included.
+    /// Seconds since the replay began, including its warm-up.
     pub at_s: f64,
     pub seconds: f64,
     pub mb_per_s: f64,
@@ -426,7 +426,7 @@ pub struct AuditReport {
     /// Whether each group received every record, over all steps. Absent without groups, or if it is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consumption: Option<Consumption>,
-    /// The lowest limits of the run's topics. Only of a full audit.
+    /// The lowest retention limits among the run's topics. Present only if `mode` is `full`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -25,7 +25,7 @@ pub struct Provenance {
     /// The storage under the disk baseline's directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// Of its directories on the broker's further disks.
+    /// The storage under the disk baseline's other directories, if the broker has several disks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_storage: Vec<Storage>,
     pub broker: Broker,
@@ -60,7 +60,7 @@ impl Tool {
     }
 }
 
-/// A result that has no provenance of its own, with the field `tool` added.
+/// Wraps a JSON result that has no `Provenance`, and adds the field `tool`, which identifies this build.
 #[derive(Serialize)]
 pub struct WithTool<'a, T> {
     #[serde(flatten)]
@@ -169,7 +169,7 @@ fn mount_of(directory: &Path, mountinfo: &str) -> Option<Storage> {
 /// Reads the active I/O scheduler, which sysfs shows in brackets: `[none] mq-deadline`.
 fn scheduler_of(device_number: &str) -> Option<String> {
     let block = Path::new("/sys/dev/block").join(device_number);
-    // A partition has its queue one level up.
+    // For a disk partition, sysfs has the `queue` directory in the parent device.
     let text = fs::read_to_string(block.join("queue/scheduler"))
         .or_else(|_| fs::read_to_string(block.join("../queue/scheduler")))
         .ok()?;
@@ -189,7 +189,7 @@ pub struct Broker {
     /// From the `--broker-metrics` pages that describe their machine, in the order of that flag.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<BrokerMachine>,
-    /// The broker behind the bootstrap address, if it is on this machine.
+    /// The process of the bootstrap broker, if it is on this machine.
     pub process: Option<BrokerProcess>,
     /// All brokers on this machine that are measured.
     pub processes: Vec<BrokerProcess>,

@@ -32,7 +32,7 @@ pub struct SearchReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TryKind {
-    /// A short closed loop, which gives the starting rate.
+    /// A short run at the maximum rate (closed loop), which gives the search its starting rate.
     ClosedLoop,
     Try,
     /// A full-length run that verifies the found rate. If it passed, it is also in `steps`.

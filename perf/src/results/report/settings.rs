@@ -68,7 +68,7 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     Ok(())
 }
 
-/// `compare` matches the stored description against older reports, so it is reworded only for display.
+/// Rewords the stored description of the payload for display. The stored wording cannot change, because `compare` matches it against old reports.
 fn payload(stored: &str) -> String {
     let random = stored
         .strip_suffix(" different")

@@ -62,7 +62,7 @@ impl StoredReport {
         Self::read_one_of(path, &[Schema::RUN])
     }
 
-    /// The same of a report of any of these schemas.
+    /// Like `read`, but accepts a report of any schema in `wanted`.
     pub fn read_one_of(path: &Path, wanted: &[Schema]) -> Result<Self, StoredError> {
         let path = match path.is_dir() {
             true => path.join("report.json"),
@@ -75,7 +75,7 @@ impl StoredReport {
         Self::parse(path, &text, wanted)
     }
 
-    /// `path` names the report in messages.
+    /// Parses `text` as a report of a schema in `wanted`. `path` is used to name the report in messages.
     pub fn parse(path: PathBuf, text: &str, wanted: &[Schema]) -> Result<Self, StoredError> {
         let value = match checked_json::value(text.as_bytes()) {
             Ok(value) => value,
@@ -116,7 +116,7 @@ impl StoredReport {
         Self::read(path)?.whole()
     }
 
-    /// This report, unless the run ended early, or its audit or its own check failed.
+    /// Returns this report, or an error if the run ended early, its data-loss audit failed, or the report marks itself as not valid.
     pub fn whole(self) -> Result<Self, StoredError> {
         let reason = self.why_not_whole();
         self.unless(reason)
@@ -174,7 +174,7 @@ impl StoredReport {
         }
     }
 
-    /// Why the latencies of a step are not valid, if there is such a step.
+    /// The reason from the first load step whose generator lagged, which invalidates that step's latencies. None if no step lagged.
     pub fn why_late(&self) -> Option<String> {
         let steps = self.at("/steps").as_array()?;
         let late = steps

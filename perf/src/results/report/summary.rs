@@ -212,7 +212,7 @@ fn write_headline(out: &mut String, report: &Report, columns: Columns) -> std::f
     writeln!(out, "{}", columns.table(&laid_out, rows))
 }
 
-/// Of each step that did not just get the rate that it offered.
+/// Writes the bottleneck and resource utilization of each load step, except steps that simply reached their offered rate.
 fn write_limits(out: &mut String, report: &Report) -> std::fmt::Result {
     let trial = report.limiting_trial().into_iter();
     let trial = trial.map(|tried| (tried.rate, tried.acked_mb_per_s, &tried.limit));

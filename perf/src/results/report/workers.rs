@@ -24,7 +24,7 @@ pub struct WorkerReport {
     pub lag: Option<LatencySummary>,
 }
 
-/// A worker's clock against the coordinator's, around the last step.
+/// The offset of a worker's clock from the coordinator's clock, measured before and after the last load step.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct ClockReport {
     /// How far the worker's wall clock was ahead. The records' stamps are corrected for this offset.

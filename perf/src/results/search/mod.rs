@@ -16,7 +16,7 @@ pub use verdict::{Judge, Miss};
 use crate::input::quantity::Rate;
 use crate::setup::offer::RateUnit;
 
-/// The search is over when the lowest rate that did not hold is no more than this above the highest that did.
+/// The search ends when the lowest failed rate is at most this fraction above the highest rate that passed.
 pub const WITHIN_SHARE: f64 = 0.05;
 /// The rate of the first open-loop trial, as a fraction of the closed loop's rate.
 const FIRST_TRY_SHARE: f64 = 0.5;
@@ -25,9 +25,9 @@ const GROWTH: f64 = 1.5;
 /// Until a trial holds, the rate shrinks by this factor, down to `FLOOR_SHARE` of the first rate.
 const SHRINKAGE: f64 = 4.0;
 const FLOOR_SHARE: f64 = 1.0 / 100.0;
-/// The limit of short open-loop trials, including repeats.
+/// The maximum number of short fixed-rate trials, including repeats.
 const TRIES_MAX: u32 = 16;
-/// The limit of full-length steps. Each has a rate that is `WITHIN_SHARE` lower than the previous rate.
+/// The maximum number of full-length verification steps. Each has a rate that is `WITHIN_SHARE` lower than the previous rate.
 const CONFIRMATIONS_MAX: u32 = 3;
 /// How often a trial is repeated if generator lag made it inconclusive.
 const REPEATS_MAX: u32 = 1;
@@ -54,9 +54,9 @@ impl Trial {
 /// The result of a trial.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The acknowledged rate, in the search's unit.
+    /// The acknowledged rate, in the search's `RateUnit`.
     pub acked_per_s: f64,
-    /// Why the rate did not hold, or None if it held. Ignored for a closed loop.
+    /// Why the trial failed the `--hold` condition, or None if it passed. Ignored for a closed loop.
     pub miss: Option<Miss>,
 }
 
@@ -92,9 +92,9 @@ pub struct RateSearch {
     stage: Stage,
     first_per_s: u64,
     tries: u32,
-    /// The highest rate that held.
+    /// The highest rate that met the `--hold` condition.
     held_per_s: Option<u64>,
-    /// The lowest rate that did not hold. It is above every rate that held.
+    /// The lowest rate that failed the `--hold` condition, and why. It is above every rate that passed.
     not_held: Option<(u64, Miss)>,
 }
 
@@ -187,7 +187,7 @@ impl RateSearch {
         }
     }
 
-    /// None before the search has ended.
+    /// The search's result. None before the search has ended.
     pub fn finding(&self) -> Option<&Finding> {
         match &self.stage {
             Stage::Ended(finding) => Some(finding),
@@ -220,7 +220,8 @@ impl RateSearch {
         None
     }
 
-    /// The next rate to try. None if the gap is narrow enough, or the floor is reached.
+    /// The next rate to try. None if the highest passed rate and the lowest failed rate are within `WITHIN_SHARE` of each other,
+    /// or if the next rate would be below `FLOOR_SHARE` of the first rate.
     fn candidate_per_s(&self) -> Option<u64> {
         match (self.held_per_s, &self.not_held) {
             (None, None) => None,

@@ -1,4 +1,4 @@
-//! Searches in simulated systems.
+//! Tests the rate search against simulated brokers.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ fn too_slow() -> Miss {
     }
 }
 
-/// A system that acknowledges up to `capacity` and holds up to `limit`. `noise` varies the limit from step to step.
+/// A simulated broker that acknowledges up to `capacity` and passes trials up to the rate `limit`. `noise` varies the limit from step to step.
 fn system(
     capacity: u64,
     limit: f64,
@@ -73,7 +73,7 @@ fn found(finding: &Finding) -> (u64, Option<u64>) {
 
 #[test]
 fn the_found_rate_is_verified_and_within_the_gap_below_the_limit() {
-    // From far below the closed loop's rate to above it, which an open loop may reach.
+    // The sustainable rate ranges from far below the closed-loop rate to above it, because a fixed-rate load can exceed the closed loop.
     for limit in [0.02, 0.1, 0.3, 0.49, 0.5, 0.51, 0.74, 0.9, 1.0, 1.3, 2.0] {
         let limit = 400e6 * limit;
         let (finding, trials) = search(None, system(400_000_000, limit, || 1.0));
@@ -141,7 +141,7 @@ fn noise_neither_keeps_a_search_from_ending_nor_lets_an_unverified_rate_through(
         if let Finding::Found { rate, .. } = finding {
             assert_eq!(last_confirmed, Some(rate));
             let share = per_s(rate) as f64 / limit;
-            // Each try may be wrong by the noise, and the gap comes on top.
+            // The tolerance covers the noise of each trial plus the search's precision, `WITHIN_SHARE`.
             assert!((0.8..1.1).contains(&share), "{share} of {limit}");
         }
     }

@@ -10,7 +10,7 @@ use crate::setup::offer::{Hold, LatencyBound};
 /// The fraction of the offered load that may still be outstanding at the end of the window.
 const BEHIND_SHARE: f64 = 0.01;
 
-/// Why a step did not hold.
+/// Why a load step failed the `--hold` condition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Miss {
     /// The latency bound was missed, but the generator lagged, so the broker may not be at fault.
@@ -80,11 +80,11 @@ impl fmt::Display for Miss {
 #[derive(Clone, Copy, Debug)]
 pub struct Judge {
     pub hold: Hold,
-    /// At the window's edges, the records of one linger time may still be waiting in their batches.
+    /// The producers' `linger.ms`. It adds tolerance, because that much load may still wait in unsent batches when the measured window ends.
     pub linger: Duration,
     /// The number of subscriptions that have consumers.
     pub subscriptions: u32,
-    /// Set if records have mixed sizes. Then the acknowledged records count, because a few large ones can move the bytes of a trial by 1 %.
+    /// Set if records have mixed sizes. The rate is then judged by record count, because a few large records can shift a trial's bytes by 1 %.
     pub mean_record_bytes: Option<f64>,
 }
 

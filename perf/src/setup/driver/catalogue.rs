@@ -14,7 +14,7 @@ pub enum Treatment {
 
 use Treatment::{NoEffect, NotApplied, NotSupported, Only};
 
-/// A name that ends in a dot stands for every property that starts with it.
+/// Property names, each with its treatment. A name that ends in a dot stands for every property that starts with it.
 pub type Catalogue = &'static [(&'static str, Treatment)];
 
 pub const COMMON: Catalogue = &[
@@ -41,7 +41,7 @@ pub const COMMON: Catalogue = &[
 pub const PRODUCER: Catalogue = &[
     ("key.serializer", NoEffect),
     ("value.serializer", NoEffect),
-    // The schedule never waits, so nothing blocks for buffer space.
+    // The load generator's send schedule never blocks for buffer space.
     ("max.block.ms", NoEffect),
     ("buffer.memory", NotApplied),
     ("delivery.timeout.ms", NotApplied),
@@ -65,7 +65,7 @@ pub const CONSUMER: Catalogue = &[
     ("exclude.internal.topics", NoEffect),
     // The OpenMessaging Benchmark replaces this with the subscription's name.
     ("group.id", NoEffect),
-    // A fetch response is handled whole.
+    // The load's consumers process each fetch response whole, without a poll loop.
     ("max.poll.records", NoEffect),
     // Consumers start before the first record, so the earliest and latest offsets are equal.
     ("auto.offset.reset", Only(&["earliest", "latest"])),

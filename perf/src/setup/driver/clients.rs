@@ -10,10 +10,10 @@ use crate::kafka::compression::Compression;
 use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
 
-/// Not Kafka's property, but that of the consumers in some forks of the OpenMessaging Benchmark.
+/// The pause between offset commits. Kafka has no such property, but the consumers in some forks of the OpenMessaging Benchmark do.
 pub const COMMIT_LINGER: &str = "offsetCommitLingerMs";
 
-/// `None` leaves the default.
+/// The producer and consumer properties that were set. A field that is `None` keeps its default.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
     pub producer: ProducerConfig,
@@ -102,7 +102,7 @@ impl Clients {
         })
     }
 
-    /// From one list of properties for both clients. It skips the properties that `supports` rejects.
+    /// Builds the producer and consumer configs from one list of properties for both. It skips the properties that `supports` rejects.
     pub fn of_properties(
         source: &str,
         entries: &BTreeMap<String, String>,
@@ -117,12 +117,12 @@ impl Clients {
         let [mut producer, mut consumer] = both("", &entries);
         match Self::take(&mut producer, &mut consumer) {
             Ok(_) => producer.has_taken(name) || consumer.has_taken(name),
-            // Kafka has more assignors than the load, and users have their own.
+            // Exception: an unknown assignor counts as unsupported, not invalid. Kafka has more assignors than the load, and users have their own.
             Err(_) => !["partition.assignment.strategy", "group.remote.assignor"].contains(&name),
         }
     }
 
-    /// These properties, and those of `lower` that these leave unset.
+    /// Merges two sets of properties: `self` wins, and `lower` fills in what `self` leaves unset.
     pub fn or(self, lower: Self) -> Self {
         macro_rules! merged {
             ($type:ident, $upper:expr, $lower:expr, $($field:ident)+ $(, $rest:ident)?) => {

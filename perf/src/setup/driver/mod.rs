@@ -34,7 +34,7 @@ const KEYS: &[&str] = &[
     "useTransactions",
 ];
 
-/// Switches from forks of the benchmark that must be off, each with its error message.
+/// Boolean keys from forks of the OpenMessaging Benchmark that must not be true, each with its error message.
 const SWITCHES_OFF: [(&str, &str); 2] = [
     ("sync", "corelog-perf does not support synchronous sends"),
     (
@@ -56,12 +56,12 @@ pub struct Driver {
     pub replication_factor: Option<u16>,
     /// Passed to the broker unchanged, because only the broker knows which configs it supports.
     pub topic_config: BTreeMap<String, String>,
-    /// The records in one transaction. `None`: no transactions.
+    /// The number of records per transaction. `None` if the file does not use transactions.
     pub transaction_records: Option<u32>,
     pub clients: Clients,
     /// Properties that are accepted although the load does not apply them.
     pub not_applied: BTreeSet<String>,
-    /// Settings that cannot change what is measured.
+    /// Settings that are accepted and ignored, because they cannot affect the measurement.
     pub without_effect: BTreeSet<String>,
 }
 
@@ -135,7 +135,7 @@ impl Driver {
         );
         let transaction_records = transaction_records(&file)?;
         if transaction_records.is_some() {
-            // Each producer needs a unique id, so the load generates the ids.
+            // Ignore the file's `transactional.id`: each producer needs a unique id, so the load generates them.
             let id = producer.text("transactional.id")?;
             without_effect.extend(id.map(|_| "transactional.id".to_owned()));
         }
@@ -178,13 +178,13 @@ impl Driver {
 
 type Block = BTreeMap<String, String>;
 
-/// Splits a block into its security properties and the rest.
+/// Splits the properties under `key`, such as `producerConfig`, into the TLS and SASL properties and the rest.
 fn split_security(file: &SettingsFile, key: &str) -> Result<(Block, Block), FileError> {
     let entries = file.properties(key)?.into_iter();
     Ok(entries.partition(|(name, _)| is_security_property(name)))
 }
 
-/// The drivers for Kafka and for Redpanda both use Kafka's Java client.
+/// Rejects a `driverClass` for another messaging system. The drivers for Kafka and Redpanda are accepted, because both use Kafka's Java client.
 fn check_class(file: &SettingsFile) -> Result<(), FileError> {
     let Some(class) = file.text("driverClass")? else {
         return Ok(());
@@ -197,7 +197,8 @@ fn check_class(file: &SettingsFile) -> Result<(), FileError> {
     Err(not_supported(file, "driverClass", reason))
 }
 
-/// Redpanda's fork has a driver class for transactions, and other forks have a switch. Both count the calls of `send`.
+/// The number of records per transaction, or `None` without transactions. Redpanda's fork of the benchmark enables transactions with a
+/// driver class, and other forks with `useTransactions`. Both count calls of `send`, so their counts are records.
 fn transaction_records(file: &SettingsFile) -> Result<Option<u32>, FileError> {
     let key = if file
         .text("driverClass")?
@@ -220,8 +221,8 @@ fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
     }
 }
 
-/// Some forks write `${NAME}` or `${NAME:-DEFAULT}` within a value: the environment variable, or the default if it is not set. A reference
-/// that has neither stays as it is.
+/// Expands `${NAME}` and `${NAME:-DEFAULT}`, which some forks of the benchmark allow in values, from the environment. If the variable is
+/// unset and there is no default, the reference stays as it is.
 fn substituted(mut value: &str) -> String {
     let mut result = String::new();
     while let Some((before, rest)) = value.split_once("${")

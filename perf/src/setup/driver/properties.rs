@@ -10,7 +10,8 @@ use crate::kafka::compression::Compression;
 use crate::load::consumer::group::{Assignor, GroupProtocol};
 use crate::load::producer::frame::Acks;
 
-/// One of a driver file's blocks of properties, of which each is taken once. The block of a properties file has no name.
+/// One block of client properties, such as a driver file's `producerConfig`. Reading a property removes ("takes") it, so that `finish` sees
+/// only the unused ones. For a plain properties file, `block` is empty.
 pub struct Properties<'a> {
     file: &'a str,
     block: &'static str,
@@ -87,7 +88,7 @@ impl<'a> Properties<'a> {
         Ok(self.whole(name)?.map(Duration::from_millis))
     }
 
-    /// librdkafka allows fractions of a millisecond.
+    /// Takes `linger.ms`. It accepts fractions of a millisecond, as librdkafka does.
     pub fn linger(&mut self) -> Result<Option<Duration>, FileError> {
         self.take("linger.ms", "a number of milliseconds", |value| {
             Duration::try_from_secs_f64(value.parse::<f64>().ok()? / 1e3).ok()
@@ -172,8 +173,8 @@ impl<'a> Properties<'a> {
         self.has_taken(name) || catalogue::treatment(self.catalogue, name).is_some()
     }
 
-    /// Accounts for the properties that were not taken, and adds those that are accepted to one of the two lists. commonConfig may hold
-    /// properties that only the `other` client has.
+    /// Handles the properties that were not taken: adds each to `not_applied` or `without_effect`, or fails if it is unsupported or unknown.
+    /// commonConfig may hold properties that only the `other` client (producer or consumer) has.
     pub fn finish(
         &self,
         other: &Self,

@@ -23,7 +23,7 @@ const TERM_EXAMPLES: &str =
 pub enum RateTerm {
     One(Rate),
     Ramp(Ramp),
-    /// A search from this rate. Without a start rate, a closed loop finds one.
+    /// A search for the highest sustainable rate, starting at this rate. Without one, a short run at the maximum rate finds a start.
     Search(Option<SearchStart>),
 }
 
@@ -116,7 +116,7 @@ pub enum Offer {
 pub struct SearchPlan {
     pub hold: Hold,
     pub unit: RateUnit,
-    /// The first rate, in `unit`s. None runs a closed loop first.
+    /// The first rate to try, in `unit`s. If None, a short run at the maximum rate (closed loop) determines it.
     pub start_per_s: Option<u64>,
     /// The warm-up and duration of each short trial. The final rate is verified with the run's own warm-up and duration.
     pub try_warmup: Duration,

@@ -6,7 +6,7 @@ use crate::input::quantity::{QuantityError, Rate};
 
 /// The default number of rates in a ramp.
 const STEPS_DEFAULT: u32 = 8;
-/// Limits the run time, because each rate is measured for the whole `--duration`.
+/// The most rates in a ramp. This limits the run time, because each rate is measured for the whole `--duration`.
 pub const STEPS_MAX: u32 = 100;
 
 #[derive(Debug, PartialEq, thiserror::Error)]

@@ -7,7 +7,7 @@ use crate::load::producer::retry::{REQUEST_TIMEOUT_DEFAULT, Retries};
 
 pub(super) struct ClientDefaults {
     pub acks: Acks,
-    /// Applies only if the other properties allow idempotence.
+    /// The default of `enable.idempotence`. It applies only if `acks`, `retries` and the in-flight limit allow idempotence.
     pub idempotence: bool,
     pub retries: Retries,
     pub request_timeout: Option<Duration>,

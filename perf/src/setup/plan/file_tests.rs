@@ -9,7 +9,7 @@ const SHAPE: &str =
     "topics: 1\npartitionsPerTopic: 4\nsubscriptionsPerTopic: 1\nproducersPerTopic: 1\n";
 const PRODUCER: &str = "acks=all\ncompression.type=zstd\nbatch.size=65536\nlinger.ms=20\n";
 
-/// Each file follows its flag. The flag of a workload file is empty.
+/// Builds a plan from `flags` and temporary files, each given as a flag prefix and the file's text. A workload file has an empty prefix.
 fn plan_with(files: &[(&str, &str)], flags: &str) -> Result<LoadPlan, PlanError> {
     let directory = tempfile::tempdir().unwrap();
     let mut words: Vec<_> = flags.split_whitespace().map(str::to_owned).collect();

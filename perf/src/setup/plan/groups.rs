@@ -17,7 +17,7 @@ const COMMIT_INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
 const TIMEOUT_MAX: Duration = Duration::from_secs(1800);
 
 impl RunArgs {
-    /// Returns None if the consumers have a fixed assignment.
+    /// Builds the consumer group settings. Returns None if the consumers use manual partition assignment instead of a group.
     pub(super) fn groups(
         &self,
         of_workload: bool,
@@ -60,7 +60,7 @@ impl RunArgs {
             heartbeat_interval: driver
                 .heartbeat_interval
                 .unwrap_or(HEARTBEAT_INTERVAL_DEFAULT),
-            // Files set max.poll.interval.ms to the largest integer to mean no limit.
+            // Clamp instead of failing, because config files set max.poll.interval.ms to the largest integer to mean no limit.
             rebalance_timeout: driver
                 .rebalance_timeout
                 .map(|timeout| timeout.min(TIMEOUT_MAX))
@@ -110,7 +110,7 @@ impl RunArgs {
     }
 }
 
-/// Kafka's Java client refuses the same configs.
+/// Rejects configs that belong to the other group protocol (`classic` or `consumer`), as Kafka's Java client does.
 fn refuse_settings_of_the_other_protocol(
     protocol: GroupProtocol,
     assignor: Assignor,

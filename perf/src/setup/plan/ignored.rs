@@ -10,19 +10,19 @@ use crate::setup::run_flags::{
     AcksArg, ClientFileUse, GroupAssignmentArg, GroupProtocolArg, RunArgs,
 };
 
-/// The names of one file's settings.
+/// The names of the settings in one file that the plan ignores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IgnoredSettings {
-    /// Such as "the driver file".
+    /// How messages refer to the file, such as "the driver file".
     pub source: String,
-    /// With these settings, Kafka's clients might make another load.
+    /// Ignored settings that matter: with them, Kafka's own clients might generate a different load.
     pub not_applied: Vec<String>,
-    /// These cannot change what is measured.
+    /// Ignored settings that cannot affect the measurement.
     pub without_effect: Vec<String>,
 }
 
 impl LoadPlan {
-    /// Lines for stderr.
+    /// The lines to print to stderr before the run: which client properties are applied, and which settings are ignored.
     pub fn notices(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if !self.command_properties.is_empty() {
@@ -164,7 +164,7 @@ impl RunArgs {
             let name = "bootstrap.servers (a flag overrides it)";
             config.not_applied.push(name.to_owned());
         }
-        // A file that sets both the protocol and these properties is invalid for Kafka's client too, and is refused later.
+        // With the consumer protocol, drop classic-only properties. If the same file sets group.protocol, keep them so that it is rejected later.
         let is_consumer_protocol = self.group_protocol == Some(GroupProtocolArg::Consumer)
             || (self.group_protocol.is_none()
                 && (self.group_assignment == Some(GroupAssignmentArg::Uniform)
@@ -180,9 +180,9 @@ impl RunArgs {
         }
     }
 
-    /// Flags also override the properties that contradict them.
+    /// Drops the client properties that contradict the flags on idempotence, such as `acks=1` when a flag turns on transactions.
     fn drop_idempotence_conflicts(&self, config: &mut CommandConfig) {
-        // An invalid value is refused later.
+        // Ignore a parse error here. `plan` reports it when it parses the properties again.
         let Ok(Clients { producer, .. }) = config.clients() else {
             return;
         };

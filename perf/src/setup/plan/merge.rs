@@ -1,4 +1,4 @@
-//! Flags over client properties over driver over workload over defaults.
+//! Merges the settings into a plan. From highest precedence to lowest: flags, client properties, driver file, workload, defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,10 +37,10 @@ const BATCH_BYTES_MAX: u64 = 100 * 1024 * 1024;
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Kafka's default `max.message.bytes`.
 const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
-/// More than a batch adds to its only record, also with a codec's framing.
+/// An upper bound on the overhead of a batch with a single record, including the compression codec's framing.
 const BATCH_FRAMING_BYTES: u64 = 64 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// More than a broker can ingest in a year.
+/// The largest accepted backlog: more than a broker can ingest in a year.
 const BACKLOG_BYTES_MAX: u64 = 1_000_000_000_000_000;
 const FETCH_WAIT_MS_MAX: u64 = 60_000;
 
@@ -103,7 +103,7 @@ impl RunArgs {
         }
     }
 
-    /// `clients` has the properties of `config` and of the driver.
+    /// Builds the plan without validating it. `clients` has the merged client properties of `config` and of the driver file.
     fn merge(
         &self,
         load: Workload,
@@ -174,7 +174,7 @@ impl RunArgs {
                 mix.largest_bytes() as u64,
                 MESSAGE_BYTES_MAX,
             )?;
-            // A refused batch would fail the smaller records in it too.
+            // Raise the topic's `max.message.bytes` to fit the largest record. A rejected batch would also fail the smaller records in it.
             let largest_batch_bytes = mix.largest_bytes() as u64 + BATCH_FRAMING_BYTES;
             if largest_batch_bytes > TOPIC_MESSAGE_BYTES_DEFAULT {
                 let limit = topic_settings.entry("max.message.bytes".to_owned());

@@ -48,9 +48,9 @@ pub struct ReplayPlan {
 #[derive(Clone, Debug)]
 pub struct LoadPlan {
     pub workload: String,
-    /// None without a driver file.
+    /// The name of the OpenMessaging Benchmark driver (a file of client configs). None without a driver file.
     pub driver: Option<String>,
-    /// What the load applies of `--command-config` and `--command-property`. No secrets.
+    /// The properties from `--command-config` and `--command-property` that the load applies. They contain no secrets.
     pub command_properties: BTreeMap<String, String>,
     pub ignored: Vec<IgnoredSettings>,
     pub bootstrap: String,
@@ -63,7 +63,7 @@ pub struct LoadPlan {
     pub topics: u32,
     /// Partitions per topic. `producers` and `subscriptions` are per topic too.
     pub partitions: u32,
-    /// With a `size_mix`, its rounded mean.
+    /// The record size. With a `size_mix`, this is the mix's rounded mean.
     pub message_bytes: usize,
     pub size_mix: Option<SizeMix>,
     pub payload: Payload,
@@ -72,11 +72,11 @@ pub struct LoadPlan {
     pub request_bytes_max: usize,
     pub producers: u32,
     pub subscriptions: u32,
-    /// Consumers per subscription.
+    /// Consumers per subscription. A subscription is a set of consumers that together read every record, like a consumer group.
     pub consumers: u32,
     /// None if the consumers have a fixed assignment.
     pub groups: Option<GroupSettings>,
-    /// The groups' commit interval comes from `offsetCommitLingerMs`.
+    /// Whether the groups' commit interval comes from the property `offsetCommitLingerMs` instead of `auto.commit.interval.ms`.
     pub has_commit_linger: bool,
     pub backlog: Option<Backlog>,
     pub replay: Option<ReplayPlan>,
@@ -140,7 +140,7 @@ impl LoadPlan {
                     .filter_map(|(name, limit)| Some((name.to_owned(), limit?.to_string()))),
             );
         }
-        // Only a driver file or a client property sets these.
+        // List `request.timeout.ms` and `retries` only if they apply, which takes a driver file or a client property.
         if let Some(timeout) = self.retry.request_timeout {
             settings.extend(named([(
                 "request.timeout.ms",

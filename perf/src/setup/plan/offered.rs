@@ -7,12 +7,13 @@ use crate::input::quantity::Rate;
 use crate::setup::offer::{Hold, Offer, RateTerm, RateUnit, SearchPlan, SearchStart};
 use crate::setup::run_flags::RunArgs;
 
-/// Trials are short because there are many. The final rate is verified at full length.
+/// The default length of a rate search's trial. Trials are short because there are many. The final rate is verified at full length.
 const TRY_DURATION_DEFAULT: Duration = Duration::from_secs(5);
 const TRY_WARMUP_MAX: Duration = Duration::from_secs(1);
 
 impl RunArgs {
-    /// `of_workload` is None where the workload's `producerRate: 0` asks for a search.
+    /// Decides the rates to offer from `--rate`, or else from the workload's rate, `of_workload`.
+    /// `of_workload` is None if the workload's `producerRate: 0` asks for a search.
     pub(super) fn offer(
         &self,
         of_workload: Option<Rate>,

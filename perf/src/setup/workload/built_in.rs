@@ -27,7 +27,7 @@ struct Clients(u32, u32, u32);
 const ONE: Clients = Clients(1, 1, 1);
 const FOUR: Clients = Clients(4, 1, 4);
 
-/// Replaces the benchmark's unreachable rate of 10,000,000 messages per second, and its rate of 0, which asks for a search.
+/// The maximum rate. It replaces both the OpenMessaging Benchmark's unreachable 10,000,000 messages per second and its 0, which asks for a search.
 const MAX: Rate = Rate::Max;
 
 const fn one_topic(
@@ -133,7 +133,7 @@ impl BuiltIn {
     }
 }
 
-/// With more partitions, each partition gets fewer records within the linger time, so the batches are smaller.
+/// The workload's default batch size. With more partitions, each gets fewer records within `linger.ms`, so the batches are smaller.
 fn usual_batch_bytes(partitions: u32) -> u64 {
     match partitions {
         1 => 1_000_000,

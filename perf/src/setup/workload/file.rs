@@ -92,7 +92,7 @@ impl Workload {
                 not_applied.push(format!("{key} ({reason})"));
             }
         }
-        // The timeline has one entry per second.
+        // Ignore `sampleRateMillis`, because the report's timeline always has one entry per second.
         let sample_rate = file
             .has("sampleRateMillis")
             .then(|| "sampleRateMillis".to_owned());
@@ -125,7 +125,7 @@ impl Workload {
     }
 }
 
-/// The benchmark counts 2^30 bytes as a GB, over all subscriptions.
+/// Reads the consumer backlog to build. In `consumerBacklogSizeGB`, a GB is 2^30 bytes, and the size is summed over all subscriptions.
 fn backlog(file: &SettingsFile) -> Result<Option<Backlog>, FileError> {
     let size_gb = file.number("consumerBacklogSizeGB")?.unwrap_or(0.0);
     let drain_ratio = file
@@ -160,7 +160,7 @@ fn payload(file: &SettingsFile, path: &Path, is_mixed: bool) -> Result<Payload, 
     }
     let randomized = is_randomized(file)?;
     Ok(match file.text("payloadFile")? {
-        // As in the benchmark, the payloads of a distribution are zeros by default.
+        // As in the OpenMessaging Benchmark, payloads are all zeros by default if the file has a `messageSizeDistribution`.
         _ if is_mixed && !randomized => Payload::Random {
             random_bytes_ratio: 0.0,
             pool_size: Payload::POOL_SIZE_DEFAULT,

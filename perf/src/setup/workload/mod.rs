@@ -38,7 +38,7 @@ pub struct Workload {
     pub name: String,
     pub topics: u32,
     pub partitions_per_topic: u32,
-    /// With a `size_mix`, its rounded mean.
+    /// The record size in bytes. With a `size_mix`, this is the mix's rounded mean.
     pub message_size: u64,
     pub size_mix: Option<SizeMix>,
     pub payload: Payload,

@@ -6,7 +6,8 @@ use crate::load::size_mix::{SizeMix, WeightedSize};
 
 pub const KEY: &str = "messageSizeDistribution";
 
-/// `None` if the key is absent or empty. A midpoint that is too small for the audit's stamp is raised, with an entry in `not_applied`.
+/// Reads `messageSizeDistribution`; `None` if it is absent or empty. A size that is too small for the stamp that the audit puts in each record
+/// is raised, with an entry in `not_applied`.
 pub fn read(
     file: &SettingsFile,
     not_applied: &mut Vec<String>,
@@ -47,7 +48,7 @@ fn midpoint_bytes(range: &str) -> Option<usize> {
     (min_bytes <= max_bytes).then(|| min_bytes.midpoint(max_bytes))
 }
 
-/// Here a KB has 1,024 bytes, unlike in the flags.
+/// Parses a size such as `4KB`. Here a KB has 1,024 bytes, unlike in the command-line flags.
 fn size_bytes(text: &str) -> Option<usize> {
     let text = text.trim().to_uppercase();
     let units = [("KB", 1 << 10), ("MB", 1 << 20), ("B", 1), ("", 1)];

@@ -73,7 +73,7 @@ fn axis_top(highest: f32) -> f32 {
     tops.find(|top| *top >= highest).unwrap_or(10.0 * decade)
 }
 
-/// Each run starts with a line of length zero, so that a single point shows as a dot.
+/// Builds SVG path data, with a gap at each `None`. Each connected section starts with a zero-length line, so that a single point shows as a dot.
 fn path(positions: impl Iterator<Item = Option<(f32, f32)>>) -> String {
     let (mut path, mut is_drawing) = (String::new(), false);
     for position in positions {

@@ -21,7 +21,7 @@ pub(super) const STYLE_PATH: &str = "/console.css";
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E\
     %3Cpath d='M2 3h12M2 8h12M2 13h7' stroke='%234f6bed' stroke-width='3' stroke-linecap='round'/%3E%3C/svg%3E";
 
-/// Its section is shown only on a node with a schema registry.
+/// The path of the Schemas section, which is shown only on a node with a schema registry.
 const SCHEMAS_PATH: &str = "/subjects";
 
 /// The label and the path of each section, and the prefix of the paths that belong to it.
@@ -36,7 +36,7 @@ const SECTIONS: [(&str, &str, &str); 8] = [
     ("This node", "/node", "/node"),
 ];
 
-/// A page whose survey is still running reloads after this time.
+/// A page that is still waiting for its survey (the queries to other brokers) reloads after this time.
 const PENDING_RELOAD_SECONDS: u32 = 2;
 
 pub(super) fn document(context: &Context, page: &impl Page) -> Markup {

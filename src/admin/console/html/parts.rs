@@ -7,7 +7,7 @@ use maud::{Markup, Render, html};
 use super::units;
 use corelog_base::model::TopicName;
 
-/// A client may choose names of 32 kB. The JSON has them in full.
+/// Longer names are shortened in HTML, because a client may choose names of 32 kB. The JSON has them in full.
 const NAME_CHARS_MAX: usize = 250;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,12 +41,13 @@ pub fn shortened(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Text that a client chose. `bdi` keeps its direction marks from reordering the text around it.
+/// Renders a name that a client chose. `bdi` keeps any Unicode direction marks in it from reordering the text around it.
 pub fn name(text: &str) -> Markup {
     html! { bdi { (shortened(text)) } }
 }
 
-/// A group's assignment can name any text as a topic. Only a valid topic name, which needs no encoding in a URL, becomes a link.
+/// Renders a link to a topic's page, or plain text if the name is not a valid topic name: a group's assignment can name any text as a topic.
+/// Valid names need no URL encoding.
 pub fn topic_link(topic: &str) -> Markup {
     if TopicName::new(topic).is_err() {
         return name(topic);

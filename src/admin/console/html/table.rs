@@ -49,7 +49,7 @@ fn heading(column: Column<'_>) -> Markup {
     }
 }
 
-/// Sets `q` and keeps the other parameters.
+/// Renders a search form that sets the query parameter `q`, returns to the first page and keeps the other parameters.
 pub fn search(query: &Query, placeholder: &str) -> Markup {
     let kept = query
         .parameters()
@@ -63,7 +63,7 @@ pub fn search(query: &Query, placeholder: &str) -> Markup {
     }
 }
 
-/// Links that each give `parameter` one value. `choices` has labels and values.
+/// Renders a row of tabs. Each links to this page with the query `parameter` set to one value. `choices` has their labels and values.
 pub fn tabs(query: &Query, parameter: &str, choices: &[(&str, &str)]) -> Markup {
     html! {
         div.tabs {

@@ -7,7 +7,7 @@ pub fn known<T>(value: Option<T>, format: impl FnOnce(T) -> String) -> String {
     value.map_or_else(|| UNKNOWN.to_owned(), format)
 }
 
-/// With commas between the thousands.
+/// Formats an integer with commas as thousands separators.
 pub fn count(number: impl Into<i128>) -> String {
     let number = number.into();
     let mut digits = number.to_string();

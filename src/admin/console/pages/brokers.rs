@@ -44,7 +44,7 @@ pub(super) struct NodeRow {
     quorum: &'static str,
     image_version: Option<u64>,
     peer_address: String,
-    /// Without a path. `null` if the address is unknown.
+    /// The base URL of that node's console, without a path. `null` if the address is unknown.
     console_url: Option<String>,
     /// `null` for a node that is only a controller.
     broker: Option<BrokerRow>,
@@ -54,7 +54,7 @@ pub(super) struct NodeRow {
 struct BrokerRow {
     /// `serving` or `fenced`.
     state: &'static str,
-    /// The broker is not fenced, but did not answer the survey.
+    /// The broker is not fenced, but did not answer the console's requests.
     is_silent: bool,
     /// `disk_hangs`, `disk_offline`, `crash_loop` or `null`.
     fault: Option<&'static str>,
@@ -67,7 +67,7 @@ struct BrokerRow {
     replica_count: usize,
     /// The fullest log directory.
     disk: Option<Disk>,
-    /// Empty if the broker has not answered.
+    /// The broker's log directories. Empty if the broker has not answered.
     log_dirs: Vec<LogDirRow>,
 }
 
@@ -127,7 +127,7 @@ pub(super) fn rows(
         let answer = answers
             .and_then(|answers| answers.get(&node))
             .filter(|_| nodes.serves(node));
-        // The summary of this node shows the same measurement.
+        // For this node, use the local measurement instead of the broker's answer, so that it matches the summary of this node.
         let own = is_this_node.then(|| log_dirs::own_rows(context));
         let mut log_dirs: Vec<_> = own.into_iter().flatten().map(|own| own.row).collect();
         if let Some(answer) = answer.filter(|_| log_dirs.is_empty()) {
@@ -175,7 +175,7 @@ pub(super) fn rows(
 }
 
 impl Disk {
-    /// `None` before the first measurement.
+    /// The usage of the fullest of `log_dirs`. `None` before the first measurement.
     fn of(log_dirs: &[LogDirRow]) -> Option<Self> {
         let measured = log_dirs
             .iter()
@@ -236,7 +236,7 @@ impl NodeRow {
         Some((NodeId(self.node), state))
     }
 
-    /// The node, its state and its place in the quorum.
+    /// Renders the first cells of a node's row: its name, its state and its role in the controller quorum.
     fn first_cells(&self) -> Markup {
         html! {
             td {

@@ -21,7 +21,7 @@ const MEMBERS_LISTED_MAX: usize = 200;
 #[derive(Serialize)]
 pub struct GroupPage {
     group: String,
-    /// Missing until the survey has finished.
+    /// Absent until the survey (the queries to the group's coordinator and the partition leaders) has finished.
     #[serde(flatten)]
     details: Option<Details>,
     survey: Coverage,
@@ -35,11 +35,11 @@ struct Details {
     assignor: String,
     lag: Option<i64>,
     lag_seconds: Option<f64>,
-    /// Only share groups have these fields.
+    /// The counts of redelivered and given-up records. Only share groups have them.
     #[serde(flatten)]
     totals: Option<Totals>,
     member_count: usize,
-    /// Members that hold up a rebalance first, then the largest lag.
+    /// Sorted with members that hold up a rebalance first, then by lag, the largest first.
     members: Vec<MemberLag>,
     partitions: Paged<PartitionRow>,
 }

@@ -14,19 +14,19 @@ use corelog_base::model::counted;
 use corelog_client::skew::{HotKey, KEYS_VISIBLE_CONFIG, Load, PartitionLoad, ShardLoad, Skew};
 use corelog_metadata::Topic;
 
-/// A partition or shard with this many times its even share is highlighted.
+/// A partition or shard is highlighted if its load is this many times the average.
 const HOT_FACTOR: f64 = 2.0;
 
 #[derive(Serialize)]
 pub struct Hot {
     topic: String,
-    /// Missing until the survey has finished.
+    /// Absent until the sampling of the topic's records has finished.
     #[serde(flatten)]
     measured: Option<Measured>,
     survey: Coverage,
 }
 
-/// Each list has the hottest first.
+/// The measured load of a topic. Each list is sorted with the busiest entry first.
 #[derive(Serialize)]
 struct Measured {
     period_ms: u64,

@@ -48,7 +48,7 @@ struct DiskRow {
     latency: Percentiles,
 }
 
-/// The times are `null` if `count` is 0.
+/// The latency percentiles of one histogram. They are `null` if `count` is 0.
 #[derive(Serialize)]
 struct Percentiles {
     count: u64,

@@ -38,7 +38,7 @@ pub(super) enum State {
     Offline,
 }
 
-/// With what only the broker itself knows.
+/// A log directory of this node, with the details that are not available for other brokers.
 #[derive(Serialize)]
 pub(super) struct OwnLogDirRow {
     #[serde(flatten)]
@@ -47,7 +47,7 @@ pub(super) struct OwnLogDirRow {
     failure: Option<String>,
     replica_count: usize,
     incoming_count: usize,
-    /// `null`: the directory does not grow, or is offline.
+    /// The estimated time until the directory is full. `null` if it does not grow, or is offline.
     seconds_until_full: Option<f64>,
 }
 
@@ -125,7 +125,7 @@ pub(super) fn own_rows(context: &Context) -> Vec<OwnLogDirRow> {
     rows
 }
 
-/// Each row has its node.
+/// Renders the log directories of all brokers. Each of `rows` is a node id and one of its directories.
 pub(super) fn cluster_table(rows: &[(i32, &LogDirRow)]) -> Markup {
     let columns = [&[Text("Node")], &COLUMNS[..]].concat();
     table(

@@ -1,7 +1,7 @@
 //! The pages. Each is a struct that serializes to the page's JSON and renders its HTML, so both show the same data.
 //!
 //! Owns: what each page shows. The JSON field names are a released interface.
-//! Must never know: sockets. A page gets the finished result of its survey.
+//! Must never know: sockets. A page gets the finished result of its survey, which queries the brokers for data that the metadata lacks.
 //! Runs on: the console's worker thread.
 //! After a crash: nothing survives.
 
@@ -46,19 +46,19 @@ use corelog_registry::{ApiError, Reader};
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
 
-    /// The markup to show above the notices about the survey.
+    /// The markup at the top of the page, above the notices about how old or incomplete the brokers' answers are.
     fn headline(&self) -> Markup {
         html! {}
     }
 
     fn body(&self, query: &Query) -> Markup;
 
-    /// `None` for a page without surveyed data.
+    /// How old and how complete the page's data from other brokers is. `None` for a page that does not query them.
     fn coverage(&self) -> Option<&Coverage> {
         None
     }
 
-    /// A page with a search form must not reload, because that would discard what the user is typing.
+    /// How often the browser reloads the page. A page with a search form must not reload, because that would discard what the user is typing.
     fn reload_seconds(&self) -> Option<u32> {
         None
     }
@@ -103,7 +103,7 @@ impl Context {
         Ok(registry.read(&self.viewer).await?)
     }
 
-    /// Fails if the viewer lacks the right. The error does not reveal whether the resource exists.
+    /// Fails unless the ACLs allow the viewer `operation` on `resource`. The error does not reveal whether the resource exists.
     pub(super) fn require(
         &self,
         operation: Operation,

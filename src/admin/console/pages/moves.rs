@@ -16,10 +16,10 @@ use corelog_metadata::{MetadataImage, Partition};
 
 #[derive(Serialize)]
 pub struct Moves {
-    /// The sum over the moves that match the search. `null` if the size of any of them is unknown.
+    /// The bytes left to copy, summed over the reassignments that match the search. `null` if the size of any of them is unknown.
     remaining_bytes: Option<u64>,
     moves: Paged<MoveRow>,
-    /// `null` without moves, because no survey is needed then.
+    /// How old and how complete the brokers' size reports are. `null` without reassignments, because the brokers are then not asked.
     survey: Option<Coverage>,
     #[serde(skip)]
     flags: ConnectionFlags,
@@ -33,7 +33,7 @@ struct MoveRow {
     to: Vec<i32>,
     adding: Vec<i32>,
     removing: Vec<i32>,
-    /// The leader's size times the number of new replicas.
+    /// The bytes to copy in all: the size of the leader's log times the number of new replicas.
     total_bytes: Option<u64>,
     remaining_bytes: Option<u64>,
 }

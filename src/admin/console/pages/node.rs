@@ -20,7 +20,7 @@ const BUSY_RATIO: f64 = 0.85;
 
 #[derive(Serialize)]
 pub struct NodePage {
-    /// `null`: the page covers all shards.
+    /// The shard that the page shows. `null` if it covers all shards.
     shard: Option<usize>,
     #[serde(flatten)]
     summary: NodeSummary,

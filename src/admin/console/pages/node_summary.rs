@@ -40,7 +40,7 @@ pub(super) struct NodeSummary {
     activity: Activity,
 }
 
-/// Sums and maxima over some shards. The counters are totals since the start.
+/// The metrics of one shard, or their sums and maxima over all shards. The counters are totals since the process started.
 #[derive(Serialize)]
 pub(super) struct Activity {
     pub(super) latest: Point,
@@ -74,7 +74,7 @@ pub(super) struct Activity {
     log_directories_offline: u64,
 }
 
-/// One shard, or all shards for `None`.
+/// The metrics of `shard`, or of all shards if it is `None`.
 pub(super) fn shards(context: &Context, shard: Option<usize>) -> &[Arc<ShardMetricValues>] {
     let all = context.console.node.metrics.shards();
     shard.map_or(all, |shard| {
@@ -135,7 +135,7 @@ impl Activity {
 }
 
 impl NodeSummary {
-    /// `shard` limits the activity to one shard. The disk and the process are always those of the node.
+    /// Builds the summary. `shard` limits the `activity` metrics to one shard. The disk and process metrics always cover the whole node.
     pub(super) fn of(context: &Context, shard: Option<usize>) -> Self {
         let (node, process) = (&context.console.node, ProcessMetrics::read());
         let space = node.metrics.directory().space();

@@ -1,4 +1,4 @@
-//! `/`: the verdict on the cluster, its problems, its nodes, and a summary of this node.
+//! `/`: the cluster's overall health, its problems, its nodes, and a summary of this node.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use corelog_metadata::health::detailed::{
     StoreFault, StoreFaultKind,
 };
 
-/// A problem names this many topics, and this many partitions of each. A link leads to the rest.
+/// The description of a problem lists at most this many topics, and this many partitions of each. A link leads to the rest.
 const TOPICS_NAMED_MAX: usize = 8;
 const PARTITIONS_NAMED_MAX: usize = 8;
 
@@ -186,7 +186,7 @@ fn problem(problem: &Finding) -> Markup {
     }
 }
 
-/// `partitions` is not empty, and all belong to one topic.
+/// Renders a topic link and the ids of its affected partitions. `partitions` must not be empty, and all must belong to one topic.
 fn of_topic(partitions: &[AffectedPartition]) -> Markup {
     let named = partitions.iter().take(PARTITIONS_NAMED_MAX);
     let named: Vec<_> = named.map(|affected| affected.partition).collect();

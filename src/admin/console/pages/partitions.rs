@@ -22,7 +22,7 @@ pub struct Partitions {
     survey: Coverage,
 }
 
-/// The most severe state first.
+/// The health of a partition. The variants are ordered with the most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum State {
@@ -50,15 +50,15 @@ pub(super) struct PartitionRow {
 /// The size and the produce rate of a partition or a topic. `null`: a broker did not report it.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Volume {
-    /// The largest replica of each partition, on the local disk.
+    /// The size on local disk of the partition's largest replica. For a topic, this is summed over its partitions.
     pub(super) size_bytes: Option<u64>,
     pub(super) replicated_bytes: Option<u64>,
-    /// Also `null` without remote storage.
+    /// The size in tiered storage. Also `null` if the topic has no remote storage.
     pub(super) remote_bytes: Option<u64>,
     /// The size of the sealed segments that are not in the remote store yet.
     pub(super) upload_lag_bytes: Option<u64>,
     pub(super) records_per_second: Option<f64>,
-    /// The growth of the leader's log, or an estimate if records were deleted between the two surveys.
+    /// The growth rate of the leader's log, or an estimate if records were deleted between the two size measurements.
     pub(super) bytes_per_second: Option<f64>,
 }
 
@@ -150,7 +150,7 @@ pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Partitions, Pag
     })
 }
 
-/// Applies the parameters `state`, `broker`, `sort` and `page`.
+/// Builds one page of partition rows, filtered and sorted by the query parameters `state`, `broker`, `sort` and `page`.
 pub(super) fn rows<'a>(
     topics: impl Iterator<Item = &'a TopicState>,
     query: &Query,
@@ -201,7 +201,7 @@ pub(super) fn state_tabs(query: &Query) -> Markup {
     tabs(query, "state", &choices)
 }
 
-/// The table of one topic has no column for the topic.
+/// Whether a partition table covers one topic or all. The table of one topic has no topic column.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     OneTopic,

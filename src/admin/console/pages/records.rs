@@ -25,7 +25,7 @@ pub struct RecordsPage {
     /// The query string of the page with the older records. `null`: there are none.
     older: Option<String>,
     newer: Option<String>,
-    /// The limit that ended the read early. The next page continues where it ended.
+    /// The limit on bytes or time that ended the read early, if any. The next page continues where it ended.
     reached_limit: Option<&'static str>,
     /// The partitions that this page covers.
     partitions: Vec<PartitionRead>,
@@ -36,7 +36,7 @@ struct RecordRow {
     partition: i32,
     offset: i64,
     timestamp_ms: i64,
-    /// In UTC. `null`: the record has no timestamp, or one beyond the year 9999.
+    /// The record's timestamp in UTC. `null` if the record has none, or one beyond the year 9999.
     time: Option<String>,
     timestamp_type: &'static str,
     compression: &'static str,
@@ -45,7 +45,7 @@ struct RecordRow {
     /// `null`: a tombstone.
     value: Option<Displayed>,
     headers: Vec<Header>,
-    /// Includes the headers that are left out.
+    /// The record's total number of headers, including those beyond `HEADERS_MAX` that `headers` omits.
     header_count: usize,
 }
 
@@ -81,7 +81,8 @@ pub fn build(topic: &Topic, selection: &Selection, read: Read) -> Result<Records
     })
 }
 
-/// Names the partitions, so that it stays valid when the topic gets more. A partition without an offset still needs the time.
+/// Builds the query string of the next older or newer page. It lists the partitions explicitly, so that it stays valid when the topic gets
+/// more. It keeps the `time` parameter if any partition has no offset to continue from.
 fn continuation(selection: &Selection, parameter: &str, offsets: Vec<Option<i64>>) -> String {
     let text = |number: Option<i64>| number.map(|number| number.to_string()).unwrap_or_default();
     let time = selection.time.filter(|_| offsets.contains(&None));
@@ -170,7 +171,7 @@ impl RecordRow {
     }
 }
 
-/// A record's text is only ever the content of its own block, so it cannot reorder or cover the text around it.
+/// Renders a record's key or value. The text gets an HTML block of its own, so that it cannot reorder or cover the text around it.
 fn payload(field: Option<&Displayed>) -> Markup {
     let Some(field) = field else {
         return html! { small { "null" } };

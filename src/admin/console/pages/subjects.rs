@@ -1,4 +1,4 @@
-//! `/subjects` and `/subject`: the schema registry's subjects, and the versions of one of them. The reader applies the viewer's ACLs.
+//! `/subjects` and `/subject`: the schema registry's subjects, and the versions of one of them. The registry's `Reader` applies the viewer's ACLs.
 
 use maud::{Markup, html};
 use serde::Serialize;
@@ -45,7 +45,7 @@ pub struct Subject {
     shown: VersionRow,
     references: Vec<Reference>,
     schema: String,
-    /// The newest first.
+    /// The subject's versions, the newest first.
     versions: Paged<Option<VersionRow>>,
 }
 

@@ -24,7 +24,7 @@ pub struct TopicPage {
     summary: TopicRow,
     id: String,
     partitions: Paged<PartitionRow>,
-    /// The topic's own configs first. The others have the values of this node. Empty without DescribeConfigs on the topic.
+    /// The topic's overrides first, then the inherited configs with this node's values. Empty if the viewer lacks DescribeConfigs on the topic.
     configs: Vec<ConfigRow>,
     /// Whether this node has `admin.records.visible=true`.
     records_visible: bool,
@@ -35,7 +35,7 @@ pub struct TopicPage {
 struct ConfigRow {
     name: &'static str,
     value: Option<String>,
-    /// `topic`, `broker`, `cluster`, `static` or `default`.
+    /// Where the value comes from: `topic`, `broker`, `cluster`, `static` or `default`.
     source: &'static str,
 }
 

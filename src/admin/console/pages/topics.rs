@@ -24,7 +24,7 @@ pub struct Topics {
 pub(super) struct TopicRow {
     pub(super) name: String,
     internal: bool,
-    /// The most severe state of a partition.
+    /// The most severe state among the topic's partitions.
     pub(super) state: State,
     pub(super) partition_count: usize,
     unhealthy_partition_count: usize,

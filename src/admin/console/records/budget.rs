@@ -1,4 +1,4 @@
-//! Limits the work of one read. At a limit the page shows the records that it has, and the next page continues from there.
+//! Limits the bytes and time spent on reading one page of records. At a limit the page shows what was read, and the next page continues there.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,7 @@ impl Budget {
         self.decompressed_bytes += size_bytes;
     }
 
-    /// The name of a limit that has been reached.
+    /// The name of the byte or time limit that has been reached, if any.
     pub fn reached_limit(&self) -> Option<&'static str> {
         if self.fetched_bytes >= FETCHED_BYTES_MAX {
             Some("fetched bytes")

@@ -1,8 +1,8 @@
 //! Walks through the records of one partition, forward or backward.
 //!
-//! A fetch only reads forward, and offsets do not count records: compaction, markers and aborted transactions leave gaps of any length.
-//! So a backward step guesses an offset, and uses the response only if it reaches the records that were already read. The guess moves further
-//! back while responses are small, and is bisected after a response that falls short.
+//! A fetch only reads forward, and offsets do not count records: compaction, transaction markers and aborted transactions leave gaps of any
+//! length. So a backward step guesses a start offset, and uses the response only if it extends up to the records that were already read. The
+//! guess moves further back while responses are small. After a response that ends too early, the next fetch starts halfway through the gap.
 
 use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
@@ -15,10 +15,10 @@ use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::records::{Record, RecordReader};
 use corelog_base::record::{DecompressionLimits, RecordBatchHeader};
 
-/// For the codec's window, and again for one decompressed record. A batch that needs more is skipped and reported.
+/// The memory limit for the decompression window, and separately for one decompressed record. A batch that needs more is skipped and reported.
 const DECOMPRESSION_MEMORY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The budget charged per record in addition to its fields, so that tiny records cannot use much CPU.
+/// The bytes charged to the page's `Budget` per record, in addition to its fields, so that many tiny records cannot use much CPU.
 const RECORD_COST_BYTES: usize = 16;
 
 const SPAN_GROWTH: usize = 4;
@@ -26,17 +26,17 @@ const SPAN_GROWTH: usize = 4;
 pub struct Cursor<'a> {
     selection: &'a Selection,
     partition: i32,
-    /// From the log start offset to the last stable offset.
+    /// The readable offsets: from the log start offset to the last stable offset.
     log: Range<i64>,
-    /// Separates the offsets that were read from the others: those below it are unread if the direction is backward.
+    /// The boundary between read and unread offsets. Going forward, this is the next offset to read. Going backward, the offsets below it are unread.
     edge: i64,
-    /// Read but not taken yet, in the order of the direction.
+    /// Records that were decoded but not yet taken for the page, in reading order.
     ahead: VecDeque<KeptRecord>,
     /// How far below `edge` the next backward fetch starts.
     span: i64,
-    /// The end offset of the last response that stopped before `edge`.
+    /// When reading backward, the end offset of the last fetch response that ended before `edge` and so could not be used.
     short_end: Option<i64>,
-    /// The offsets that include all unreadable batches, and the first reason.
+    /// One offset range that covers all batches that could not be decoded, and the first error.
     skipped: Option<(Range<i64>, String)>,
     failure: Option<String>,
 }
@@ -44,7 +44,7 @@ pub struct Cursor<'a> {
 struct Batch<'a> {
     header: RecordBatchHeader,
     bytes: &'a [u8],
-    /// A marker, or part of an aborted transaction.
+    /// Whether the batch is a transaction marker or part of an aborted transaction, so that its records are not shown.
     is_hidden: bool,
 }
 
@@ -90,7 +90,7 @@ impl<'a> Cursor<'a> {
         Some(format!("records from offset {first} to {last}: {reason}"))
     }
 
-    /// Reads until there is a record to take, the log ends or a fetch fails. The error names the limit that stopped it before that.
+    /// Reads until there is a record to take, the log ends or a fetch fails. If the budget runs out first, the error names its limit.
     pub fn fill(
         &mut self,
         source: &mut impl Source,
@@ -119,7 +119,7 @@ impl<'a> Cursor<'a> {
         let fetched = source.fetch(self.partition, from)?;
         budget.add_fetched(fetched.batches.len());
         let batches = whole_batches(&fetched)?;
-        // Even a gap at the end of the log has an empty batch, so a response without a batch is not a gap.
+        // Treat a response without a batch as an error, not as a gap in the offsets: even a gap at the end of the log has an empty batch.
         let end = batches
             .last()
             .map_or(from, |last| last.header.next_offset().0);
@@ -151,7 +151,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// `batches` have all records from `from` to the edge.
+    /// Decodes `batches` from newest to oldest into `ahead`, and moves `edge` down. `batches` must hold all records from `from` up to `edge`.
     fn read_backward(&mut self, batches: &[Batch<'_>], from: i64, budget: &mut Budget) {
         let unread = &batches[..batches.partition_point(|batch| batch.base_offset() < self.edge)];
         let size_bytes: usize = unread.iter().map(|batch| batch.bytes.len()).sum();
@@ -159,7 +159,7 @@ impl<'a> Cursor<'a> {
             self.span = self.span.saturating_mul(SPAN_GROWTH as i64);
         }
         for batch in unread.iter().rev() {
-            // The first batch may begin before `from`, which saves fetches.
+            // The first batch may begin before `from`. Use those earlier records too if `ahead` has space, which saves fetches.
             let wanted = from.min(self.edge - self.room_count() as i64);
             let start = wanted.max(batch.base_offset()).max(self.log.start);
             let records = self.decode(batch, start..self.edge, budget);
@@ -179,7 +179,7 @@ impl<'a> Cursor<'a> {
         self.selection.ahead_count_max() - self.ahead.len()
     }
 
-    /// Returns the batch's records within `offsets`, oldest first. If they exceed the room, those that the direction reaches first.
+    /// Returns the batch's records within `offsets`, oldest first. If `ahead` lacks space for all, it keeps those that come first in reading order.
     fn decode(
         &mut self,
         batch: &Batch<'_>,

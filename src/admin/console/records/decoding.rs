@@ -1,4 +1,4 @@
-//! Decodes the keys and values of one page with the schemas that they name. The parsing happens in a child process.
+//! Decodes the keys and values of one page with the Schema Registry schemas whose ids they carry. The parsing happens in a child process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use corelog_registry::{Reader, Registry};
 use corelog_schema::framing::{self, Part, SchemaName};
 use corelog_schema::{Body, Decoded, Format, Worker};
 
-/// After this time, a page starts on no further schema.
+/// The time budget for decoding one page. After it, the fields of the remaining schemas are left undecoded.
 const TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A field's JSON is truncated at this many times its size, plus `JSON_EXTRA_BYTES`.
@@ -19,7 +19,8 @@ const JSON_EXTRA_BYTES: usize = 8 * 1024;
 
 pub struct Decoder {
     registry: Arc<Registry>,
-    /// Not the registry's own worker: a slow record must not delay registrations, and this process has the console's low priority.
+    /// The child process that decodes. It is separate from the registry's worker process, so that a slow record cannot delay schema
+    /// registrations, and so that it has the console's low priority.
     worker: Worker,
 }
 
@@ -32,7 +33,7 @@ pub struct Decoding {
 /// The error says why the field is not decoded.
 type Outcome = Result<(Format, Decoded), String>;
 
-/// The fields that name one schema, each with its body.
+/// The keys or values that use the same schema, each with its encoded bytes after the schema id.
 type Group<'a> = Vec<(&'a mut Field, Vec<u8>)>;
 
 impl Decoder {
@@ -68,7 +69,7 @@ impl Decoder {
                         .unwrap_or_else(|| Err("the result is missing".to_owned())),
                     Err(reason) => Err(reason.clone()),
                 };
-                // The start of a Protobuf message can be a valid message.
+                // Do not show a decoded result for a truncated field: a prefix of a Protobuf message can parse as a valid, but wrong, message.
                 let is_partial = results.is_ok() && field.bytes.len() < field.size_bytes;
                 let result = if is_partial {
                     Err("only its start was read; open the record alone".to_owned())
@@ -123,7 +124,7 @@ fn groups(records: &mut [KeptRecord]) -> BTreeMap<(Part, SchemaName), Group<'_>>
             let header = header.and_then(|(_, value)| Some(value.as_ref()?.bytes.as_slice()));
             if let Some(field) = field
                 && let Some((schema, body)) = framing::split(&field.bytes, header)
-                // No schema has the id 0, and small 64-bit integers start like this.
+                // Skip schema id 0. No schema has it, and a small big-endian 64-bit integer looks like a field with that id.
                 && schema != SchemaName::Id(0)
             {
                 groups

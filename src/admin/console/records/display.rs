@@ -12,7 +12,7 @@ use super::kept::Field;
 /// JSON that indentation would enlarge more than this many times stays as it is.
 const INDENTED_GROWTH_MAX: usize = 8;
 
-/// UTF-8 counts as binary if more than one of this many bytes is a control character, as in a big-endian integer.
+/// Valid UTF-8 is still shown as binary if more than one in this many bytes is a control character, as in a big-endian integer.
 const BYTES_PER_CONTROL_MIN: usize = 8;
 
 const HEX_ROW_BYTES: usize = 16;
@@ -28,26 +28,26 @@ pub enum Format {
 #[derive(Debug, Serialize)]
 pub struct Displayed {
     pub format: Format,
-    /// Has no control characters except line feeds and tabs, and none that are invisible or change the direction of text.
+    /// The text to show. It has no control characters except line feeds and tabs, and none that are invisible or change the direction of text.
     pub text: String,
     /// The exact bytes for which `text` stands.
     pub base64: String,
     pub size_bytes: usize,
     pub truncated: bool,
-    /// Only if the bytes name a schema.
+    /// Set only if the key or value carries a Schema Registry id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema: Option<SchemaUse>,
 }
 
 #[derive(Debug, Serialize)]
 pub struct SchemaUse {
-    /// The id or the GUID.
+    /// The schema's numeric id or its GUID.
     pub id: String,
     #[serde(rename = "type")]
     pub format: Option<corelog_schema::Format>,
-    /// Whether `text` is only the start of the decoded JSON.
+    /// Whether `Displayed::text` is only the start of the decoded JSON.
     pub truncated: bool,
-    /// Why `text` shows the bytes themselves.
+    /// Why decoding failed. `Displayed::text` then shows the raw bytes.
     pub error: Option<String>,
 }
 
@@ -102,8 +102,8 @@ fn as_text(bytes: &[u8], truncated: bool) -> Option<&str> {
     (text.bytes().filter(is_control).count() * BYTES_PER_CONTROL_MIN <= text.len()).then_some(text)
 }
 
-/// Changes only the white space between tokens, so numbers, escapes, duplicate keys and the order of keys stay as they were written.
-/// Neither the check nor the loop recurses, so deep nesting cannot overflow the stack.
+/// Indents a JSON object or array, or returns `None` for other text. Only the white space between tokens changes, so numbers, escapes and
+/// duplicate keys stay as written, as does the key order. Nothing here recurses, so deep nesting cannot overflow the stack.
 fn indented_json(text: &str, truncated: bool) -> Option<String> {
     if !text.trim_ascii_start().starts_with(['{', '[']) {
         return None;
@@ -146,7 +146,7 @@ fn indented_json(text: &str, truncated: bool) -> Option<String> {
     Some(json)
 }
 
-/// Uses JSON's `\uXXXX`, so that a JSON string keeps its meaning.
+/// Escapes control, invisible and text-direction characters. It uses JSON's `\uXXXX` form, so that a JSON string keeps its meaning.
 fn escaped(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -161,7 +161,7 @@ fn escaped(text: &str) -> String {
     shown
 }
 
-/// The joiners U+200C and U+200D stay, because emoji and several scripts need them.
+/// Whether a character is a control, invisible or text-direction character. U+200C and U+200D are exempt: emoji and several scripts need them.
 fn needs_escape(character: char) -> bool {
     let is_directional = matches!(
         character,
@@ -175,7 +175,7 @@ fn needs_escape(character: char) -> bool {
     is_directional || is_invisible || (character.is_control() && !matches!(character, '\n' | '\t'))
 }
 
-/// Each row has its position, its bytes in hexadecimal, and those of them that are printable ASCII.
+/// Formats a hex dump. Each row has its byte offset, its bytes in hexadecimal, and those of them that are printable ASCII.
 fn hex_dump(bytes: &[u8]) -> String {
     let width = 3 * bytes.len().min(HEX_ROW_BYTES);
     let rows = bytes.chunks(HEX_ROW_BYTES).enumerate().map(|(index, row)| {

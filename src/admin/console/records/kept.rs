@@ -5,10 +5,10 @@ use corelog_base::model::TimestampMs;
 use corelog_base::record::records::Record;
 use corelog_base::record::{RecordBatchHeader, TimestampType};
 
-/// Further headers of a record are only counted.
+/// The most headers of a record that are shown. Further headers are only counted.
 pub const HEADERS_MAX: usize = 64;
 
-/// The start of a key, a value, or a header's key or value.
+/// A record's key or value, or a header's key or value, truncated to the size that the page shows.
 #[derive(Debug)]
 pub struct Field {
     pub bytes: Vec<u8>,
@@ -45,7 +45,7 @@ impl Field {
 }
 
 impl KeptRecord {
-    /// The key and the headers may each take a quarter of `bytes_max`, and the value gets the rest.
+    /// Copies at most `bytes_max` bytes of `record`. The key and the headers may each take a quarter of that, and the value gets the rest.
     pub fn of(
         partition: i32,
         batch: &RecordBatchHeader,

@@ -1,4 +1,4 @@
-//! Sends the ListOffsets and Fetch requests of one read. It finds the leaders in the metadata image, so no request can create a topic.
+//! Sends the ListOffsets and Fetch requests for one page of records. It finds the leaders in the local metadata, so no request can create a topic.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,16 +22,17 @@ use corelog_client::error::ErrorCode;
 use corelog_client::isolation::{TransactionFilter, wire_code};
 use corelog_metadata::Topic;
 
-/// A larger batch comes alone.
+/// The size limit of one Fetch response. A larger batch is still returned, as the only batch.
 pub const FETCH_BYTES: usize = 64 * 1024;
 
-/// The records exist, so only a leader that cannot send them at once waits.
+/// The Fetch request's maximum wait. The requested records already exist, so a leader waits only if it cannot send them at once.
 const FETCH_WAIT_MS: i32 = 500;
 
-/// A leader answers without records while it downloads them from the remote store. The page's time limit applies too.
+/// The most attempts of a Fetch that returns no records, as a leader does while it downloads them from tiered storage.
+/// The page's time limit applies too.
 const FETCH_ATTEMPTS_MAX: usize = 8;
 
-/// At this limit a connection is closed before the next one is opened.
+/// The most broker connections that one read keeps open. At this limit a connection is closed before the next one is opened.
 const CONNECTIONS_MAX: usize = 8;
 
 #[derive(Clone, Copy)]
@@ -43,14 +44,14 @@ pub enum Lookup {
 }
 
 pub struct Fetched {
-    /// The last batch may be truncated.
+    /// The fetched record batches. The last one may be truncated.
     pub batches: Bytes,
     pub filter: TransactionFilter,
 }
 
-/// The partitions of one topic. An error is a text for the page.
+/// Supplies the offsets and records of one topic's partitions. Each error is a message to show on the page.
 pub trait Source {
-    /// One result for each partition, in order. `None`: no record has such a timestamp.
+    /// Looks up the offset `at` in each partition, in order. A result is `None` if a lookup by time finds no record at or after that time.
     fn offsets(&mut self, partitions: Range<i32>, at: Lookup) -> Vec<Result<Option<i64>, String>>;
 
     fn fetch(&mut self, partition: i32, offset: i64) -> Result<Fetched, String>;

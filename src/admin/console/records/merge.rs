@@ -9,11 +9,11 @@ use super::selection::{Direction, Selection};
 pub struct Read {
     pub records: Vec<KeptRecord>,
     pub partitions: Vec<PartitionRead>,
-    /// The limit that kept a partition from being read further.
+    /// The limit on bytes or time that kept a partition from being read further, if any.
     pub reached_limit: Option<&'static str>,
 }
 
-/// An offset is `None` if the leader did not report it.
+/// What one page read from one partition. An offset is `None` if the leader did not report it.
 #[derive(serde::Serialize)]
 pub struct PartitionRead {
     pub partition: i32,
@@ -68,13 +68,14 @@ pub fn read(source: &mut impl Source, selection: &Selection, mut budget: Budget)
     }
 }
 
-/// A partition whose offsets are unknown has no cursor, and keeps the requested offset for the next page.
+/// Looks up each partition's offsets and opens a cursor on it. A partition whose lookup fails gets no cursor, and keeps the requested offset
+/// for the next page.
 fn open<'a>(
     source: &mut impl Source,
     selection: &'a Selection,
 ) -> (Vec<PartitionRead>, Vec<Option<Cursor<'a>>>) {
     let mut look_up = |at| source.offsets(selection.partitions.clone(), at);
-    // In this order, records that arrive between two lookups do not look like an open transaction.
+    // Look up the high watermark before the last stable offset. Otherwise records that arrive in between would look like an open transaction.
     let [starts, ends, stable_ends] =
         [Lookup::LogStart, Lookup::HighWatermark, Lookup::LastStable].map(&mut look_up);
     let at_time = selection.time.map(|time| look_up(Lookup::Time(time)));

@@ -40,14 +40,15 @@ pub(super) use selection::{Direction, PARTITIONS_MAX, RECORDS_MAX, Selection};
 
 pub(super) const VISIBLE_CONFIG: &str = "admin.records.visible";
 
-/// A further request waits for `QUEUE_TIME_MAX`, and is then refused.
+/// The most pages of records that are read concurrently. A further request waits for up to `QUEUE_TIME_MAX`, and is then refused.
 const READS_AT_ONCE_MAX: usize = 2;
 const QUEUE_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A read may overrun its budget by one request. The page gives up before the listener closes the connection.
+/// How long a request waits for its read. This allows for a read that overruns its time limit by one broker request, but ends before the
+/// admin listener closes the HTTP connection.
 const WAIT_TIME_MAX: Duration = Duration::from_secs(7);
 
-/// After a read its thread rests for as long as the read took, up to this time. This limits the load that clients can put on the shards.
+/// After a read, its thread keeps its permit and sleeps as long as the read took, up to this time. This limits the console's load on the shards.
 const REST_MAX: Duration = Duration::from_millis(500);
 
 pub(super) struct Records {
@@ -67,7 +68,7 @@ pub(super) enum NotRead {
 }
 
 impl Records {
-    /// `None` unless the config enables browsing.
+    /// Creates the record reader. `None` unless `admin.records.visible` is true.
     pub(super) fn if_visible(
         config: &BrokerConfig,
         registry: Option<Arc<Registry>>,
@@ -103,7 +104,7 @@ impl Records {
     }
 }
 
-/// The thread holds its permit until it ends, even if the client has left.
+/// Runs `work` on a low-priority thread once a permit is free. The thread holds the permit until it exits, even if the client has disconnected.
 async fn run_limited<T: Send + 'static>(
     permits: &Arc<Semaphore>,
     work: impl FnOnce() -> T + Send + 'static,

@@ -9,7 +9,7 @@ use corelog_client::time::parse_time;
 
 const RECORDS_DEFAULT: usize = 50;
 
-/// A larger `limit` counts as this one.
+/// The most records on one page. A larger `limit` parameter is clamped to this.
 pub const RECORDS_MAX: usize = 200;
 
 /// The most partitions that one page reads. For a longer range, the page reads the first partitions and links to the rest.
@@ -18,7 +18,7 @@ pub const PARTITIONS_MAX: i32 = 64;
 /// The records of a page share these bytes equally. A record is truncated to its share.
 pub const SHOWN_BYTES_MAX: usize = 1024 * 1024;
 
-/// The partitions together read this many pages ahead, so that a page from few of them needs few fetches.
+/// All partitions together buffer up to this many pages of records, so that a page whose records come from few partitions needs few fetches.
 const PAGES_AHEAD_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
@@ -29,13 +29,13 @@ pub enum Direction {
     Backward,
 }
 
-/// A partition is read from its offset if it has one, or else from `time`, or else from its end.
+/// The records that a request asks for. A partition is read from its entry in `offsets` if it has one, or else from `time`, or else from its end.
 #[derive(Clone, Debug)]
 pub struct Selection {
-    /// Not empty.
+    /// The partitions to read; never empty.
     pub partitions: Range<i32>,
     pub direction: Direction,
-    /// One for each partition.
+    /// The offset to start from, if any, for each of `partitions`.
     pub offsets: Vec<Option<i64>>,
     pub time: Option<TimestampMs>,
     pub limit: usize,
@@ -65,18 +65,19 @@ impl Selection {
         })
     }
 
-    /// Each partition holds at least one record during the merge, so many partitions reduce the share too.
+    /// The most bytes to keep of one record: an equal share of `SHOWN_BYTES_MAX`. Each partition buffers at least one record while the partitions
+    /// are merged by timestamp, so many partitions reduce the share too.
     pub fn record_bytes_max(&self) -> usize {
         SHOWN_BYTES_MAX / self.limit.max(self.partitions.len())
     }
 
-    /// How many records one partition may hold for the merge.
+    /// How many records one partition may buffer while the partitions are merged by timestamp.
     pub fn ahead_count_max(&self) -> usize {
         (PAGES_AHEAD_MAX * self.limit / self.partitions.len()).clamp(1, self.limit)
     }
 }
 
-/// Takes `3`, `0-9`, or nothing for all partitions.
+/// Parses the `partition` parameter: `3`, `0-9`, or empty for all partitions.
 fn parse_partitions(text: &str, partition_count: i32) -> Result<Range<i32>, PageError> {
     let bounds = match text.split_once('-').unwrap_or((text, text)) {
         _ if text.is_empty() => Some((0, i32::MAX)),
@@ -94,7 +95,7 @@ fn parse_partitions(text: &str, partition_count: i32) -> Result<Range<i32>, Page
     Ok(first..end.min(first.saturating_add(PARTITIONS_MAX)))
 }
 
-/// Takes one offset for all partitions, or a comma-separated list with an offset or nothing for each.
+/// Parses start offsets: one offset for all partitions, or a comma-separated list with one entry, which may be empty, for each partition.
 fn parse_offsets(text: &str, partition_count: usize) -> Result<Vec<Option<i64>>, PageError> {
     let invalid = || {
         PageError::bad_request(

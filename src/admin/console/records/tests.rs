@@ -1,4 +1,4 @@
-//! Pages through logs in memory, which answer as a leader would.
+//! Tests paging through records, with in-memory logs that answer as a partition leader would.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use corelog_client::isolation::TransactionFilter;
 #[derive(Default)]
 struct Log {
     batches: Vec<(Range<i64>, Vec<u8>)>,
-    /// Each aborted transaction has one batch and its marker. Its first offset is also its producer id.
+    /// The offsets of each aborted transaction, which has one batch and its marker. Its first offset is also used as its producer id.
     aborted: Vec<Range<i64>>,
     visible: Vec<i64>,
     start: i64,
@@ -113,7 +113,7 @@ impl Logs {
         merge::read(self, &selection, Budget::start())
     }
 
-    /// The offsets of each partition, in the order of the pages. `budget` gives each page its budget.
+    /// Reads page after page, and returns the record offsets seen in each partition, in order. `budget` creates each page's `Budget`.
     fn all_pages(&mut self, query: &str, budget: impl Fn() -> Budget) -> Vec<Vec<i64>> {
         let (mut selection, mut seen) = (self.selection(query), vec![Vec::new(); self.logs.len()]);
         loop {

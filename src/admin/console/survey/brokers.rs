@@ -23,13 +23,13 @@ use corelog_metadata::{MetadataImage, Partition};
 /// The timeout for connecting, and for each request including its retries.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// After this time a survey skips the groups and timestamps that it has not asked for yet.
+/// After this time, a survey (one round of queries to the brokers) skips the groups and timestamps that it has not asked for yet.
 const SURVEY_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// The most brokers that a survey asks concurrently, and so the most connections that it has open.
 const BROKERS_AT_ONCE_MAX: usize = 4;
 
-/// A shard handles a request without yielding, so a long list would delay its other clients.
+/// The most partitions in one ListOffsets request. A shard handles a request without yielding, so a long list would delay its other clients.
 const PARTITIONS_PER_REQUEST_MAX: usize = 250;
 
 const OPTIONS: ClientOptions = ClientOptions {
@@ -39,18 +39,18 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: TIMEOUT,
 };
 
-/// The brokers that are not fenced, for the duration of one survey.
+/// The unfenced brokers that one survey queries, with the failures seen so far.
 pub(in crate::console) struct Peers {
     view: Arc<ClusterView>,
     brokers: Vec<Broker>,
     security: Result<Security, String>,
-    /// A broker that has failed once is not asked again, so it costs one timeout at most.
+    /// The brokers that failed to answer, each with its error. They are not asked again, so each costs one timeout at most.
     silent: Mutex<BTreeMap<NodeId, String>>,
     deadline: Instant,
 }
 
 impl Peers {
-    /// Uses a broker's first listener if it has none with the name of this node's inter-broker listener.
+    /// Collects the unfenced brokers' addresses. It uses the listener named like this node's inter-broker listener, or else the broker's first.
     pub(in crate::console) fn new(view: Arc<ClusterView>, config: &BrokerConfig) -> Self {
         let listener = &config.inter_broker_listener;
         let serving = view
@@ -98,14 +98,14 @@ impl Peers {
         self.partition(name)?.leader
     }
 
-    /// A client that starts at the first of `addresses` that answers.
+    /// Creates a Kafka client that bootstraps from the first of `addresses` that answers.
     fn connect(&self, addresses: &[String]) -> Result<Cluster, String> {
         let wait = Wait::new(TIMEOUT, |_| {});
         Cluster::connect_secured(addresses, OPTIONS, self.security.clone()?, wait)
             .map_err(|error| error.to_string())
     }
 
-    /// One connection, without retries.
+    /// Opens a single connection to broker `node`, without retries.
     pub(in crate::console) fn open(&self, node: NodeId) -> Result<Connection, String> {
         let broker = self.brokers.iter().find(|broker| broker.node == node);
         let address = &broker.ok_or("it is fenced")?.address;
@@ -113,7 +113,7 @@ impl Peers {
             .map_err(|error| error.to_string())
     }
 
-    /// A client for requests that find their own broker. It starts at this node if this node is serving.
+    /// Creates a client for requests that it routes itself, such as those to a coordinator. It bootstraps from this node if this node is unfenced.
     pub(super) fn connect_to_any(&self) -> Result<Cluster, String> {
         let mut brokers = self.brokers.clone();
         if brokers.is_empty() {
@@ -164,7 +164,7 @@ impl Peers {
         lock(&self.silent).insert(broker, error.to_string());
     }
 
-    /// Asks the leaders. A partition without a leader that answers is left out.
+    /// Asks each partition's leader for the offset `at`. A partition is left out if it has no leader, or its leader does not answer.
     pub(super) fn offsets<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,

@@ -21,14 +21,14 @@ use corelog_client::metadata::{Broker, TopicPartition};
 use corelog_client::offsets::OffsetAt;
 use corelog_client::share::{self, AnyGroup, ShareGroupLag, SharePartitionStats, Totals};
 
-/// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
+/// The most committed offsets that one survey holds in memory. The lag of further groups is reported as unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;
 
-/// The lag in seconds costs a fetch of one batch for each partition, often from disk. A survey stops at either limit.
+/// Limits on the fetches for measuring lag in seconds, which needs one batch per partition, often from disk. A survey stops at either limit.
 const TIMED_BATCHES_MAX: usize = 200;
 const TIMED_BYTES_MAX: usize = 16 << 20;
 
-/// For a share group, the start offsets.
+/// A group's committed offset in each partition. For a share group, these are the share-partition start offsets.
 type Committed = BTreeMap<TopicPartition, Offset>;
 
 /// A partition and a committed offset in it.
@@ -44,21 +44,21 @@ pub struct GroupSummary {
     pub member_count: Option<usize>,
     /// The topics with a committed offset.
     pub topics: Vec<String>,
-    /// In records. `null` if the group has no committed offset, or if the lag of any partition is unknown.
+    /// The total lag in records. `null` if the group has no committed offset, or if the lag of any partition is unknown.
     pub lag: Option<i64>,
     /// The age of the oldest unconsumed batch. `null` unless every lagging partition was measured.
     pub lag_seconds: Option<f64>,
-    /// Only share groups have these fields.
+    /// The counts of redelivered and given-up records. Only share groups have them.
     #[serde(flatten)]
     pub totals: Option<Totals>,
 }
 
 pub struct GroupDetail {
-    /// Its partitions are sorted by lag, the largest first.
+    /// The lag of each partition, sorted with the largest first.
     pub lag: GroupLag,
-    /// For each of those partitions, in the same order.
+    /// The lag in seconds of each partition in `lag`, in the same order.
     pub lag_seconds: Vec<Option<f64>>,
-    /// As in [`GroupSummary`].
+    /// The group's total lag in records and in seconds, as in [`GroupSummary`].
     pub total_lag: Option<i64>,
     pub total_lag_seconds: Option<f64>,
     pub totals: Option<Totals>,
@@ -66,7 +66,7 @@ pub struct GroupDetail {
     pub share_stats: BTreeMap<TopicPartition, SharePartitionStats>,
 }
 
-/// The largest lag first.
+/// Lists all groups of all brokers with their lag, sorted with the largest lag first.
 pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
     let offset_count = AtomicUsize::new(0);
     let answers = peers.ask(
@@ -78,7 +78,7 @@ pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
         .iter()
         .filter_map(|(_, committed)| committed.as_ref());
     let ends = ends(peers, committed.flat_map(BTreeMap::keys).collect());
-    // The coordinator has reported the lag of a share group.
+    // Compute the lag of consumer groups only. A share group, which has `totals`, already has its lag from its coordinator.
     for (summary, committed) in groups
         .iter_mut()
         .filter(|(summary, _)| summary.totals.is_none())
@@ -126,7 +126,7 @@ fn groups_of(
                     committed = Some(offsets);
                 }
                 Err(error) if is_not_found(&error) => continue,
-                // The error concerns only this group.
+                // The error concerns only this group, so list it without details and continue with the others.
                 Err(error @ ClientError::Refused { .. }) if error.is_final() => {}
                 Err(error) => {
                     peers.note_silent(broker.node, &error);
@@ -176,7 +176,7 @@ impl GroupSummary {
 }
 
 pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure> {
-    // FindCoordinator would create the offsets topic, and the console changes nothing.
+    // Without `__consumer_offsets` no group exists. Do not ask: FindCoordinator would create that topic, and the console must change nothing.
     if id.is_empty() || peers.image().topic(OFFSETS_TOPIC).is_none() {
         return Err(Failure::NotFound);
     }
@@ -271,7 +271,7 @@ fn ends(peers: &Peers, partitions: BTreeSet<&TopicPartition>) -> Ends {
         .collect()
 }
 
-/// The positions that are not known to be at the end of their partition.
+/// The committed offsets that lag behind their partition's end offset, or whose end offset is unknown.
 fn lagging(committed: &Committed, ends: &Ends) -> impl Iterator<Item = Position> {
     let is_behind = |name, offset| {
         ends.get(name)
@@ -283,7 +283,8 @@ fn lagging(committed: &Committed, ends: &Ends) -> impl Iterator<Item = Position>
     behind.map(|(name, offset)| (name.clone(), *offset))
 }
 
-/// `None` without a committed offset, or if the age at any lagging position is unknown, because the maximum of the others could hide lag.
+/// A group's lag in seconds: the age of its oldest unconsumed batch. `None` without a committed offset, or if the age in any lagging partition
+/// is unknown, because the maximum of the others could understate the lag.
 fn oldest(committed: &Committed, ends: &Ends, ages: &BTreeMap<Position, f64>) -> Option<f64> {
     if committed.is_empty() {
         return None;
@@ -340,7 +341,8 @@ enum Unread {
     Unknown,
 }
 
-/// Skips transaction markers: a consumer that has read every record may still have committed the offset of the last marker.
+/// Finds the first data batch at or after `position`. It skips transaction markers, because a consumer that has read every record may still
+/// have committed the offset of the last marker.
 fn next_data(
     cluster: &mut Cluster,
     leader: &Broker,

@@ -11,7 +11,7 @@ use corelog_client::metadata::TopicPartition;
 use corelog_client::offsets::OffsetAt;
 use corelog_client::sizes::ReplicaSizes;
 
-/// Without a recent survey to compare with, the logs are read twice, this far apart.
+/// Rates need two readings of the sizes and offsets. Without a recent earlier reading, two are taken this far apart.
 const FIRST_RATE_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Logs {
@@ -30,7 +30,7 @@ struct Reading {
     ends_asked: Instant,
 }
 
-/// Per second.
+/// A partition's produce rate, in records and bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Rate {
     records: f64,
@@ -88,7 +88,7 @@ impl Reading {
         }
     }
 
-    /// A partition whose end has moved back, as after its topic was recreated, has no rate.
+    /// A partition's produce rate since the `earlier` reading. `None` if its end offset moved back, as after its topic was recreated.
     fn rate_since(&self, earlier: &Self, name: &TopicPartition, leader: NodeId) -> Option<Rate> {
         let added = self.ends.get(name)?.since(*earlier.ends.get(name)?);
         if added < 0 {
@@ -104,7 +104,7 @@ impl Reading {
         Some(Rate { records, bytes })
     }
 
-    /// In bytes per second. `None` if records were deleted meanwhile, because the growth then differs from the bytes appended.
+    /// The growth of the leader's log in bytes per second. `None` if records were deleted meanwhile, because growth then differs from bytes appended.
     fn growth_since(&self, earlier: &Self, name: &TopicPartition, leader: NodeId) -> Option<f64> {
         let size = |reading: &Self| reading.sizes.of_replica(name, leader);
         let grown = size(self)?.checked_sub(size(earlier)?)?;
@@ -112,13 +112,14 @@ impl Reading {
         (self.local_start(name)? == earlier.local_start(name)?).then(|| grown as f64 / seconds)
     }
 
-    /// The first offset that the leader's size includes.
+    /// The first offset on the leader's local disk, which is where its reported size starts.
     fn local_start(&self, name: &TopicPartition) -> Option<Offset> {
         let tiered = self.tiers.get(name).map(|tiers| tiers.local_start);
         tiered.or_else(|| self.starts.get(name).copied())
     }
 
-    /// Too high after DeleteRecords, whose records stay on disk until their whole segment is deleted. Too low after compaction.
+    /// Estimates the mean record size as log size per offset. It is too high after DeleteRecords, whose records stay on disk until their whole
+    /// segment is deleted, and too low after compaction.
     fn mean_record_bytes(&self, name: &TopicPartition, leader: NodeId) -> Option<f64> {
         let records = self.ends.get(name)?.since(self.local_start(name)?);
         let size = self.sizes.of_replica(name, leader)?;
@@ -131,7 +132,7 @@ impl Logs {
         &self.reading.sizes
     }
 
-    /// `None` unless the topic has remote storage and the leader has answered.
+    /// A partition's tiered storage state. `None` unless the topic has remote storage and the leader has answered.
     pub fn tiers(&self, name: &TopicPartition) -> Option<&Tiers> {
         self.reading.tiers.get(name)
     }

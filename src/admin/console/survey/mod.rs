@@ -24,16 +24,16 @@ pub(super) use groups::{GroupDetail, GroupSummary};
 pub(super) use logs::Logs;
 pub(super) use nodes::Nodes;
 
-/// How long a page waits for a survey. It is longer than a survey waits for a silent broker.
+/// How long a page waits for a survey's result. It is longer than the survey's timeout for a broker that does not answer.
 const PATIENCE: Duration = Duration::from_secs(4);
 
-/// The pages that show trouble wait less, because a silent broker is likely just then.
+/// The shorter wait of the pages that show cluster problems, which are needed most when a broker does not answer.
 const SHORT_PATIENCE: Duration = Duration::from_millis(500);
 
-/// The pause between the surveys of two groups.
+/// The minimum pause between two surveys of a single group's details.
 const GROUP_REST: Duration = Duration::from_millis(500);
 
-/// The search for hot keys fetches about this many bytes, and then pauses.
+/// The search for hot keys samples about this many bytes of records, and then pauses for `SKEW_REST`.
 const SKEW_SAMPLE_BYTES: u64 = 16_000_000;
 const SKEW_SAMPLE_TIME: Duration = Duration::from_secs(2);
 const SKEW_REST: Duration = Duration::from_secs(3);
@@ -69,7 +69,7 @@ pub(super) enum Failure {
 /// The latest result of a survey, if there is one.
 pub(super) struct Surveyed<T>(Option<Aged<Answers<T>>>);
 
-/// How old and how complete the surveyed data of a page is.
+/// How old a page's data from the brokers is, and which brokers did not answer.
 #[derive(Debug, Serialize)]
 pub(super) struct Coverage {
     /// `null`: the survey has not finished yet.

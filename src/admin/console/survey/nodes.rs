@@ -11,7 +11,7 @@ use corelog_client::directories::{Directory, mark_cordoned};
 pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 
 pub struct BrokerAnswer {
-    /// Without their replicas.
+    /// The broker's log directories, without their lists of replicas.
     pub directories: Vec<Directory>,
     pub console_url: Option<String>,
 }
@@ -47,7 +47,7 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
     )
 }
 
-/// `None` if the admin listener has no fixed port, or is on the loopback interface of another machine.
+/// The URL of a broker's console. `None` if its admin listener has no fixed port, or is on the loopback interface of another machine.
 fn console_url(scheme: &str, admin_listener: &str, broker_address: &str) -> Option<String> {
     let mut admin = HostPort::parse(admin_listener).ok()?;
     let broker = HostPort::parse(broker_address).ok()?;

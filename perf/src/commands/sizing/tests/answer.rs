@@ -1,4 +1,4 @@
-//! A plan can run, or the answer says why none exists and what to change. The answer comes first.
+//! Tests that `size` prints its answer first, and that the answer is either a workable plan or says why none exists and what to change.
 
 use corelog_sizing::resource::Resource;
 
@@ -79,7 +79,7 @@ fn every_replica_keeps_up_to_one_segment_beyond_the_retention() {
 fn the_brokers_of_the_other_racks_lead_what_a_lost_rack_led() {
     let estimate = plain_of("--ingest 500MB/s --retention 1h --disk-space 20TB --readers 10");
     assert_eq!(estimate.answer.limited_by, Resource::NetworkOut);
-    // 6 GB/s go out, which takes 9 brokers at 70 %. Two racks must have that many.
+    // 6 GB/s of outgoing traffic needs 9 brokers at 70 %. After the loss of a rack, the other two racks must still have 9.
     assert!(estimate.brokers.at_headroom_one_lost < 14);
     assert!(matches!(estimate.answer.brokers, Some(14..=15)));
 }
@@ -101,14 +101,14 @@ fn small_requests_use_up_the_iops_only_without_the_ack_buffer() {
     let load = "--ingest 100MB/s --disk-space 350TB --disk-iops 3000 --request-size 10KB";
     let buffered = plain_of(&format!("{load} --partitions 100"));
     assert_eq!(buffered.answer.brokers, Some(3));
-    // Each replica: 1,193 writes of the 8 MiB / 100 that a partition gathers, and 100 syncs.
+    // Per replica of the load: 1,193 writes/s, each of a partition's share of the ack buffer (8 MiB / 100), and 100 syncs/s.
     assert_eq!(
         constraint(&buffered, Resource::DiskIops).cluster_needs,
         3.0 * 1_293.0
     );
     let journaled = plain_of(&format!("{load} --write-path journal"));
     assert_eq!(journaled.answer.limited_by, Resource::DiskIops);
-    // Each replica: 10,000 journal writes, and 382 of 256 KiB to the segments.
+    // Per replica of the load: 10,000 journal writes/s, and 382 segment writes/s of 256 KiB.
     assert_eq!(
         constraint(&journaled, Resource::DiskIops).cluster_needs,
         3.0 * 10_382.0

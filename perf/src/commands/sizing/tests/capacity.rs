@@ -1,4 +1,4 @@
-//! What `--brokers N` can carry.
+//! Tests the highest ingest and retention that `size --brokers N` reports.
 
 use corelog_sizing::capacity::Capacity;
 use corelog_sizing::resource::Resource;
@@ -15,7 +15,7 @@ fn the_six_brokers_of_the_reference_estimate_saturate_at_one_gigabyte_per_second
     assert_eq!(six.at_full.ingest_bytes_per_s_max, 1_000_000_000);
     assert_eq!(six.at_full.limited_by, Resource::DiskBandwidth);
     assert_eq!(six.planned.ingest_bytes_per_s_max, 700_000_000);
-    // One broker then has the whole load of its rack.
+    // With self-healing, the surviving broker of a two-broker rack takes over that rack's whole load, so the capacity halves.
     let healing = capacity("--brokers 6 --lost-broker heal");
     assert_eq!(healing.planned.ingest_bytes_per_s_max, 350_000_000);
     assert_eq!((six.retention_s, six.planned.retention_s_max), (None, None));

@@ -1,4 +1,4 @@
-//! CPU is not proportional to bytes, and a container may have less of it than its cores.
+//! Tests the CPU model: CPU use is not proportional to throughput, and a container's CPU quota may be below its core count.
 
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
@@ -9,7 +9,7 @@ use super::{constraint, estimate_of, parse};
 
 const ONE_BROKER: &str = "--brokers 1 --replication-factor 1 --racks 1 --disk-rate 10GB/s --nic 10GB/s --disk-space 900TB --retention 1h --memory 1TB";
 
-/// A step for each pair of MB/s and CPU-s/GB.
+/// A run report with one load step for each pair of MB/s and CPU-s/GB.
 fn run_with(steps: &[(f64, f64)]) -> Value {
     let mut report = saturated();
     let step = |&(mb_per_s, cpu_s_per_gb): &(f64, f64)| {
@@ -23,7 +23,7 @@ fn run_with(steps: &[(f64, f64)]) -> Value {
     report
 }
 
-/// 100 MB/s with all of a quota of 0.2 cores, on a fast disk.
+/// A run report in which a broker on a fast disk reaches 100 MB/s and uses its whole CPU quota of 0.2 cores.
 fn under_quota() -> Value {
     let mut report = run_with(&[(100.0, 2.0)]);
     let broker = json!({"in_sum": true, "cpu_s": 2.0, "cpu_quota_cores": 0.2});
@@ -107,7 +107,7 @@ fn a_broker_that_cpu_limited_carries_less_with_more_consumers_and_more_with_comp
             &format!("--brokers 3 --cores 8 {flags}"),
         ))
     };
-    // Each byte costs 1 on its leader and 0.58 for each follower. The cluster itself takes 5 of the 200 millicores.
+    // A byte costs each follower 0.58 of what it costs the leader. Heartbeats and metadata replication take 5 of the 200 millicores.
     assert_eq!(highest(""), 136);
     assert!(highest("--readers 5") < 100);
     // Only the leader handles uncompressed bytes.
@@ -143,6 +143,6 @@ fn a_follower_repeats_the_work_for_each_batch_but_not_the_decompression() {
     };
     assert!(share("1000000", "none") < 0.6);
     assert!((0.95..1.0).contains(&share("1000", "none")));
-    // The cheaper the codec, the more of the leader's cost is for the stored bytes.
+    // lz4 is cheaper to decompress than zstd, so more of the leader's cost is work that a follower repeats.
     assert!(share("1000000", "zstd") < 0.5 && share("1000000", "lz4") > 0.6);
 }

@@ -14,7 +14,7 @@ const LOAD: [&str; 8] = [
     "4",
 ];
 
-/// Producers, replication, consumers of leaders and consumers of followers, in MB/s.
+/// The cross-rack MB/s of producers, of replication, of consumers that read from leaders, and of consumers that read from followers.
 fn rates(more: &[&str]) -> [f64; 4] {
     let traffic = plain(&[&LOAD, more].concat()).cross_rack;
     [

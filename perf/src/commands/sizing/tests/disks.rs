@@ -20,7 +20,7 @@ fn answer(flags: &str) -> String {
     words(&text).join(" ")
 }
 
-/// Each of the disks wrote 66 MB/s, which is all that it can.
+/// A run report of a broker with `count` disks, each saturated at 66 MB/s.
 fn limited_by_disks(count: usize) -> Value {
     let (mut report, mb_per_s) = (saturated(), 66.0 * count as f64);
     let mut write = json!({"mb_per_s": mb_per_s});

@@ -18,7 +18,7 @@ const TEXT: [&str; 8] = [
     "350TB",
 ];
 
-/// The text spreads a lost broker's load evenly over the others.
+/// Flags that spread a lost broker's load evenly over the other brokers, as the reference estimate assumes.
 const TEXT_CLUSTER: [&str; 4] = ["--lost-broker", "heal", "--racks", "1"];
 
 fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
@@ -33,7 +33,7 @@ fn the_texts_load_as_flags_gives_the_texts_brokers() {
         estimate.brokers,
         BrokerCounts {
             at_full: 6,
-            // Six remaining brokers would need a perfectly even repair.
+            // Not 7: the six surviving brokers would have to share the lost broker's replicas perfectly evenly.
             one_lost: 8,
             at_headroom: 9,
             at_headroom_one_lost: 10,
@@ -76,13 +76,13 @@ fn each_constraint_is_its_formula() {
     assert_eq!(needs(Resource::DiskSpace), (1_814.4e12 + 96e9, 6));
     assert_eq!(needs(Resource::NetworkIn), (3e9, 3));
     assert_eq!(needs(Resource::NetworkOut), (4e9, 4));
-    // 1.2 + 2 * (0.5 + 1.2) + 2 * 0.5 CPU-s/GB, of 16 cores a broker.
+    // 1.2 + 2 * (0.5 + 1.2) + 2 * 0.5 CPU-s/GB at 1 GB/s is 5.6 cores, and one broker has 16.
     assert_eq!(needs(Resource::Cpu), (5.6, 1));
     assert_eq!(needs(Resource::Partitions), (96.0, 1));
     assert_eq!(needs(Resource::Memory), (96e6 + 30e9, 1));
     let disk = &estimate.constraints[0];
     assert_eq!(disk.utilisation, 0.375);
-    // The repair moves six replicas, so a broker gets one more.
+    // Self-healing moves the lost broker's share of the replicas to the survivors, so the fullest has 7 instead of 6.
     assert_eq!(disk.utilisation_one_lost, Some(7.0 / 16.0));
 }
 

@@ -1,4 +1,4 @@
-//! A plan waits for a lost broker's replacement or heals, and says which.
+//! Tests `--lost-broker`: a plan either waits for a lost broker's replacement or moves its replicas to the others, and the output says which.
 
 use corelog_sizing::resource::Resource;
 

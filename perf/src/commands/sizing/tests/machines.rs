@@ -45,7 +45,7 @@ fn the_cost_is_machines_plus_storage_plus_cross_rack_traffic() {
         (ranked[0].name.as_str(), ranked[0].brokers),
         ("local", brokers)
     );
-    // Two thirds of the produced and of the consumed bytes cross racks, and two replicas.
+    // Two thirds of the produced bytes and of the consumed bytes cross racks, as do all bytes sent to the two followers.
     let traffic = 0.101 * (2.0 / 3.0 + 2.0 / 3.0 + 2.0) * 730.0 * 3600.0 * 0.02;
     for (ranked, per_broker) in ranked.iter().zip([1_460.0, 730.0 + 2_000.0]) {
         let expected = brokers as f64 * per_broker + traffic;

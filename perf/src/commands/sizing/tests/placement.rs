@@ -1,4 +1,4 @@
-//! The recommended cluster, built by the controller's own planner and failed over by the metadata image, stays within every limit.
+//! Tests that the recommended cluster stays within every resource limit when Corelog's real controller code places and fails over its replicas.
 
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::NodeId;
@@ -129,7 +129,7 @@ impl Input {
         MetadataImage::clone(controller.image())
     }
 
-    /// What `node` uses of each resource, where 1 is all.
+    /// The utilization of each resource on `node`, where 1 is 100 %.
     fn utilisation(&self, layout: &Layout, node: NodeId) -> [f64; 7] {
         let (mut led, mut held) = (0.0, 0.0);
         for (leader, replicas) in layout {
@@ -166,7 +166,7 @@ fn layout(image: &MetadataImage) -> Layout {
         .collect()
 }
 
-/// After the repair and the election of the preferred leaders.
+/// The layout after self-healing has moved the replicas of broker `lost` and the preferred leaders were elected.
 fn healed(layout: &Layout, racks: &[i32], lost: i32) -> Layout {
     let broker = |(node, rack): (i32, &i32)| balance::Broker {
         node: NodeId(node),

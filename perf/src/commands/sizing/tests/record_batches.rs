@@ -1,4 +1,4 @@
-//! Brokers store and send record batches, and write them as their write path does.
+//! Tests that sizing counts whole record batches, with their framing, and the extra disk writes of each `--write-path`.
 
 use corelog_sizing::resource::Resource;
 

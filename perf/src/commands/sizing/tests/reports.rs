@@ -119,10 +119,10 @@ fn the_walkthrough_is_repeated_with_the_measured_disk() {
     let walkthrough = walkthrough(&["--from", path.to_str().unwrap()]);
     assert_eq!(walkthrough.text.brokers.at_full, 6);
     let measured = walkthrough.measured.expect("a measured part");
-    // 3 GB/s over 800 MB/s would be 4, but then two of the three racks have one broker, which writes all of the ingest.
+    // 3 GB/s at 800 MB/s per disk would be 4 brokers. But then two of the three racks would have a single broker, which must write all 1 GB/s.
     let brokers = measured.brokers;
     assert_eq!((brokers.at_full, brokers.one_lost), (6, 6));
-    // 1.5 + 2 * (0.5 + 1.5) + 0.5 CPU-s/GB: without a batch size, a follower counts as much as a leader.
+    // 1.5 + 2 * (0.5 + 1.5) + 0.5 CPU-s/GB. The report has no batch size, so a follower is assumed to cost as much as a leader.
     let cpu = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
     assert_eq!(cpu("c_lead").value, 1.5);
     assert_eq!(cpu("cores of all brokers").value, 6.0);

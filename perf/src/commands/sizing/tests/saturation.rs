@@ -1,4 +1,4 @@
-//! A plan stays within what the measured broker reached, on the broker's own machine.
+//! Tests that a plan does not exceed the throughput that the measured broker reached, and uses that broker's hardware.
 
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
@@ -11,7 +11,7 @@ use crate::results::report::{Limit, LimitKind};
 
 const LOAD: &str = "--ingest 1GB/s --retention 1h --disk-space 20TB";
 
-/// A run at the maximum rate: 66 MB/s on a volume of 125 MB/s, with a broker thread that has no time left.
+/// A run at the maximum rate: 66 MB/s on a volume of 125 MB/s, limited by a broker thread that is fully busy.
 pub fn saturated() -> Value {
     let mut report = report();
     for baseline in ["baseline_before", "baseline_after"] {
@@ -73,7 +73,7 @@ fn a_broker_that_reached_66_mb_per_s_is_not_planned_at_the_125_of_its_disk() {
     let Sizing::Walkthrough(reference) = try_from(&saturated(), "--reference").unwrap() else {
         panic!("not the reference estimate");
     };
-    // Its three racks must be equally large.
+    // The reference estimate has three equally large racks, so 46 is rounded up to 48.
     assert_eq!(reference.measured.unwrap().brokers.at_full, 48);
 }
 

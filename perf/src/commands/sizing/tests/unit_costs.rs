@@ -57,7 +57,7 @@ fn tls_costs_every_transfer_of_a_byte_and_has_no_assumed_cost() {
     let path = path.to_str().unwrap();
     let plain = with(&["--from", path, "--partitions", "30"]);
     let added = cpu_cores(&[&plain[..], &["--tls"]].concat()) - cpu_cores(&plain);
-    // Once from the producer, twice for each of two followers, and once to the consumer.
+    // Six TLS transfers: from the producer, a send and a receive for each of two followers, and to the consumer.
     assert!((added - 6.0 * 0.25).abs() < 1e-9, "{added}");
     let refused = sized(&with(&["--tls"])).unwrap_err().to_string();
     assert!(refused.contains("--c-tls"), "{refused}");
@@ -110,7 +110,7 @@ fn requests_partitions_and_cold_readers_cost_cpu() {
         "--request-size",
         "10KB",
     ];
-    // 1.5 + 0.5 for the bytes, 100,000 requests at the nearest segment's 40 + 50 us, and 1,000 partitions at 20 us.
+    // Cores: 1.5 + 0.5 for the bytes, 100,000 requests/s at 40 + 50 us (the nearest measured size), and 1,000 partitions at 20 us/s.
     assert!((cpu_cores(&with(&from)) - (2.0 + 9.0 + 0.02)).abs() < 1e-9);
     let cold = [&from[..], &["--cold-readers", "1"]].concat();
     // A cold reader fetches a few large responses, so it has no per-request cost.
@@ -142,7 +142,7 @@ fn a_message_larger_than_the_request_is_a_request() {
         "--replication-factor",
         "1",
     ]);
-    // 1.0 and 0.5 for the bytes, 500 requests of 1 ms.
+    // 1.0 core to produce the bytes, 0.5 to fetch them, and 0.5 for 500 requests/s of 1 ms.
     assert_eq!(cpu_cores(&large), 2.0);
 }
 

@@ -1,4 +1,4 @@
-//! Reports of `versus` and of `run --runs`.
+//! Tests sizing from the reports of `versus` and of `run --runs`.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::saturation::saturated;
 use super::{sized, words};
 use crate::output::columns::Columns;
 
-/// The cases `small` and `large`. In the second, every side is ten times as fast.
+/// Writes a `versus` report with the cases `small` and `large`. In `large`, every cluster is ten times as fast.
 fn write_series(directory: &Path, sides: &[(&str, f64)]) {
     let case = |(case, factor): (&str, f64)| {
         let contender = |(name, mb_per_s): &(&str, f64)| {

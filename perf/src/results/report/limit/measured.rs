@@ -1,4 +1,4 @@
-//! The fields of a report's JSON that tell what limited a step. Older reports lack some, so every field has a default.
+//! The fields of a report's JSON that are needed to find a load step's bottleneck. Older reports lack some, so every field has a default.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use crate::probe::cpu::VolumeUse;
 
-/// No request waits for these: Corelog's idle-priority thread that pre-faults memory, and the JVM's compilers.
+/// Threads that are never the bottleneck, because no request waits for them: Corelog's thread that pre-faults memory, and the JVM's compilers.
 const BACKGROUND_THREADS: [&str; 3] = ["page-toucher", "C1 Compiler", "C2 Compiler"];
 
 #[derive(Debug, Default, Deserialize)]
@@ -87,7 +87,7 @@ struct Loopback {
 #[serde(default)]
 struct Rate {
     mb_per_s: f64,
-    /// Only of a write to several disks at once, whose sum is `mb_per_s`.
+    /// The rate of each disk. Empty unless the baseline wrote to several disks at once. `mb_per_s` is then their sum.
     disks: Vec<DeviceRate>,
 }
 
@@ -151,7 +151,7 @@ pub struct Machine {
 #[serde(default)]
 pub struct Process {
     in_sum: bool,
-    /// None for a metrics page.
+    /// None if the broker was measured through its metrics endpoint instead of as a local process.
     pub pid: Option<u32>,
     /// None for a broker that was not measured.
     pub cpu_s: Option<f64>,
@@ -159,7 +159,7 @@ pub struct Process {
     pub disk_written_bytes: Option<f64>,
     pub disk_write_wait_s: Option<f64>,
     pub volumes: Vec<VolumeUse>,
-    /// The busiest first.
+    /// The process's threads, the busiest first.
     threads: Vec<Thread>,
 }
 
@@ -204,7 +204,7 @@ pub struct Second {
 }
 
 impl Run {
-    /// The sustained write rate of the broker's average disk, or else its best burst.
+    /// The baseline write rate per disk: the sustained rate, or else the best burst. None for a remote broker, whose disk was not measured.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
         let each = |write: &Rate| write.mb_per_s / write.disks.len().max(1) as f64;
         mean(self.sustained_writes().map(each))
@@ -212,7 +212,7 @@ impl Run {
             .filter(|_| !self.provenance.broker.is_remote)
     }
 
-    /// None unless the baseline measured `device` among several.
+    /// The baseline write rate of `device`. None unless the baseline wrote to several disks at once, including this one.
     pub fn device_mb_per_s(&self, device: &str) -> Option<f64> {
         let disks = self.sustained_writes().flat_map(|write| &write.disks);
         let named = disks.filter(|disk| disk.device.as_deref() == Some(device));
@@ -224,7 +224,7 @@ impl Run {
         of_baselines.chain(&self.baseline_write)
     }
 
-    /// Without O_DIRECT, a baseline measured the page cache.
+    /// The disk baselines that used O_DIRECT. The others measured the page cache.
     fn disks(&self) -> impl Iterator<Item = &MeasuredDisk> {
         let disks = self
             .baselines()
@@ -243,7 +243,7 @@ impl Run {
 }
 
 impl BrokerProcess {
-    /// Counts a list such as `0-3,8`.
+    /// The number of CPUs that the process may run on, counted from a list such as `0-3,8`.
     pub fn core_count(&self) -> Option<u32> {
         let count = |range: &str| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -256,7 +256,7 @@ impl BrokerProcess {
 }
 
 impl Cpu {
-    /// Each measured broker once. The oldest reports have only their sum.
+    /// The resource use of each measured broker, without duplicates. The oldest reports have only the brokers' sum, which is returned instead.
     pub fn brokers(&self) -> Vec<&Process> {
         if self.brokers.is_empty() {
             return self.broker.iter().collect();

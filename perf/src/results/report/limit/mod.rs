@@ -1,6 +1,6 @@
-//! What limited the rate of a step, from the measurements in its report.
+//! Finds the limit (bottleneck) of a load step from the measurements in its report.
 //!
-//! A new report and a stored one are both judged by their JSON, so that they cannot get different answers.
+//! A new report is converted to JSON and analysed like a stored report, so that the two cannot get different answers.
 
 mod measured;
 mod rules;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use self::usage::{Usage, percent};
 use super::{Report, StepReport, TryReport};
 
-/// A step that saturated the broker speaks for its run if it reached this share of the run's highest rate.
+/// A load step's bottleneck can count as that of the whole run if the step reached this share of the run's highest rate.
 const NEAR_HIGHEST: f64 = 0.9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,15 +24,15 @@ const NEAR_HIGHEST: f64 = 0.9;
 pub enum LimitKind {
     Offer,
     Generator,
-    /// Too few requests, or too few bytes.
+    /// The producers had too few requests or bytes in flight.
     InFlight,
-    /// They took CPU time or disk bandwidth. Includes steal.
+    /// Other processes took CPU time or disk bandwidth. Includes CPU steal by the hypervisor.
     OtherProcesses,
-    /// By brokers and the load generator on one machine.
+    /// The brokers and the load generator competed for the cores of one machine.
     SharedCores,
-    /// By several brokers.
+    /// Several brokers competed for one disk.
     SharedDisk,
-    /// Its cores, its busiest thread or its cgroup quota.
+    /// The broker saturated its cores, its busiest thread or its cgroup CPU quota.
     BrokerCpu,
     Disk,
     /// Requests queued in the broker for something other than CPU, and the disk was not measured.
@@ -44,7 +44,7 @@ pub enum LimitKind {
 }
 
 impl LimitKind {
-    /// Completes "limited by".
+    /// The name to print after the words "limited by".
     pub fn name(self) -> &'static str {
         match self {
             Self::Offer => "the offered rate",
@@ -62,7 +62,7 @@ impl LimitKind {
         }
     }
 
-    /// How to get a run that saturates the broker. None if this one did.
+    /// Advice on how to get a run that saturates the broker. None if this kind of limit means that the broker was saturated.
     fn advice(self) -> Option<&'static str> {
         Some(match self {
             Self::BrokerCpu | Self::Disk | Self::BrokerQueue => return None,
@@ -83,7 +83,7 @@ impl LimitKind {
 pub struct Limit {
     pub kind: LimitKind,
     saturates_broker: bool,
-    /// The measurements that decided, as a clause for a reader.
+    /// The measurements that identified this limit, as a phrase for the report.
     pub evidence: String,
     /// Every resource that was measured, saturated or not.
     pub usage: Vec<Usage>,
@@ -104,7 +104,7 @@ impl Limit {
         self.saturates_broker
     }
 
-    /// The limit of each step in the JSON of a run's report, also of a report that is older than its `limit` fields.
+    /// Computes the limit of each load step from a run report's JSON. It also works for old reports that have no `limit` fields.
     pub fn of_steps(report: &Value) -> Vec<Self> {
         let run = measured::Run::deserialize(report).unwrap_or_default();
         let steps = report["steps"].as_array().into_iter().flatten();
@@ -114,7 +114,7 @@ impl Limit {
 
     /// What limited the highest rate in the JSON of a run's report. None if the run has no step.
     ///
-    /// A search keeps only the step that passed, so its limit is the stored one of its trials.
+    /// A rate search reports only the step that passed, so for a search this returns the stored `limit`, which was computed from its trials.
     pub fn of_run(report: &Value) -> Option<Self> {
         if report["search"].is_object() {
             let evidence = "the report does not have the resource use of the search's trials";
@@ -126,7 +126,7 @@ impl Limit {
         Self::of_highest_rate(rates.zip(Self::of_steps(report)).collect())
     }
 
-    /// Each limit comes with its acknowledged rate.
+    /// Picks the run's limit from pairs of acknowledged rate and limit. Among steps near the highest rate, it prefers one that saturated the broker.
     fn of_highest_rate(limits: Vec<(f64, Self)>) -> Option<Self> {
         let highest = limits.iter().map(|(rate, _)| *rate).fold(0.0, f64::max);
         let rank = |(rate, limit): &(f64, Self)| {
@@ -140,7 +140,7 @@ impl Limit {
         best.map(|(_, limit)| limit)
     }
 
-    /// Whether the rate is the broker's limit, and if not, what to do.
+    /// A sentence that says whether the broker was saturated and, if not, how to saturate it.
     pub fn conclusion(&self) -> String {
         match (self.kind, self.kind.advice()) {
             (_, None) => "The broker was saturated.".to_owned(),
@@ -151,21 +151,21 @@ impl Limit {
         }
     }
 
-    /// Such as `broker's cores 40 %, disk bandwidth 95 %`.
+    /// Lists the utilization of each resource, such as `broker's cores 40 %, disk bandwidth 95 %`.
     pub fn usage_line(&self) -> String {
         let part = |used: &Usage| format!("{} {}", used.resource.name(), percent(used.share));
         self.usage.iter().map(part).collect::<Vec<_>>().join(", ")
     }
 }
 
-/// Completes "limited by".
+/// Formats the limit and its evidence, to print after the words "limited by".
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.kind.name(), self.evidence)
     }
 }
 
-/// What a search keeps of a trial until the last baseline is measured.
+/// The measurements of a rate search's trial. They are kept because its limit can be computed only after the run's last baseline.
 #[derive(Clone, Debug, Default)]
 pub struct StepMeasurements(measured::Step);
 
@@ -184,7 +184,7 @@ fn json(part: &impl Serialize) -> Value {
 }
 
 impl Report {
-    /// Fills in every `limit` field. The baselines must be final.
+    /// Fills in every `limit` field. Call it only after all baselines were measured.
     pub fn with_limits(mut self) -> Self {
         let stored = json(&self);
         for (step, limit) in self.steps.iter_mut().zip(Limit::of_steps(&stored)) {
@@ -204,7 +204,7 @@ impl Report {
         self
     }
 
-    /// The trial from which a search has its limit.
+    /// The trial of a rate search whose limit was chosen as the limit of the whole run.
     pub(super) fn limiting_trial(&self) -> Option<&TryReport> {
         let mut tries = self.search.iter().flat_map(|search| &search.tries);
         tries.find(|tried| tried.limit == self.limit)

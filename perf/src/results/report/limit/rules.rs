@@ -1,5 +1,5 @@
-//! Decides what limited a step. The first rule that applies wins, so the rules are ordered by the strength of their evidence: a
-//! hard limit that was reached is the limit even on a busy machine, but a baseline that was measured beside other work is not.
+//! Decides what limited a load step. The first rule that applies wins, so the rules are ordered by the strength of their evidence. Reaching
+//! a hard limit is conclusive even on a busy machine. Reaching a baseline is not, because the other work may have lowered the baseline.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,15 @@ use crate::output::plural::counted;
 /// A step that acknowledges this share of the offered rate kept up.
 const OFFER_MET: f64 = 0.99;
 
-/// So did a step that sent every record and ended this little behind: the edges of a short window explain the gap.
+/// A step also kept up if it sent every record and its shortfall is within this share and `EDGE_S_MAX`. Records that are in flight at the ends
+/// of a short measured window explain such a gap.
 const EDGE_SHARE_MAX: f64 = 0.1;
 const EDGE_S_MAX: f64 = 1.0;
 
 /// If this share of the records failed, the acknowledged rate leaves out much of the broker's work.
 const FAILED_SHARE_MIN: f64 = 0.05;
 
-/// A smaller share of all cores can be the kernel's own work for the load.
+/// Other processes count as a cause from this share of all cores. A smaller share can be the kernel's own work for the load.
 const OTHERS_MIN: f64 = 0.2;
 
 /// A thread that waits for a core this share of the time is slowed by it.
@@ -28,17 +29,18 @@ const WAITING_MIN: f64 = 0.2;
 /// A thread that runs or waits for a core this share of the time needs a core of its own.
 const NEEDS_CORE: f64 = 0.9;
 
-/// A smaller difference between the writes of a device and of its brokers can be the file system's journal.
+/// A device must write this much more than its brokers before other processes are blamed. A smaller excess can be the file system's journal.
 const OTHER_WRITES_MB_PER_S_MIN: f64 = 20.0;
 
-/// With less in flight to a broker, the time of a round trip sets the rate, and a disk is busy without being saturated.
+/// With fewer requests or bytes than this in flight to a broker, the round-trip time sets the rate, and a disk can be busy but not saturated.
 const WINDOW_REQUESTS_MIN: f64 = 3.0;
 const WINDOW_BYTES_MIN: f64 = 2e6;
 
 /// This many requests keep a broker's queue filled, however small they are.
 const WINDOW_REQUESTS_ENOUGH: f64 = 16.0;
 
-/// The requests in flight are sampled once a second, so a full window of one request often shows none.
+/// The producers count as being at their in-flight limit from this share of it. The share is low because requests are sampled only once a
+/// second, and with a limit of one request a sample often shows none.
 const WINDOW_FULL: f64 = 0.3;
 
 /// No round trip on one machine takes this long, so such a request waited in the broker.
@@ -86,7 +88,7 @@ pub fn limit(run: &Run, step: &Step) -> Limit {
     Limit::new(kind, evidence, usage)
 }
 
-/// Records that were still unanswered at the end are a sign of saturation, so they do not count.
+/// Counts the failed records, except those still unanswered at the end of the step, which are a sign of saturation rather than of failure.
 fn failed_count(errors: &BTreeMap<String, u64>) -> u64 {
     let never_answered = Failure::NeverAnswered.to_string();
     let failed = errors.iter().filter(|(error, _)| **error != never_answered);
@@ -121,14 +123,14 @@ impl Evidence<'_> {
         (share >= OFFER_MET || is_edge).then_some((LimitKind::Offer, evidence))
     }
 
-    /// Of the brokers and the load generator on this machine.
+    /// The broker and load generator processes that ran on this machine.
     fn processes(&self) -> impl Iterator<Item = &Process> {
         let brokers = self.step.cpu.brokers().into_iter();
         let local = brokers.filter(|_| !self.run.provenance.broker.is_remote);
         local.chain(&self.step.cpu.client)
     }
 
-    /// The thread with the highest `share` of the step's time.
+    /// Returns the thread for which `seconds` is highest, and those seconds as a share of the step's duration.
     fn thread_by(&self, seconds: impl Fn(&Thread) -> Option<f64>) -> Option<(&Thread, f64)> {
         let threads = self.processes().flat_map(Process::main_threads);
         threads
@@ -138,7 +140,7 @@ impl Evidence<'_> {
 
     fn others(&self) -> Option<String> {
         let machine = self.step.cpu.machine;
-        // A worker on this machine is among its other processes.
+        // With workers, ignore the other processes' CPU time: a worker on this machine would be counted among them.
         let others = if self.step.workers.is_empty() {
             machine.others
         } else {
@@ -181,7 +183,7 @@ impl Evidence<'_> {
             .then_some((LimitKind::OtherProcesses, evidence))
     }
 
-    /// The load generator has a quota of its own, or is in one container with the brokers.
+    /// Detects that the load generator used up its cgroup CPU quota, either alone or together with brokers in the same container.
     fn shared_quota(&self) -> Finding {
         let quota = self.step.cpu.client.as_ref()?.cpu_quota_cores?;
         let members = self.processes();
@@ -196,7 +198,7 @@ impl Evidence<'_> {
         (cores >= NEEDS_CORE * quota).then_some((kind, evidence))
     }
 
-    /// For a local broker whose disk was not measured at all.
+    /// Detects requests that queue inside a local broker whose threads mostly sleep. It applies only if the broker's disk was not measured at all.
     fn queue_in_broker(&self) -> Finding {
         let disk = [Resource::DiskBandwidth, Resource::DiskTime];
         let brokers = self.step.cpu.brokers();
@@ -204,13 +206,13 @@ impl Evidence<'_> {
             .iter()
             .filter_map(|broker| broker.main_threads().next())
             .collect();
-        // A thread that lacks a core is preempted more often than it sleeps.
+        // Older reports lack the time spent waiting for a core. A thread then counts as starved if it was preempted more often than it slept.
         let is_starved = |thread: &&Thread| match thread.runnable_s {
             Some(runnable_s) => runnable_s >= WAITING_MIN * self.step.seconds,
             None => thread.involuntary_switches > thread.voluntary_switches,
         };
         let (in_flight, window) = (self.requests_in_flight()?, self.window_requests()?);
-        // Little's law.
+        // Little's law: the mean time per request is the requests in flight divided by the request rate.
         let request_s = in_flight / self.step.produce_requests_per_s;
         let is_queue = disk
             .iter()
@@ -300,7 +302,7 @@ impl Evidence<'_> {
         (failed > 0 || outages > 0).then_some((LimitKind::Failures, evidence))
     }
 
-    /// On average, to all brokers. The last sample is taken after the load.
+    /// The mean number of requests in flight to all brokers. The last sample is skipped, because it is taken after the load has stopped.
     fn requests_in_flight(&self) -> Option<f64> {
         let (_, seconds) = self.step.timeline.split_last()?;
         mean(seconds.iter().map(|second| second.requests_in_flight))
@@ -333,7 +335,7 @@ impl Evidence<'_> {
         (is_small && is_full && bytes.is_finite()).then_some((LimitKind::InFlight, evidence))
     }
 
-    /// Corelog's metrics page has the total time of its writes, which gives their mean number in progress.
+    /// Detects a remote broker's saturated disk. Corelog's metrics have the total time of all disk writes, which gives the mean number in progress.
     fn queue_at_remote_disk(&self) -> Finding {
         let brokers = self.step.cpu.brokers();
         let waits_s = brokers.iter().filter_map(|broker| broker.disk_write_wait_s);

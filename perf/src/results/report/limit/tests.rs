@@ -30,7 +30,7 @@ fn idle() -> Value {
 
 type Change<'a> = (&'a str, Value);
 
-/// A path starts at the step, or at the report if it starts with `/`.
+/// Applies `changes` to the `idle` report. A path is relative to the first step, or to the whole report if it starts with `/`.
 fn changed(changes: &[Change<'_>]) -> Value {
     let mut report = idle();
     for (path, value) in changes {
@@ -117,7 +117,7 @@ fn a_remote_broker_is_judged_by_its_metrics_page() {
     };
     assert_limit(&remote(19.0, 1.0), BrokerCpu, "of its 2 cores");
     assert_limit(&remote(5.0, 40.0), Disk, "4.0 disk writes");
-    // The baseline measured another machine's disk.
+    // The cause is unknown: the broker is remote, so the local disk baseline says nothing about its disk.
     assert_limit(&remote(5.0, 20.0), Unknown, "");
 }
 
@@ -169,7 +169,7 @@ fn a_small_window_is_the_limit_even_if_it_keeps_the_disk_busy() {
 fn other_work_on_the_machine_is_not_blamed_on_the_broker() {
     assert_limit(&[busy_machine()], OtherProcesses, "90 %");
     assert_limit(&[("cpu/machine/steal", json!(0.3))], OtherProcesses, "30 %");
-    // The other processes also slowed the baseline.
+    // The broker nearly reaches the disk baseline, but other processes are blamed, because they also lowered that baseline.
     let written = ("BROKER/disk_written_bytes", json!(4.6e9));
     let waits = ("BROKER/threads/0/runnable_s", json!(5.0));
     assert_limit(&[busy_machine(), written, waits], OtherProcesses, "50 %");

@@ -1,4 +1,4 @@
-//! How full each resource was during a step. Of several brokers, threads or devices, the fullest one counts.
+//! The utilization of each resource during a load step. Of several brokers, threads or devices, the most utilized one counts.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +36,8 @@ impl Resource {
         }
     }
 
-    /// The share from which the resource counts as saturated. A broker does not quite reach the rate of a sequential benchmark,
-    /// and a throttle loses some of each period. A disk that sets the rate is idle while responses and new requests travel.
+    /// The utilization from which the resource counts as saturated. It is below 100 % because a broker does not quite reach a sequential
+    /// benchmark's rate, throttling wastes part of each period, and even a limiting disk idles while responses and new requests travel.
     fn saturated_share(self) -> f64 {
         match self {
             Self::BrokerQuota | Self::DiskThrottle | Self::DiskBandwidth | Self::Network => 0.85,
@@ -52,9 +52,9 @@ impl Resource {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Usage {
     pub resource: Resource,
-    /// 1 is all of it. A baseline can be exceeded.
+    /// The utilization, where 1 is 100 %. It can exceed 1 if the capacity comes from a measured baseline.
     pub share: f64,
-    /// The measurement, as a clause for a reader.
+    /// The measurement, as a phrase for the report.
     pub evidence: String,
 }
 
@@ -120,7 +120,7 @@ fn broker_cores(run: &Run, step: &Step) -> Vec<Usage> {
         .iter()
         .filter(|broker| broker.pid.is_none())
         .collect();
-    // Both lists have the order of `--broker-metrics`. A shard uses one core at most.
+    // `pages` and `machines` both follow the order of `--broker-metrics`. A shard is one thread, so a broker uses at most one core per shard.
     let machines = cluster.machines.iter();
     let of_pages = pages
         .iter()
@@ -207,7 +207,7 @@ pub(super) fn is_disk_shared(step: &Step) -> Option<bool> {
     (!devices.is_empty() || brokers.len() == 1).then_some(is_shared)
 }
 
-/// The bytes that the brokers really wrote, so with replicas, journal and padding.
+/// Compares the brokers' disk writes with the disk baseline. It counts all bytes written, including replicas, journal writes and padding.
 fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
     let Some(baseline) = run.disk_mb_per_s() else {
         return Vec::new();
@@ -234,7 +234,7 @@ fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
         .collect()
 }
 
-/// A process has one counter for all its disks, so its bytes are divided as the devices' own counters are.
+/// The bandwidth utilization of each disk. A process has one write counter for all its disks, so it is split in proportion to the devices' counters.
 fn bandwidth_of_each_disk(run: &Run, step: &Step, mean_baseline: f64) -> Vec<Usage> {
     let mut by_device = BTreeMap::<&str, f64>::new();
     for broker in step.cpu.brokers() {
@@ -298,7 +298,7 @@ fn network(run: &Run, step: &Step) -> Option<Usage> {
 fn machine_cpu(run: &Run, step: &Step) -> Vec<Usage> {
     let workers = step.workers.iter();
     let workers = workers.map(|worker| (format!("worker {}", worker.address), worker.machine));
-    // With workers and remote brokers, this machine carries no load.
+    // Leave this machine out if workers generate the load and the brokers are remote, because it then does none of the work.
     let has_load = step.workers.is_empty() || !run.provenance.broker.is_remote;
     let here = has_load.then(|| ("this machine".to_owned(), step.cpu.machine));
     workers

@@ -1,4 +1,4 @@
-//! What the page opens with: the result in a sentence, what limited it, and one chart.
+//! The top of a run's HTML report: the result in one sentence, the bottleneck, and one chart.
 
 use maud::{Markup, html};
 
@@ -10,7 +10,7 @@ use crate::output::page::{answer, row};
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::{Limit, LimitKind, Loop, Report, StepReport, number};
 
-/// A step or a trial at a fixed rate.
+/// The latencies of one fixed-rate load step, or of one trial of a rate search.
 struct LoadPoint {
     offered_mb_per_s: f64,
     produce: LatencySummary,
@@ -39,7 +39,7 @@ pub fn opening(report: &Report) -> Markup {
     }
 }
 
-/// The measurements behind the limit, with their chart unless the page opened with it.
+/// Renders the resource utilization that identified the bottleneck. It includes the utilization chart unless that is already at the top.
 pub fn utilization(report: &Report) -> Markup {
     html! {
         @if let Some(limit) = &report.limit {
@@ -100,7 +100,7 @@ fn usage_chart(limit: &Limit) -> Markup {
     )
 }
 
-/// None with fewer than two fixed rates. A closed loop hides the waiting, so it has no point.
+/// Draws latency against throughput. None with fewer than two fixed rates. Closed-loop steps are left out, because they hide queueing delay.
 fn latency_chart(report: &Report) -> Option<Markup> {
     let points = load_points(report);
     let line = |series: Known, ms: fn(&LoadPoint) -> Option<f64>| {
@@ -120,7 +120,7 @@ fn latency_chart(report: &Report) -> Option<Markup> {
         .then(|| latency_against_throughput("Latency against throughput", "offered MB/s", &lines))
 }
 
-/// From the lowest offered rate on. The step of a search is the last of its trials.
+/// The chart's points, sorted by offered rate. A rate search contributes only its trials, because its one step repeats the last trial.
 fn load_points(report: &Report) -> Vec<LoadPoint> {
     let tries = report.search.iter().flat_map(|search| &search.tries);
     let tries = tries.filter_map(|tried| {

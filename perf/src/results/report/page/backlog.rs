@@ -1,4 +1,4 @@
-//! The backlogs, stage by stage.
+//! The HTML report's section on consumer backlogs, with the results of each stage: building, draining and drained.
 
 use maud::{Markup, html};
 

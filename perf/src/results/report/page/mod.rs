@@ -162,7 +162,7 @@ mod tests {
         assert!(page.contains("failed: p99 was 9.9 ms"));
         let chart = &page[page.find("Latency against throughput").expect("the chart")..];
         let chart = &chart[..chart.find("</svg>").expect("its end")];
-        // Three quantiles of the step and of the trial that failed.
+        // Six dots: three latency quantiles each for the rate that passed and for the trial that failed.
         assert_eq!(chart.matches("<circle").count(), 6);
     }
 

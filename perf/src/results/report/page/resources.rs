@@ -8,7 +8,7 @@ use crate::results::report::{CpuReport, NetworkReport, Report, number};
 /// The number of busiest threads to show per process.
 const THREADS_SHOWN: usize = 4;
 
-/// A step or a read.
+/// The resource use of one load step or read benchmark.
 struct Phase<'a> {
     name: String,
     seconds: f64,

@@ -17,14 +17,14 @@ use crate::results::report::{
     AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, number, shown_config, text,
 };
 
-/// The latency curve has this many points, evenly spaced in nines up to the quantile 0.999999.
+/// The percentile curve has this many points, evenly spaced on a logarithmic axis (0.9, 0.99, ...) up to the quantile 0.999999.
 const CURVE_POINTS: u32 = 60;
 const CURVE_NINES_MAX: f64 = 6.0;
 
 /// A sample of this length counts as a whole second, because the sampling thread may wake slightly early.
 const WHOLE_SECOND_MIN: f64 = 0.95;
 
-/// Why the answer may not be believed.
+/// Renders warnings that put the result in doubt, such as an interrupted run or a load generator that lagged.
 pub fn warnings(report: &Report) -> Markup {
     let late: Vec<&StepReport> = report
         .steps
@@ -62,7 +62,7 @@ pub fn warnings(report: &Report) -> Markup {
     }
 }
 
-/// The audit, each step in a sentence, and what was measured.
+/// Renders the outcome of the data-loss audit, one sentence for each load step, and a description of what was measured.
 pub fn summary(report: &Report) -> Markup {
     let audit = &report.audit;
     html! {
@@ -270,7 +270,7 @@ fn outages(report: &Report) -> Markup {
     }
 }
 
-/// Percentiles of the open steps. A closed loop hides the waiting, so it has no place here.
+/// Renders the latency percentiles of the fixed-rate (open-loop) steps. Closed-loop steps are left out, because they hide queueing delay.
 pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     let open: Vec<(usize, &StepReport)> = report
         .steps

@@ -14,7 +14,7 @@ pub enum WriteOutcome {
 /// Why the log rejected a write, or did not commit the write in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteRefused {
-    /// A retry may succeed.
+    /// A temporary failure, so a retry may succeed.
     Unavailable,
     /// This broker does not lead the partition, or its disk has failed.
     NotCoordinator,

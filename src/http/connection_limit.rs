@@ -23,16 +23,16 @@ use corelog_io::tls::{ServerTls, TlsFailure};
 /// The lifetime of a connection to the admin listener. The connection is then closed, even if it is active.
 const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;
 
-/// A renewable connection is closed when it has sent this much without completing the head of a request.
+/// A renewable connection (see `Limits::is_renewable`) is closed once the client has sent this many bytes without completing its request headers.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 
-/// Larger reads would make the HTTP library keep a larger buffer for the connection.
+/// The most bytes that one socket read returns. Larger reads would make the HTTP library keep a larger buffer for the connection.
 const READ_BYTES_MAX: usize = 16 * 1024;
 
-/// How often a full listener looks for a connection that it can close.
+/// How often a listener at its connection limit looks for a connection that it can close, while a new client waits.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A nonblocking socket. An empty host means every interface.
+/// Binds a nonblocking listening socket. An empty host means every interface.
 pub fn bind(address: &HostPort) -> io::Result<std::net::TcpListener> {
     let host = match address.host.as_str() {
         "" => "0.0.0.0",
@@ -43,13 +43,13 @@ pub fn bind(address: &HostPort) -> io::Result<std::net::TcpListener> {
     Ok(listener)
 }
 
-/// How much of a listener clients may hold. The default is the admin listener's.
+/// The limits on the number and lifetime of a listener's connections. The defaults are those of the admin listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub connections_max: usize,
     pub connection_lifetime: Duration,
-    /// Whether handlers extend a connection's lifetime with [`Peer::enter`]. A full listener then closes the connection that is nearest to its
-    /// deadline, so that idle and slow clients cannot keep others out.
+    /// Whether connections are renewable: request handlers extend their lifetime with [`Peer::enter`]. At `connections_max`, the listener then
+    /// closes the connection that is nearest to its deadline, so that idle and slow clients cannot keep others out.
     pub is_renewable: bool,
 }
 
@@ -73,7 +73,7 @@ pub struct LimitedListener {
     tls: Option<Arc<ServerTls>>,
     permits: Arc<Semaphore>,
     limits: Limits,
-    /// Of the renewable connections.
+    /// The stage and deadline of each renewable connection, from which `evict` chooses a connection to close.
     leases: Vec<Weak<Mutex<Lease>>>,
 }
 
@@ -119,10 +119,10 @@ impl LimitedListener {
 /// What a renewable connection is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// It sends a response, idles, or receives the head of a request.
+    /// The connection is sending a response, is idle, or is receiving request headers.
     BetweenRequests,
     ReceivingBody,
-    /// It waits for the server, and is not closed to make room for another.
+    /// The server is handling a request. In this stage the connection is never evicted for a new client.
     Handling,
 }
 
@@ -130,9 +130,9 @@ pub enum Stage {
 struct Lease {
     stage: Stage,
     deadline: Instant,
-    /// Since the stage began.
+    /// The bytes received since the current stage began.
     read_bytes: usize,
-    /// Of the connection's task.
+    /// Wakes the connection's task, so that it notices an eviction.
     waker: Waker,
 }
 
@@ -144,13 +144,13 @@ fn lock(lease: &Mutex<Lease>) -> MutexGuard<'_, Lease> {
 #[derive(Clone, Debug)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// Set by the handshake, if the client has presented a certificate.
+    /// The principal from the client's TLS certificate. The handshake sets it, if the client has presented one.
     pub certified: Arc<OnceLock<Principal>>,
     lease: Option<Arc<Mutex<Lease>>>,
 }
 
 impl Peer {
-    /// Gives a renewable connection `limit` for its next stage.
+    /// Moves a renewable connection to `stage`, and resets its deadline to `limit` from now. Has no effect on other connections.
     pub fn enter(&self, stage: Stage, limit: Duration) {
         if let Some(lease) = &self.lease {
             let mut lease = lock(lease);
@@ -180,7 +180,7 @@ impl Listener for LimitedListener {
                 Listener::accept(&mut self.listener).await,
             )
         };
-        // It fails only for a connection that is closed already.
+        // Ignore the error: `set_nodelay` fails only if the connection is already closed.
         let _ = socket.set_nodelay(true);
         let deadline = Instant::now() + self.limits.connection_lifetime;
         let lease = self.limits.is_renewable.then(|| {
@@ -262,7 +262,7 @@ impl LimitedStream {
                         stream
                     }),
                 },
-                // Any other error is a client that went away, such as a TCP probe.
+                // Only TLS errors count as failed handshakes. Any other error means that the client disconnected, as a TCP health probe does.
                 Err(error) => Err(error
                     .get_ref()
                     .and_then(|cause| cause.downcast_ref::<rustls::Error>())

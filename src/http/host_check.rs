@@ -1,4 +1,4 @@
-//! Protects a loopback listener without a login from DNS rebinding.
+//! Protects against DNS rebinding, for an HTTP listener that is bound to loopback and requires no login.
 //!
 //! A web page can point its own host name at 127.0.0.1, and the browser then lets it read this listener. Such a request still carries the
 //! page's name in its Host header.
@@ -9,7 +9,7 @@ use axum::http::header;
 use corelog_base::config::{BrokerConfig, HostPort};
 
 pub struct HostCheck {
-    /// The names that the operator has given this node.
+    /// The host names that are configured for this node.
     own_names: Vec<String>,
 }
 
@@ -24,14 +24,14 @@ impl HostCheck {
         }
     }
 
-    /// A request without a Host header passes, because a browser always sends one.
+    /// Whether the request is addressed to this node. A request without a Host header is accepted, because a browser always sends one.
     pub fn admits(&self, request: &Request) -> bool {
         let mut hosts = request.headers().get_all(header::HOST).iter();
         hosts.all(|host| host.to_str().is_ok_and(|host| self.is_own(host)))
             && (request.uri().authority()).is_none_or(|authority| self.is_own(authority.as_str()))
     }
 
-    /// The port is ignored, because a tunnel may change it.
+    /// Whether `host`, from a Host header, names this node. The port is ignored, because a tunnel may change it.
     fn is_own(&self, host: &str) -> bool {
         let parsed = HostPort::parse(host).or_else(|_| HostPort::parse(&format!("{host}:80")));
         parsed.is_ok_and(|mut address| {

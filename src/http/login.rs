@@ -1,4 +1,4 @@
-//! Finds out who sends a request: from the client certificate, or from HTTP Basic or Bearer credentials of a SASL user.
+//! Authenticates an HTTP request: by the client certificate, or by the HTTP Basic or Bearer credentials of a SASL user.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +19,7 @@ use corelog_sasl::Authenticator;
 /// The response to a failed login is delayed by this time, which limits the rate of password guesses.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
-/// At the limit all remembered passwords are forgotten.
+/// The capacity of the cache of verified passwords. A full cache is cleared completely.
 const REMEMBERED_PASSWORDS_MAX: usize = 4096;
 
 /// The `WWW-Authenticate` header of a response with the status 401.
@@ -30,31 +30,32 @@ pub enum LoginError {
     NoLogin,
     NoCertificate,
     Failed,
-    /// The login failed, but the node may not know the user yet.
+    /// The login failed while the node is still starting, so the user may exist but not be loaded yet.
     Starting,
     Busy,
 }
 
-/// The users of one listener.
+/// Authenticates the requests of one HTTP listener.
 pub struct Logins {
-    /// For the log.
+    /// The listener's name, for log messages.
     listener: &'static str,
     needs_certificate: bool,
-    /// The worker hashes passwords and verifies tokens. Only a listener with SASL has it.
+    /// The authenticator, and the worker thread that hashes passwords and verifies tokens. `None` if the listener does not use SASL.
     sasl: Option<(Arc<Authenticator>, Worker)>,
-    /// Logins queue here in order, at most one per connection. A client that disconnects leaves this queue, whereas its login would stay in
-    /// the worker's queue.
+    /// A FIFO lock that passes logins to the worker one at a time. Each connection has at most one login waiting. They wait here because a
+    /// client that disconnects leaves this queue, whereas its job would stay in the worker's queue.
     queue: Arc<tokio::sync::Mutex<()>>,
     remembered: Arc<Mutex<RememberedPasswords>>,
     has_initial_users: bool,
 }
 
-/// Every HTTP request carries the password, and hashing it for SCRAM takes milliseconds.
+/// A cache of verified passwords. Every HTTP request carries the password, and hashing it for SCRAM takes milliseconds.
 #[derive(Default)]
 struct RememberedPasswords {
-    /// What they were checked against. Any change to the users replaces this value in the image.
+    /// The SCRAM credentials that the cached passwords were checked against. Any change to the users replaces this `Arc` in the metadata image,
+    /// which invalidates the cache.
     users: Arc<ScramCredentials>,
-    /// By the SHA-256 of the `Authorization` header.
+    /// The authenticated principals, keyed by the SHA-256 of the `Authorization` header.
     principals: BTreeMap<Vec<u8>, Principal>,
 }
 
@@ -65,7 +66,7 @@ enum Credentials {
 }
 
 impl Logins {
-    /// Blocks while it reads the JAAS file and a token issuer's keys.
+    /// Sets up authentication for a listener. Does blocking I/O to read the JAAS file and the OAuth token issuer's keys.
     pub fn start(
         listener: &'static str,
         thread_name: &str,
@@ -94,7 +95,7 @@ impl Logins {
         self.needs_certificate || self.sasl.is_some()
     }
 
-    /// `header` is the request's `Authorization` header.
+    /// Authenticates a request, and returns its principal. `header` is the request's `Authorization` header.
     pub async fn identify(
         &self,
         peer: &Peer,

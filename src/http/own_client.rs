@@ -8,10 +8,11 @@ use corelog_base::model::SecurityProtocol;
 use corelog_client::security::{Security, read_properties, unused_properties};
 use corelog_sasl::jaas;
 
-/// The unused properties of `admin.client.config` when it was last read.
+/// The names of the properties in `admin.client.config` that had no effect when the file was last read. Kept to avoid repeating the warning.
 static UNUSED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
+/// Returns the TLS and SASL settings of the node's own Kafka client. Does blocking I/O: it reads the files on each call, so that renewed
+/// certificates and passwords apply without a restart.
 pub fn security(config: &BrokerConfig) -> Result<Security, String> {
     let Some(path) = config.admin_client_config_file() else {
         let properties = of_inter_broker_listener(config)?;
@@ -36,7 +37,8 @@ pub fn security(config: &BrokerConfig) -> Result<Security, String> {
         .map_err(|error| format!("admin.client.config={}: {error}", path.display()))
 }
 
-/// The names to warn of. None if they are the `earlier` ones, because the file is read again for every connection.
+/// Returns the names of the unused properties, for a warning. Returns `None` if there are none or they equal `earlier`: the file is read
+/// again for every connection, and the warning should not repeat.
 fn newly_unused(
     properties: &BTreeMap<String, String>,
     earlier: &mut Vec<String>,

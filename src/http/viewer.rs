@@ -28,7 +28,7 @@ impl Viewer {
         self.rights_on(resource_type, &[name]).includes(operation)
     }
 
-    /// The rights on a resource that has all these names.
+    /// The operations that the ACLs allow this viewer on one resource, which is known under all of `names`.
     pub fn rights_on(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
         let Some(principal) = &self.principal else {
             return Rights::NONE;
@@ -61,7 +61,7 @@ impl Viewer {
         self.may(Operation::Describe, Resource::Group(id))
     }
 
-    /// Replaces the names of topics that the viewer may not see. The topics stay, because health verdicts must count all partitions.
+    /// Replaces the names of topics that the viewer may not see. The topics stay in the list, because cluster health must count all partitions.
     pub fn hide_names(&self, mut cluster: ClusterState) -> ClusterState {
         for topic in &mut cluster.topics {
             if !self.sees_topic(&topic.name) {
@@ -73,7 +73,7 @@ impl Viewer {
 }
 
 impl Viewer {
-    /// A local client without a login, before the ACLs are loaded.
+    /// Creates a viewer for an unauthenticated client on localhost, at a time when the ACLs are not loaded yet.
     pub fn anonymous(config: AuthorizerConfig) -> Self {
         Self {
             principal: Some(Principal::anonymous()),

@@ -9,22 +9,22 @@ use tokio::sync::oneshot;
 
 use corelog_base::model::limits::ADMIN_CONNECTIONS_MAX;
 
-/// After a page the worker rests this many times as long as the page took, so it uses at most a quarter of a core.
+/// After each job, such as building a page, the worker sleeps this many times as long as the job took. So it uses at most a quarter of a core.
 const REST_FACTOR: u32 = 3;
 
-/// A page that was slow only because the thread was preempted must not delay the next page for long.
+/// The upper bound of the sleep after a job. A job that was slow only because the thread was preempted must not delay the next job for long.
 const REST_MAX: Duration = Duration::from_millis(500);
 
-/// At this niceness the kernel gives a thread about a tenth of a core that a shard also wants.
+/// The nice value of low-priority threads. When such a thread competes with a shard for a core, it gets about a tenth of the CPU time.
 const NICENESS: i32 = 10;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The thread ends when this handle is dropped.
+/// A handle to a worker thread. The thread exits when the handle is dropped.
 pub struct Worker(SyncSender<Job>);
 
 impl Worker {
-    /// A worker with a low priority and a limit on the CPU time that HTTP clients can cause.
+    /// Starts a low-priority worker that sleeps between jobs, which limits the CPU time that HTTP clients can consume.
     pub fn start(name: &str) -> io::Result<Self> {
         let (sender, jobs) = sync_channel::<Job>(ADMIN_CONNECTIONS_MAX);
         spawn_low_priority(name, move || {
@@ -37,7 +37,7 @@ impl Worker {
         Ok(Self(sender))
     }
 
-    /// A worker that never rests, for requests that Kafka clients wait for.
+    /// Starts a worker that has normal priority and does not sleep between jobs, for requests that Kafka clients wait for.
     pub fn start_unpaced(name: &str, queued_max: usize) -> io::Result<Self> {
         let (sender, jobs) = sync_channel::<Job>(queued_max);
         let run = move || jobs.into_iter().for_each(|job| job());
@@ -45,7 +45,7 @@ impl Worker {
         Ok(Self(sender))
     }
 
-    /// `None` if the queue is full. `work` is skipped if the caller has stopped waiting.
+    /// Runs `work` on the worker thread. Returns `None` if the queue is full. `work` is skipped if the caller has stopped waiting.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -61,10 +61,11 @@ impl Worker {
     }
 }
 
-/// Threads that `work` starts inherit the priority. They must take no lock that a shard takes, because they may be preempted for long.
+/// Runs `work` on a new low-priority thread. Threads that `work` starts inherit the priority. None of them may take a lock that a shard
+/// takes, because they can be preempted for a long time.
 pub fn spawn_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run = move || {
-        // Linux applies this to the calling thread only. If it fails, the thread keeps the normal priority.
+        // On Linux, `nice` affects only the calling thread. If it fails, the thread keeps the normal priority.
         let _ = rustix::process::nice(NICENESS);
         work();
     };

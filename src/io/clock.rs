@@ -1,4 +1,4 @@
-//! A clock that tests can set.
+//! The wall clock and the monotonic clock, with a manual variant that tests can set.
 
 use std::ops::Add;
 use std::sync::Arc;

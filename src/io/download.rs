@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 
 use super::tls::{client_config_trusting, http_agent};
 
-/// Errors leave out the URL, which may contain a password.
+/// A URL to download from. Error messages leave out the URL, because it may contain a password.
 pub struct Download(Source);
 
 enum Source {

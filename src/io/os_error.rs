@@ -76,7 +76,7 @@ impl OsErrorKind {
             libc::EMFILE | libc::ENFILE => Self::Shortage(Shortage::Descriptors),
             libc::ENOMEM | libc::ENOBUFS => Self::Shortage(Shortage::Memory),
             libc::EAGAIN | libc::EINTR | libc::EBUSY => Self::Shortage(Shortage::Busy),
-            // No file operation is cancelled or timed out here, so the device or its driver did that.
+            // ETIMEDOUT also counts as a device error: Corelog never times out a file operation itself, so the device or its driver did.
             libc::EIO
             | libc::EREMOTEIO
             | libc::EILSEQ

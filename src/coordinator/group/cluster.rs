@@ -1,4 +1,4 @@
-//! The view of the cluster that consumer groups need. The host implements it on top of the metadata image.
+//! The topics, racks and configs that consumer groups need from the cluster metadata. The shard implements these traits on its metadata image.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use super::rules::ConsumerRules;
 use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::{TopicId, TopicName};
 
-/// The cluster as it is now. Classic groups never call it.
+/// The current cluster metadata and configs. Groups of the classic protocol never use this trait.
 #[doc(hidden)]
 pub trait Cluster: Debug {
     fn rules(&self, group: &GroupId) -> ConsumerRules;
@@ -20,7 +20,7 @@ pub trait Cluster: Debug {
 
     fn topics(&self) -> Arc<dyn Topics>;
 
-    /// Changes when a regex may match other topics than before: a topic was created or deleted, or the ACLs have changed.
+    /// A counter that changes whenever a subscription regex could match different topics: a topic was created or deleted, or the ACLs changed.
     fn names_version(&self) -> u64;
 }
 
@@ -38,11 +38,11 @@ pub trait Topics: Debug + Send + Sync {
     /// For each partition of the topic, the racks that have a replica.
     fn replica_racks(&self, id: TopicId) -> Vec<RackSet>;
 
-    /// Empty if no broker is in this rack.
+    /// The set that contains only the named rack. It is empty if no broker is in that rack.
     fn rack(&self, name: &str) -> RackSet;
 }
 
-/// One bit for each rack. A cluster has at most 64 brokers.
+/// A set of racks, with one bit for each rack. 64 bits suffice because a cluster has at most 64 brokers.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RackSet(pub u64);

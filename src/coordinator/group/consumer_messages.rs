@@ -17,13 +17,13 @@ pub type Partitions = Arc<[TopicPartition]>;
 #[doc(hidden)]
 pub type TopicNames = Arc<[TopicName]>;
 
-/// Answered when every change to the group so far is replicated. `None` means unchanged. The caller has checked which fields a request
-/// with this epoch must have.
+/// ConsumerGroupHeartbeat. The response is sent once all changes to the group so far are replicated. A field that is `None` is unchanged since
+/// the last heartbeat. The caller has already checked that the request has the fields that its member epoch requires.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ConsumerHeartbeatRequest {
     pub group: GroupId,
-    /// Never empty: the caller makes an id for a client that brings none.
+    /// Never empty: if the client sends no member id, the caller generates one.
     pub member: MemberId,
     pub epoch: MemberEpoch,
     pub instance: Option<InstanceId>,
@@ -35,12 +35,12 @@ pub struct ConsumerHeartbeatRequest {
     pub assignor: Option<Assignor>,
     pub owned: Option<Partitions>,
     pub client_id: String,
-    /// As Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
     pub caller: Caller,
 }
 
-/// A regex matches only the topics that this client may describe.
+/// The client's identity for ACL checks. Its subscription regex matches only the topics that it is authorized to describe.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Caller {
@@ -53,9 +53,9 @@ pub struct Caller {
 pub struct ConsumerHeartbeat {
     pub member: MemberId,
     pub epoch: MemberEpoch,
-    /// Zero for a member that has left.
+    /// The time until the member's next heartbeat. Zero for a member that has left.
     pub interval: Duration,
-    /// `None`: unchanged.
+    /// The member's assignment, or `None` if it is unchanged.
     pub assignment: Option<Partitions>,
 }
 
@@ -82,11 +82,11 @@ pub struct DescribedConsumer {
     pub client_host: Arc<str>,
     pub topics: TopicNames,
     pub regex: Option<Arc<str>>,
-    /// Kafka's `Assignment`. It lacks the partitions that the member has been told to revoke.
+    /// The `Assignment` field of ConsumerGroupDescribe. It excludes the partitions that the member has been asked to revoke.
     pub assigned: Partitions,
     pub target: Partitions,
     /// The member uses JoinGroup, SyncGroup and Heartbeat.
     pub is_classic: bool,
-    /// The member still owns partitions that its target lacks.
+    /// The member holds up the rebalance: it still owns partitions that are not in its target assignment.
     pub is_blocking: bool,
 }

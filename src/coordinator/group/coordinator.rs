@@ -42,7 +42,7 @@ pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
 /// The maximum number of groups that one tick scans for expired offsets.
 const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 
-/// Timers of consumer group members that one tick handles, so that the loss of a large group does not stall the shard.
+/// The maximum number of consumer group member timeouts that one tick handles, so that a large group that times out does not stall the shard.
 const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 
 /// All groups of one `__consumer_offsets` partition. `T` is a token that identifies a pending request. The coordinator returns each token
@@ -54,8 +54,8 @@ const CONSUMER_TIMERS_PER_TICK_MAX: usize = 200;
 /// `on_committed`. It fails the waiting requests but does not end the write.
 ///
 /// The invariants, besides those of each group:
-/// - The counts of bytes and members are those of the groups.
-/// - The groups count every pending write, so that no group is removed before its write ends.
+/// - `bytes` and `member_count` equal the sums over all groups.
+/// - Every write in flight is counted by its group, so that no group is removed before its write ends.
 #[derive(Debug)]
 pub struct Coordinator<T> {
     rules: GroupRules,
@@ -98,7 +98,7 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// A coordinator that also keeps groups of the consumer protocol.
+    /// Creates a coordinator that also supports groups of the consumer protocol (KIP-848), which need the cluster metadata.
     #[doc(hidden)]
     pub fn in_cluster(rules: GroupRules, cluster: Rc<dyn Cluster>) -> Self {
         Self {
@@ -120,7 +120,7 @@ impl<T> Coordinator<T> {
         self.member_count
     }
 
-    /// Sets the memory limit of the groups, capped at `GROUP_BYTES_PER_PARTITION_MAX`. A lower limit evicts nothing.
+    /// Sets the memory limit of the groups, capped at `GROUP_BYTES_PER_PARTITION_MAX`. Lowering it below the current use removes no group.
     pub fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max.min(GROUP_BYTES_PER_PARTITION_MAX);
     }

@@ -36,7 +36,8 @@ pub struct Subscription<'a> {
 }
 
 impl<'a> Subscription<'a> {
-    /// `None` if the metadata is something else. Some clients omit the later fields of the version that they state.
+    /// Returns `None` if `metadata` is not a consumer subscription. Trailing fields are optional, because some clients omit fields that their
+    /// declared version requires.
     pub fn decode(metadata: &'a [u8]) -> Option<Self> {
         let mut reader = FieldReader::new(RecordPart::Value, metadata);
         let (version, topics) = read_topics(&mut reader)?;
@@ -72,13 +73,13 @@ impl<'a> Subscription<'a> {
     }
 }
 
-/// The topics of a subscription. `None` if the metadata is something else.
+/// Decodes only the topics of a subscription. Returns `None` if `metadata` is not a consumer subscription.
 pub fn subscribed_topics(metadata: &[u8]) -> Option<BTreeSet<TopicName>> {
     let (_, topics) = read_topics(&mut FieldReader::new(RecordPart::Value, metadata))?;
     Some(topics.into_iter().collect())
 }
 
-/// Also returns the version. Leaves out names that no topic can have.
+/// Reads the version and the topics of a subscription. Skips invalid topic names.
 fn read_topics(reader: &mut FieldReader<'_>) -> Option<(i16, Vec<TopicName>)> {
     let version = reader.i16("version").ok().filter(|version| *version >= 0)?;
     let mut topics = Vec::new();
@@ -95,7 +96,7 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// A member that the leader has not assigned anything has no bytes at all.
+    /// Decodes an assignment. Empty input is valid, and means that the group leader assigned nothing to the member.
     pub fn decode(bytes: &[u8], topics: &dyn Topics) -> Option<Self> {
         if bytes.is_empty() {
             return Some(Self::default());
@@ -111,7 +112,7 @@ impl Assignment {
     }
 }
 
-/// An assignment in the version of the member's `subscription`, without the partitions of deleted topics.
+/// Encodes an assignment in the same version as the member's `subscription`. Partitions of deleted topics are left out.
 pub fn encode_assignment(
     subscription: &[u8],
     partitions: &[TopicPartition],
@@ -151,7 +152,7 @@ fn existing(named: &NamedPartitions<'_>, topics: &dyn Topics) -> Partitions {
         let Some((topic, _)) = topics.find(name) else {
             continue;
         };
-        // A classic leader may know of new partitions before this broker does.
+        // Do not check against the topic's partition count: a classic group's leader may learn of new partitions before this broker does.
         let indexes = indexes
             .iter()
             .filter(|index| (0..PARTITIONS_PER_TOPIC_MAX).contains(*index));

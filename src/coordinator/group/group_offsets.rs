@@ -12,7 +12,8 @@ use corelog_base::model::{
     TransactionOutcome,
 };
 
-/// The offsets of one group. An offset becomes visible once its record is committed. Until then the offset only reserves a slot.
+/// The offsets of one group, in one `Slot` per partition. An offset becomes visible once its record is below the high watermark. Until then
+/// the offset only reserves its slot.
 ///
 /// The invariants:
 /// - A slot has an offset that is committed, pending or being written.
@@ -29,13 +30,13 @@ pub struct GroupOffsets {
 #[derive(Debug, Default)]
 struct Slot {
     stored: Option<StoredOffset>,
-    /// Commits that are being written.
+    /// The number of offset commits for this partition whose write is in flight.
     writing: u32,
-    /// The topic id of the newest of these commits.
+    /// The topic id of the newest offset commit in flight.
     writing_for: Option<TopicId>,
-    /// How many of these commits belong to a transaction.
+    /// How many of the offset commits in flight belong to a transaction.
     writing_transactional: u32,
-    /// In log order, at most one for each producer.
+    /// The offsets that wait for a transaction marker, in log order. There is at most one for each producer.
     pending: Vec<PendingOffset>,
 }
 
@@ -44,7 +45,7 @@ struct Slot {
 struct PendingOffset {
     producer: ProducerId,
     offset: StoredOffset,
-    /// A later record has taken effect, so this offset never will.
+    /// A later record for the partition has taken effect, so this offset is ignored even if its transaction commits.
     is_superseded: bool,
 }
 
@@ -87,7 +88,8 @@ impl Slot {
         Some((taken, index))
     }
 
-    /// Stores an offset whose record follows the first `earlier_count` pending offsets. Returns the offset that it replaces.
+    /// Stores a committed offset, and returns the offset that it replaces. The first `earlier_count` pending offsets precede it in the log, so
+    /// they are marked as superseded.
     fn store(&mut self, stored: StoredOffset, earlier_count: usize) -> Option<StoredOffset> {
         for earlier in self.pending.iter_mut().take(earlier_count) {
             earlier.is_superseded = true;
@@ -178,7 +180,7 @@ impl GroupOffsets {
             .map_or(0, Slot::transaction_count)
     }
 
-    /// The committed offset, and whether a transaction may still change it.
+    /// The committed offset, and whether it is stable. It is unstable while a transactional commit for the partition is pending or being written.
     pub fn get_with_stability(
         &self,
         topic: &TopicName,
@@ -227,7 +229,7 @@ impl GroupOffsets {
         slot.writing_for = Some(topic_id);
     }
 
-    /// Ends a write from `begin` whose record is committed, and applies its offset.
+    /// Completes a write that `begin` registered, once its record is below the high watermark, and applies its offset.
     pub fn on_write_committed(
         &mut self,
         topic: &TopicName,
@@ -239,7 +241,7 @@ impl GroupOffsets {
         self.put(topic, partition, stored, producer);
     }
 
-    /// Ends a write from `begin` that the log has refused.
+    /// Cancels a write that `begin` registered, after the log has refused it.
     pub fn refuse(
         &mut self,
         topic: &TopicName,
@@ -250,7 +252,7 @@ impl GroupOffsets {
         self.drop_if_unused(topic, partition);
     }
 
-    /// Applies the log's next record for this partition. With a `producer` the offset is pending.
+    /// Applies the next offset record for this partition, in log order. If `producer` is set, the offset stays pending until its transaction ends.
     pub fn put(
         &mut self,
         topic: &TopicName,

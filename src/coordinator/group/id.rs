@@ -78,7 +78,7 @@ pub struct Generation(pub i32);
 impl Generation {
     /// The generation in a commit from a client that is not a member of the group.
     pub const NONE: Self = Self(-1);
-    /// Before a group's first rebalance.
+    /// The generation of a group that has not completed its first rebalance.
     pub const BEFORE_FIRST: Self = Self(0);
 
     /// Wraps around to 1, so that a generation is never negative.
@@ -93,7 +93,7 @@ impl fmt::Display for Generation {
     }
 }
 
-/// The version of a consumer group (KIP-848) that the group, its target assignment or a member has reached.
+/// An epoch of the consumer protocol (KIP-848): a group epoch, an assignment epoch or a member epoch.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberEpoch(pub i32);
@@ -103,12 +103,12 @@ impl MemberEpoch {
     pub const JOIN: Self = Self(0);
     /// In a request: the member leaves.
     pub const LEAVE: Self = Self(-1);
-    /// A static member has left and will return. Its partitions stay reserved until its session ends.
+    /// A static member has left temporarily. Its partitions stay reserved until its session times out.
     pub const STATIC_LEAVE: Self = Self(-2);
     /// The epoch of a new group. It is above `JOIN`, so a member can take it before the first assignment.
     pub const FIRST: Self = Self(1);
 
-    /// Wraps to 1, because lower epochs have other meanings.
+    /// The next epoch. On overflow it wraps to 1, because 0 and negative epochs mean join and leave.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.checked_add(1).unwrap_or(1))

@@ -110,7 +110,7 @@ impl Protocols {
         self.list.len() == protocols.len() && self.list.iter().zip(protocols).all(same)
     }
 
-    /// Each name with its metadata.
+    /// Iterates over the protocol names, each with its metadata.
     pub fn iter(&self) -> impl Iterator<Item = &(Arc<str>, Bytes)> {
         self.list.iter()
     }
@@ -119,7 +119,7 @@ impl Protocols {
         self.list.iter().map(|(name, _)| name)
     }
 
-    /// Returns empty metadata if the member does not support the protocol.
+    /// The member's metadata for the protocol `name`. Empty if the member does not support that protocol.
     pub fn metadata(&self, name: &str) -> Bytes {
         let found = self.list.iter().find(|(own, _)| **own == *name);
         found

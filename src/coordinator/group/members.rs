@@ -9,7 +9,7 @@ use super::member::{Member, Protocols};
 
 /// The members of one classic group. Also tracks the leader, the static members, the pending joins and the supported protocols.
 ///
-/// The invariants: one of the members leads, each instance id belongs to one member, and the counts are exact.
+/// The invariants: one of the members is the leader, each instance id belongs to one member, and the cached counts match the members.
 #[derive(Debug)]
 pub struct Members<T> {
     by_id: BTreeMap<MemberId, Member<T>>,
@@ -99,7 +99,7 @@ impl<T> Members<T> {
         }
     }
 
-    /// The first member becomes the leader.
+    /// Adds a member. The first member becomes the group leader.
     pub fn insert(&mut self, member: Member<T>) {
         debug_assert!(!self.contains(&member.id));
         if self.leader.is_none() {
@@ -112,7 +112,7 @@ impl<T> Members<T> {
         self.by_id.insert(member.id.clone(), member);
     }
 
-    /// If the leader is removed, another member becomes the leader. A rebalance then chooses a leader among the members that rejoin.
+    /// Removes a member. If it was the leader, another member takes that role until the next rebalance elects one of the members that rejoin.
     pub fn remove(&mut self, id: &MemberId) -> Option<Member<T>> {
         let member = self.by_id.remove(id)?;
         self.count_out(&member);
@@ -125,7 +125,7 @@ impl<T> Members<T> {
         Some(member)
     }
 
-    /// Applies `change` to a member and updates the counts.
+    /// Applies `change` to a member, and updates the cached counts of pending joins, protocols and bytes.
     pub fn update<R>(
         &mut self,
         id: &MemberId,
@@ -140,7 +140,7 @@ impl<T> Members<T> {
         Some(result)
     }
 
-    /// Returns a member without updating the counts, which is cheaper than `update`. The caller may change only the session.
+    /// Returns a member for changing only its `session` timer. This is cheaper than `update`, because it does not update the cached counts.
     pub fn session_mut(&mut self, id: &MemberId) -> Option<&mut Member<T>> {
         self.by_id.get_mut(id)
     }
@@ -191,7 +191,8 @@ impl<T> Members<T> {
         names.any(|name| self.protocol_counts.get(name) == Some(&self.by_id.len()))
     }
 
-    /// Each member votes for its most preferred protocol that all members support. The leader's order of preference breaks a tie.
+    /// Chooses the group's protocol (assignor). Each member votes for its most preferred protocol that all members support. The leader's order
+    /// of preference breaks a tie.
     pub fn choose_protocol(&self) -> Option<Arc<str>> {
         let all = self.by_id.len();
         let by_all = |name: &&Arc<str>| self.protocol_counts.get(*name) == Some(&all);

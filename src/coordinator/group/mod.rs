@@ -8,8 +8,8 @@
 //! committed.
 //! Runs on: the shard that owns the `__consumer_offsets` partition that the group id hashes to. Each partition has one `Coordinator`.
 //! After a crash: the records restore every acknowledged offset commit, every classic group as it was when it last became stable or empty,
-//! and everything that a consumer group has told its members. Members then have a full session timeout to send a heartbeat. An interrupted
-//! classic rebalance starts over when the members rejoin.
+//! and every epoch and assignment that a consumer group has sent to a member. Members then have a full session timeout to send a heartbeat. An
+//! interrupted classic rebalance starts over when the members rejoin.
 
 mod answer;
 mod assignor;

@@ -22,22 +22,22 @@ use corelog_base::model::TopicPartition;
 #[cfg(test)]
 pub use offsets::{OFFSETS_PER_GROUP_MAX, PENDING_OFFSETS_PER_PARTITION_MAX};
 
-/// The invariants, besides those of its offsets and its protocol:
+/// One group of any type. Its invariants, besides those of its offsets and its membership protocol:
 /// - A group without any state is removed.
-/// - A deletion or a conversion has a write in flight, whose outcome ends it.
+/// - While the group is being deleted or converted to another protocol, it has a write in flight. That write's outcome ends the operation.
 #[derive(Debug)]
 pub struct Group<T> {
     id: GroupId,
     protocol: Protocol<T>,
     conversion: Option<Box<Conversion<T>>>,
     offsets: GroupOffsets,
-    /// Writes of this group that are not committed yet.
+    /// The number of this group's writes to `__consumer_offsets` that are in flight.
     writing: usize,
     /// The log has a classic group record, so deleting the group needs a tombstone for that record.
     is_logged: bool,
     /// The group's tombstones are being written.
     is_deleting: bool,
-    /// When a classic group's record that the log refused is written again.
+    /// The timer for retrying a classic group metadata write that the log refused.
     rewrite: Alarm,
 }
 
@@ -84,7 +84,7 @@ impl<T> Group<T> {
         }
     }
 
-    /// A group that is being deleted stays empty until its tombstones are committed.
+    /// The group's entry in a ListGroups response. A group that is being deleted is listed as `Empty` until its tombstones are committed.
     pub fn listed(&self) -> ListedGroup {
         ListedGroup {
             group: self.id.clone(),
@@ -94,7 +94,7 @@ impl<T> Group<T> {
         }
     }
 
-    /// DescribeGroups knows only classic groups.
+    /// The group's entry in a DescribeGroups response. That API supports only classic groups.
     pub fn describe(&self) -> Result<DescribedGroup, GroupError> {
         match &self.protocol {
             Protocol::Classic(classic) => Ok(classic.describe()),
@@ -165,7 +165,7 @@ impl<T> Group<T> {
 
     pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         match request {
-            // The host puts every write of a transactional commit into the transaction, so a commit must write nothing but its offsets.
+            // A commit must write nothing but its offsets, because the shard makes every write of a TxnOffsetCommit part of the transaction.
             GroupRequest::Commit(request) => self.commit(context, request, token),
             GroupRequest::DeleteOffsets(request) => self.delete_offsets(context, request, token),
             GroupRequest::FetchOffsets(_) | GroupRequest::Describe(_) | GroupRequest::List(_) => {
@@ -245,7 +245,7 @@ impl<T> Group<T> {
         self.protocol = Protocol::Classic(Box::new(Membership::new(self.id.clone())));
     }
 
-    /// The classic protocol, unless the group has another or is changing to one.
+    /// The group's classic membership state. `None` if the group uses another protocol, or is being converted to one.
     pub fn classic(&mut self) -> Option<&mut Membership<T>> {
         match &mut self.protocol {
             Protocol::Classic(classic) if self.conversion.is_none() => Some(classic),
@@ -253,8 +253,8 @@ impl<T> Group<T> {
         }
     }
 
-    /// Calls the consumer protocol, if the group has it. During a conversion or a deletion that protocol has no timers, no regexes and no
-    /// valid job, so the call changes nothing.
+    /// Runs `call` if this group uses the consumer protocol. During a conversion or a deletion the consumer group has no timers, no regexes and no
+    /// valid assignment job, so the call changes nothing.
     pub fn on_consumer(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -272,7 +272,7 @@ impl<T> Group<T> {
         self.settle(context);
     }
 
-    /// Fails the requests that wait in the protocol or for a conversion, because this broker is no longer the coordinator.
+    /// Fails the pending membership requests, including those that wait for a protocol conversion, because this broker is no longer the coordinator.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers = self.protocol.stop();
         if let Some(conversion) = &mut self.conversion {
@@ -281,7 +281,7 @@ impl<T> Group<T> {
         answers
     }
 
-    // ---- from the log. The newest value decides the protocol. A tombstone concerns only its own protocol.
+    // ---- Log replay. The newest record with a value decides the group's protocol. A tombstone affects only the protocol of its record type.
 
     pub fn restore_classic(&mut self, membership: Option<Membership<T>>) {
         self.is_logged = membership.is_some();

@@ -8,7 +8,8 @@ use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 /// The partitions for which one transaction has committed offsets, by group.
 pub type CommittedPartitions = BTreeMap<GroupId, BTreeSet<(TopicName, PartitionIndex)>>;
 
-/// A partition stays listed until the marker, even if a tombstone has deleted its pending offset.
+/// The partitions with pending offsets, by producer. A partition stays listed until the producer's transaction marker arrives, even if a
+/// tombstone has deleted its pending offset.
 #[derive(Debug, Default)]
 pub struct OpenTransactions {
     by_producer: BTreeMap<ProducerId, CommittedPartitions>,

@@ -19,7 +19,7 @@ pub enum Awaited<T> {
         offsets: Vec<CommittingOffset>,
         /// The producer whose transaction the offsets belong to.
         producer: Option<ProducerId>,
-        /// The client and the results of its whole request, in which `offsets` count as successful. `None` after a timeout.
+        /// The request's token and its per-partition results, in which `offsets` are marked as successful. `None` once the write has timed out.
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },
     /// The leader's assignment for a generation. Once it is committed, each member gets its SyncGroup response.
@@ -38,9 +38,9 @@ pub enum Awaited<T> {
     GroupDeletion {
         token: Option<T>,
     },
-    /// The oldest changes in a consumer group's queue. That queue also holds the waiting responses.
+    /// The oldest changes in a consumer group's `ChangeQueue`. That queue also holds the waiting responses.
     ConsumerChanges,
-    /// The group changes its protocol. The requests wait in the group.
+    /// The group is converted to another protocol. The waiting requests are parked in the group's `Conversion`.
     Conversion,
     Share {
         change: Box<ShareChange>,
@@ -109,7 +109,7 @@ pub struct Takeover {
 }
 
 /// The writes in flight, each for one group. Their number is bounded by the requests in flight (at most one write each), by the number
-/// of groups, and by the host's limit on timed-out writes.
+/// of groups, and by the shard's limit on timed-out writes.
 #[derive(Debug)]
 pub struct PendingWrites<T> {
     next: u64,

@@ -1,4 +1,4 @@
-//! The membership protocols that a group can have. The group's offsets, their expiry and the group's deletion ask only what is here.
+//! The membership protocols that a group can have. The code for offsets, offset expiry and group deletion uses a protocol only through this file.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use corelog_base::model::{TimestampMs, TopicName};
 /// For each group, the metrics name at most this many members that block a rebalance.
 const BLOCKING_MEMBERS_MAX: usize = 5;
 
-/// A group that only stores offsets is a classic group without members.
+/// A group's membership state, by protocol. A group that only stores offsets is a classic group without members.
 #[derive(Debug)]
 pub enum Protocol<T> {
     Classic(Box<Membership<T>>),
@@ -67,7 +67,7 @@ impl<T> Protocol<T> {
         }
     }
 
-    /// The group has no member and expects none.
+    /// Whether the group has no members, and no client is about to become one.
     pub fn is_deserted(&self) -> bool {
         match self {
             Self::Classic(classic) => classic.is_deserted(),
@@ -125,7 +125,7 @@ impl<T> Protocol<T> {
         }
     }
 
-    /// Whether the members' topics are unknown, because they are not consumers.
+    /// Whether the group has members whose subscribed topics are unknown, because its protocol type is not `consumer` (Kafka Connect, for example).
     pub fn has_opaque_members(&self) -> bool {
         match self {
             Self::Classic(classic) => {
@@ -143,7 +143,8 @@ impl<T> Protocol<T> {
         }
     }
 
-    /// `None` while members may need the topic's offsets. Otherwise an offset ages from its commit or from this time, whichever is later.
+    /// Since when no member has needed the topic's offsets, or `None` if members may still need them. An offset's retention counts from this time
+    /// or from its commit, whichever is later.
     pub fn unused_since(&self, topic: &TopicName) -> Option<TimestampMs> {
         match self {
             Self::Classic(classic) if classic.is_simple() => Some(TimestampMs::NONE),
@@ -172,7 +173,7 @@ impl<T> Protocol<T> {
         }
     }
 
-    /// Starts the timers, after a load, a conversion or `suspend`.
+    /// Starts the members' timers, after log replay, a protocol conversion or `suspend`.
     pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         match self {
             Self::Classic(classic) => classic.resume(context),

@@ -73,7 +73,7 @@ pub struct JoinRequest {
     pub session_timeout_ms: i32,
     /// Equals the session timeout in version 0, which lacks this field.
     pub rebalance_timeout_ms: i32,
-    /// `consumer`, `connect`, ...
+    /// The kind of client that forms the group, such as `consumer` or `connect`.
     pub protocol_type: String,
     /// The member's protocols (assignors), in order of preference.
     pub protocols: Vec<JoinProtocol>,
@@ -153,11 +153,11 @@ pub struct CommitRequest {
     pub offsets: Vec<OffsetToCommit>,
     /// Set by TxnOffsetCommit: the offsets stay pending until the transaction's marker.
     pub transaction: Option<OffsetTransaction>,
-    /// `generation` may be a member epoch: true for OffsetCommit from version 9 on, and for TxnOffsetCommit.
+    /// Whether `generation` may hold a member epoch (KIP-848). True for OffsetCommit from version 9 on, and for TxnOffsetCommit.
     pub supports_member_epoch: bool,
 }
 
-/// The transaction to which a commit belongs. The host verifies it before it passes the commit to the coordinator.
+/// The transaction to which an offset commit belongs. The shard verifies the transaction before it passes the commit to the group coordinator.
 #[derive(Clone, Debug)]
 pub struct OffsetTransaction {
     pub id: TransactionalId,
@@ -169,7 +169,7 @@ pub struct OffsetTransaction {
 #[derive(Clone, Debug)]
 pub struct OffsetToCommit {
     pub topic: TopicName,
-    /// OffsetFetch does not return the offset for a recreated topic, which has the same name but another id.
+    /// Stored with the offset, so that OffsetFetch does not return the offset for a recreated topic, which has the same name but another id.
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
     pub offset: Offset,
@@ -184,7 +184,7 @@ pub struct OffsetToCommit {
 pub struct FetchOffsetsRequest {
     pub group: GroupId,
     pub partitions: FetchPartitions,
-    /// Set if the request has a member id, or an epoch that is not negative. Classic groups ignore it.
+    /// The member to validate (KIP-848). Set if the request has a member id, or a member epoch that is not negative. Classic groups ignore it.
     #[doc(hidden)]
     pub member: Option<(MemberId, MemberEpoch)>,
 }

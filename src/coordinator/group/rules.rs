@@ -42,7 +42,7 @@ impl Default for GroupRules {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerRules {
     pub timing: GroupTiming,
-    /// The first is the default.
+    /// `group.consumer.assignors`. The first one is the default.
     pub assignors: Vec<Assignor>,
     pub max_size: usize,
     pub migration_policy: MigrationPolicy,

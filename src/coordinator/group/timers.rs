@@ -14,11 +14,11 @@ pub enum TimerKey {
     Rebalance(GroupId),
     /// The time to retry a group metadata write that the log refused.
     Rewrite(GroupId),
-    /// A member of a consumer group has sent no heartbeat.
+    /// The session timeout of a consumer group member (KIP-848).
     ConsumerSession(GroupId, MemberId),
-    /// A member of a consumer group has not done its part of a rebalance.
+    /// The rebalance timeout of a consumer group member: the deadline to revoke partitions, or for a classic member to send JoinGroup or SyncGroup.
     ConsumerRebalance(GroupId, MemberId),
-    /// A member of a share group has sent no heartbeat.
+    /// The session timeout of a share group member.
     ShareSession(GroupId, MemberId),
 }
 

@@ -1,16 +1,16 @@
-//! The regular expression of a subscription.
+//! The regular expression with which a consumer subscribes to topics (KIP-848).
 
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::answer::GroupError;
 
-/// A longer pattern: INVALID_REGULAR_EXPRESSION.
+/// The length limit of a subscription regex. A longer pattern gets INVALID_REGULAR_EXPRESSION.
 const REGEX_BYTES_MAX: usize = 4_096;
 
-/// Bounds the compiled pattern and its cache, and so the time of a match. Beyond it: INVALID_REGULAR_EXPRESSION.
+/// The size limit of a compiled regex and of its DFA cache, which also bounds the matching time. A larger regex gets INVALID_REGULAR_EXPRESSION.
 const COMPILED_REGEX_BYTES_MAX: usize = 512 * 1024;
 
-/// Compiling and matching can take milliseconds, so neither belongs on a shard's thread.
+/// A compiled subscription regex. Compiling and matching can take milliseconds, so do neither on a shard's thread.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct TopicRegex(Regex);
@@ -20,7 +20,7 @@ impl TopicRegex {
     pub fn compile(pattern: &str) -> Result<Self, GroupError> {
         check_regex_length(pattern)?;
         let pattern = from_re2(pattern);
-        // Topic names are ASCII, and ASCII classes are far smaller. Only a pattern such as `\pL` needs Unicode.
+        // Try without Unicode first: topic names are ASCII, and ASCII classes compile far smaller. Only a pattern such as `\pL` needs Unicode.
         let compiled = anchored(&pattern, false).or_else(|_| anchored(&pattern, true));
         compiled.map(Self).map_err(|error| {
             GroupError::InvalidRegex(if matches!(error, regex::Error::CompiledTooBig(_)) {
@@ -52,12 +52,13 @@ fn anchored(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
             .dfa_size_limit(COMPILED_REGEX_BYTES_MAX)
             .build()
     };
-    // Alone first, because the added parentheses would balance `a)(b`.
+    // Validate the pattern on its own first. The parentheses added for anchoring would make an invalid pattern such as `a)(b` compile.
     build(pattern)?;
     build(&format!(r"\A(?:{pattern})\z"))
 }
 
-/// Escapes what is literal only in RE2: the text between `\Q` and `\E`, which Java's `Pattern.quote` produces, and the hyphen in `[\w-.]`.
+/// Translates an RE2 pattern for the `regex` crate, by escaping what only RE2 treats as literal: the text between `\Q` and `\E`, which Java's
+/// `Pattern.quote` produces, and the hyphen in `[\w-.]`.
 fn from_re2(pattern: &str) -> String {
     let mut result = String::new();
     let mut rest = pattern;

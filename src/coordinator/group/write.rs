@@ -1,4 +1,4 @@
-//! The records that a coordinator asks its host to append to `__consumer_offsets`.
+//! The records that a group coordinator asks its host (the shard that runs it) to append to `__consumer_offsets`.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ pub struct GroupRecord {
     pub key: Bytes,
     /// `None`: a tombstone.
     pub value: Option<Bytes>,
-    /// The topic id of an offset whose value has no field for it. It is stored in a record header.
+    /// The topic id of a committed offset whose value version has no topic id field. It is stored in a record header instead.
     pub topic_id: Option<TopicId>,
 }
 
@@ -51,9 +51,9 @@ impl WriteRefused {
 #[derive(Debug)]
 pub struct Effects<T> {
     pub answers: Vec<(T, GroupAnswer)>,
-    /// The host must append these writes in order, each one atomically.
+    /// The caller must append these writes to `__consumer_offsets` in order, each one atomically.
     pub writes: Vec<GroupWrite>,
-    /// Generations with members that classic groups have begun, and target assignments of consumer groups.
+    /// The number of rebalances, for the metrics: new non-empty generations of classic groups, plus new target assignments of consumer groups.
     pub generation_count: u64,
     #[doc(hidden)]
     pub jobs: Vec<Job>,

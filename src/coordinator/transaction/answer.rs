@@ -11,7 +11,7 @@ pub type TransactionReply = Result<TransactionAnswer, TransactionError>;
 pub enum TransactionAnswer {
     Done,
     Producer(Producer),
-    /// The id is new or its epochs are exhausted. The caller repeats the request with an unused producer id.
+    /// The transactional id is new, or its producer epochs are exhausted. The caller must repeat the request with an unused producer id.
     NeedsProducerId,
     Described(DescribedTransaction),
     Listed(Vec<ListedTransaction>),
@@ -24,7 +24,7 @@ pub struct DescribedTransaction {
     pub timeout_ms: i32,
     /// The start of the open or last transaction.
     pub started: TimestampMs,
-    /// Sorted.
+    /// The partitions of the open transaction, sorted.
     pub partitions: Vec<TopicPartition>,
 }
 

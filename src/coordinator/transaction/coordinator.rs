@@ -1,8 +1,8 @@
 //! The coordinator of all transactional ids in one `__transaction_state` partition.
 //!
-//! A request changes the state in memory at once, so the next request does not wait for the log. Nothing leaves the coordinator before the
-//! state that it depends on is committed: every answer about an id waits for the id's last write, and so do its markers. Each record holds
-//! the whole state of its id, so a refused write is never undone. Its clients get a retriable error, and the state is written again.
+//! A request changes the state in memory at once, so the next request does not wait for the log. But every response about a transactional id,
+//! and its transaction markers, are held back until the id's last write is committed. Each record holds the whole state of its id, so a
+//! refused write needs no rollback: the waiting clients get a retriable error, and the state is written again.
 
 mod deadlines;
 mod eviction;
@@ -28,21 +28,21 @@ use corelog_base::model::{
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 
-/// The record's key stores the length in 16 bits. A longer id gets `InvalidId`.
+/// The length limit of a transactional id, because the record key stores the length in 16 bits. A longer id gets `InvalidId`.
 const ID_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Keeps a record below 1 MiB, the smallest segment size. Adding more topics fails with `Limit::Partitions`.
+/// Keeps a transaction's record below 1 MiB, the smallest allowed segment size. Adding more topics fails with `Limit::Partitions`.
 const TOPICS_PER_TRANSACTION_MAX: usize = 2_000;
 
 /// The maximum number of requests that wait for prepared transactions to complete. Further requests get `Concurrent` immediately.
 const BLOCKED_REQUESTS_MAX: usize = 10_000;
 
-/// Estimates of the memory for an id without its text, and for a partition of an open transaction.
+/// The estimated memory use of a transactional id (without the id string), and of one partition in an open transaction.
 const ENTRY_BYTES: usize = 320;
 const PARTITION_BYTES: usize = 64;
 
-/// The open transactions of a coordinator may always have this many partitions in all, so that consumer groups that fill the shared
-/// memory do not stop running producers.
+/// A coordinator's open transactions may always include this many partitions in total, even at the memory limit. Consumer groups share
+/// that limit, and must not be able to stop running producers by using it up.
 const PARTITIONS_RESERVED: usize = 2_048;
 
 #[derive(Clone, Copy, Debug)]
@@ -52,11 +52,11 @@ pub struct Time {
     pub wall: TimestampMs,
 }
 
-/// The memory limit that a coordinator shares with others.
+/// The memory limit that this coordinator shares with other coordinators.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub used_by_others_bytes: usize,
-    /// New ids may fill only three quarters of this limit, so that the existing ids can still open transactions.
+    /// New transactional ids may fill only three quarters of this limit, so that the existing ids can still open transactions.
     pub bytes_max: usize,
 }
 
@@ -67,9 +67,10 @@ struct Entry {
     write: Option<TransactionWriteId>,
     /// This entry's contribution to `Coordinator::partition_count`.
     partition_count: usize,
-    /// A limit has refused an `Add` since the last change. The producer will abort, even if that `Add` was to open its transaction.
+    /// An `Add` request was refused by a limit since the state last changed. The producer will then send an abort, even if the refused `Add`
+    /// was its first and no transaction is open.
     is_add_refused: bool,
-    /// The entry's key in `Coordinator::idle`.
+    /// The time from which the id may be evicted, which is its key in `Coordinator::idle`. `None` while a transaction is open.
     kept_until: Option<TimestampMs>,
 }
 
@@ -80,7 +81,8 @@ struct BlockedRequest<T> {
     since: Monotonic,
 }
 
-/// The start of an open transaction, which is `at` minus `earlier`. A loaded transaction may predate the start of the monotonic clock.
+/// The start time of an open transaction, stored as `at` minus `earlier`. One value is not enough, because a transaction that was loaded from
+/// the log may have started before the monotonic clock's zero.
 #[derive(Clone, Copy, Debug)]
 struct Began {
     at: Monotonic,
@@ -97,25 +99,25 @@ impl Began {
 ///
 /// The order of calls: `new`, `replay` of every record, `loaded`, then all others in any order, and last `stop`.
 ///
-/// The invariants, of which all builds check the first whenever a state is stored:
+/// The invariants follow. Release builds check only the first, whenever a state is stored.
 /// - Each id's state follows the rules of `ProducerTransaction`. `replay` refuses a record that does not.
 /// - Each id is either in `open`, where it can time out, or in `idle`, where it can be evicted.
 /// - Requests are blocked only by a prepared transaction.
-/// - An unwritten id exists, and has no write in flight.
+/// - Each id in `unwritten` exists in `entries`, and has no write in flight.
 /// - The counts of bytes, partitions and blocked requests are exact.
 #[derive(Debug)]
 pub struct Coordinator<T> {
     config: TransactionConfig,
     entries: BTreeMap<TransactionalId, Entry>,
     open: BTreeMap<TransactionalId, Began>,
-    /// The ids that are not open, by the time from which they may be evicted.
+    /// The transactional ids without an open transaction, ordered by the time from which they may be evicted.
     idle: BTreeSet<(TimestampMs, TransactionalId)>,
     judging: TimestampMs,
     evicted_count: u64,
-    /// The requests that wait for an id in `Prepare`, in arrival order.
+    /// The requests that wait for their id's prepared transaction (PrepareCommit or PrepareAbort) to complete, in arrival order.
     blocked: BTreeMap<TransactionalId, Vec<BlockedRequest<T>>>,
     blocked_count: usize,
-    /// Ids whose last write was refused.
+    /// The transactional ids whose last write the log refused. Their state must be written again.
     unwritten: BTreeSet<TransactionalId>,
     writes: PendingWrites<T>,
     deadlines: Deadlines,
@@ -171,7 +173,7 @@ impl<T> Coordinator<T> {
     }
 
     /// Applies one record of the log. `value` is `None` for a tombstone. A bad record changes nothing. `judging` is the wall clock time
-    /// by which the age of an open transaction is judged.
+    /// without forward jumps, against which the age of an open transaction is measured.
     pub fn replay(
         &mut self,
         key: &[u8],
@@ -193,7 +195,8 @@ impl<T> Coordinator<T> {
         Ok(())
     }
 
-    /// The previous coordinator may have acknowledged an outcome and stopped before it wrote the markers.
+    /// Ends the replay, and returns all prepared transactions so that their markers are written. The previous coordinator may have acknowledged
+    /// an EndTxn and stopped before it wrote the markers.
     pub fn loaded(&mut self, now: Monotonic) -> Effects<T> {
         let mut effects = Effects::default();
         if !Planted::MarkersNotResent.is_here() {
@@ -205,7 +208,7 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// The caller has checked that the topics of an `Add` exist.
+    /// Executes one request. For an `Add`, the caller must have checked that the topics exist.
     pub fn execute(&mut self, request: TransactionRequest, token: T, time: Time) -> Effects<T> {
         let mut effects = Effects::default();
         let since = time.now;
@@ -334,7 +337,7 @@ impl<T> Coordinator<T> {
         bytes_max.saturating_sub(self.memory.used_by_others_bytes + self.bytes())
     }
 
-    /// Includes changes that are not committed yet.
+    /// Answers ListTransactions from the state in memory, which includes changes that are not replicated yet.
     fn list(&self) -> TransactionAnswer {
         let listed = self.entries.iter().map(|(id, entry)| ListedTransaction {
             id: id.clone(),
@@ -349,7 +352,8 @@ impl<T> Coordinator<T> {
         self.writes.has_untaken()
     }
 
-    /// One record for each id that has changed since the last call. The host appends them in this order and reports to `on_write`.
+    /// Returns one record for each transactional id that has changed since the last call. The caller appends them in this order, and reports
+    /// each outcome to `on_write`.
     pub fn take_writes(
         &mut self,
         topic_name: impl Fn(TopicId) -> Option<TopicName>,
@@ -376,7 +380,7 @@ impl<T> Coordinator<T> {
         {
             entry.write = None;
             if outcome == WriteOutcome::Committed {
-                // A prepared transaction does not change, so each one is reported only once.
+                // The markers are requested only once: a prepared transaction does not change, so no second write of it is committed.
                 effects.prepared.extend(self.prepared(&id));
             } else {
                 self.unwritten.insert(id);
@@ -387,8 +391,8 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// Reports that the markers of a `PreparedTransaction` are committed in all its partitions. The completion shares one write with the
-    /// changes of the requests that were blocked.
+    /// Reports that the markers of a `PreparedTransaction` are committed in all its partitions. Completes the transaction and runs the
+    /// requests that it blocked. All resulting changes go into one write.
     pub fn on_markers_written(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
         let mut effects = Effects::default();
         let entry = self.entries.get_mut(id).expect("an open id never expires");
@@ -450,12 +454,12 @@ impl<T> Coordinator<T> {
         self.open.remove(id);
     }
 
-    /// Whether the log has the id's state.
+    /// Whether the id's current state is committed in `__transaction_state`: no write is in flight or needs a retry.
     fn is_settled(&self, id: &TransactionalId) -> bool {
         self.entries[id].write.is_none() && !self.unwritten.contains(id)
     }
 
-    /// If the tombstone is refused, the next coordinator loads the id and expires it again.
+    /// Removes the transactional id and queues its tombstone. If the log refuses that, the next coordinator loads the id and expires it again.
     fn expire(&mut self, id: &TransactionalId) {
         assert!(!self.open.contains_key(id), "an open id never expires");
         self.remove(id);
@@ -471,7 +475,7 @@ impl<T> Coordinator<T> {
         self.account(id, Began { at: now, earlier });
     }
 
-    /// Brings `partition_count`, `open` and `idle` up to date. `began` counts only if the transaction was not open before.
+    /// Updates `partition_count`, `open` and `idle` after the id's state has changed. `began` is used only if the transaction was not open before.
     fn account(&mut self, id: &TransactionalId, began: Began) {
         let entry = self.entries.get_mut(id).expect("the id exists");
         let transaction = &entry.transaction;
@@ -498,7 +502,7 @@ fn bytes_of(id: &TransactionalId) -> usize {
     ENTRY_BYTES + id.as_str().len()
 }
 
-/// How much a transaction may grow.
+/// The limits that apply when a request opens a transaction or adds partitions to it.
 struct Room {
     partitions_max: usize,
     may_open: bool,

@@ -1,4 +1,4 @@
-//! The actions that a transaction coordinator asks its host to perform.
+//! The actions that a transaction coordinator asks its host (the shard that runs it) to perform.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ pub struct TransactionWrite {
     pub value: Option<Bytes>,
 }
 
-/// A transaction whose outcome is committed to the log. The host writes its markers and then calls `on_markers_written`.
+/// A transaction whose PrepareCommit or PrepareAbort record is replicated. The shard writes its markers and then calls `on_markers_written`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreparedTransaction {
     pub id: TransactionalId,

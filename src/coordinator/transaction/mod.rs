@@ -4,7 +4,7 @@
 //! Must never know: shards, sockets, API versions, clocks, files. The caller passes the time with each call, appends the records, writes
 //! the markers, and reports the outcomes. A pending request is a token that the coordinator returns with the answer.
 //! Runs on: the shard that owns the `__transaction_state` partition that the id hashes to. Each partition has one `Coordinator`.
-//! After a crash: the records restore everything that a client was told. The next coordinator writes the markers of every prepared
+//! After a crash: the records restore every change that was acknowledged to a client. The next coordinator writes the markers of every prepared
 //! transaction again.
 
 mod answer;

@@ -11,11 +11,11 @@ use corelog_base::model::TransactionalId;
 struct PendingWrite<T> {
     id: TransactionalId,
     answers: Vec<(T, TransactionReply)>,
-    /// Set once the write has timed out. No answer waits for it after that.
+    /// The error for this write's requests. Set once the write has timed out; from then on, requests fail instead of waiting for the write.
     failure: Option<TransactionError>,
 }
 
-/// Bounded by the requests in flight and by the host's limit on appends that have timed out.
+/// The writes in flight. Their number is bounded by the requests in flight and by the shard's limit on appends that have timed out.
 #[derive(Debug)]
 pub struct PendingWrites<T> {
     writes: BTreeMap<TransactionWriteId, PendingWrite<T>>,
@@ -34,8 +34,8 @@ impl<T> Default for PendingWrites<T> {
 }
 
 impl<T> PendingWrites<T> {
-    /// Returns a write that will store the state of `id`. That is `last` if the host has not taken it yet, so that all changes of one
-    /// event-loop iteration share a record.
+    /// Returns a write that will store the state of `id`. Reuses the id's `last` write if the shard has not taken it for appending yet, so that
+    /// all changes of one event-loop iteration share a record.
     pub fn begin(
         &mut self,
         id: &TransactionalId,
@@ -79,7 +79,7 @@ impl<T> PendingWrites<T> {
         untaken.map(|(write, pending)| (*write, &pending.id))
     }
 
-    /// Releases the answers that wait for the write. Returns its transactional id if the write has ended.
+    /// Sends the responses that wait for the write. Returns the write's transactional id, or `None` if the write has only timed out.
     pub fn on_outcome(
         &mut self,
         write: TransactionWriteId,

@@ -13,19 +13,19 @@ use corelog_base::model::{
 /// No producer gets this epoch, so that the coordinator can always bump the epoch to fence a producer.
 const FENCING_ONLY_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);
 
-/// The rules, which `is_valid` checks:
+/// The stored state of one transactional id. Its invariants, which `is_valid` checks:
 /// - The producer id and epoch are not negative, and the timeout is positive.
 /// - Only an open transaction has partitions.
 /// - Only a prepared transaction has a `next_id`.
 /// - An ongoing transaction has an epoch that can still be bumped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerTransaction {
-    /// In `Prepare` this is the epoch of the markers.
+    /// The producer id and epoch. In state `Prepare`, the transaction markers are written with this epoch.
     pub producer: Producer,
-    /// The id and epoch before the last bump, if their holder may still continue. `None` if another producer has taken over, or once the
-    /// holder has begun a transaction with the new epoch.
+    /// The producer id and epoch before the last epoch bump, kept while the producer that had them may still retry or continue. `None` if another
+    /// producer has taken over, or once a transaction has begun with the new epoch.
     pub previous: Option<Producer>,
-    /// Replaces the exhausted producer id when the markers are written.
+    /// The new producer id, if the current one has run out of epochs. It takes effect once the transaction markers are written.
     pub next_id: Option<ProducerId>,
     pub timeout_ms: i32,
     pub state: TransactionState,
@@ -42,7 +42,7 @@ pub enum Step {
     Changed(TransactionAnswer),
     /// The request has to be repeated when the prepared transaction is complete.
     Blocked,
-    /// The request has aborted the open transaction, and is blocked until that is complete.
+    /// The request has started to abort the open transaction, and must be repeated when the abort is complete.
     Aborted,
 }
 
@@ -105,7 +105,7 @@ impl ProducerTransaction {
             && (self.state != Ongoing || self.producer.epoch < FENCING_ONLY_EPOCH)
     }
 
-    /// The id and epoch of the next transaction.
+    /// The producer id and epoch that the next transaction must use.
     fn current(&self) -> Producer {
         self.next_id.map_or(self.producer, Producer::first_of)
     }
@@ -137,8 +137,8 @@ impl ProducerTransaction {
                 Step::Aborted
             }
             Empty if is_previous => Step::Unchanged(Ok(TransactionAnswer::Producer(self.producer))),
-            // The epoch of an abort's markers is not handed out: in the classic flow a duplicate of such a marker could end a later
-            // transaction of that epoch.
+            // Always bump the epoch, so that no producer gets the epoch of an abort's markers. Without KIP-890, a duplicate of such a marker
+            // could end a later transaction with that epoch.
             Empty | Complete(_) => match self.producer.successor(request.unused_id) {
                 Some(producer) => {
                     *self = Self::initialized(producer, request, wall);
@@ -149,7 +149,7 @@ impl ProducerTransaction {
         }
     }
 
-    /// `admit` decides whether the transaction may grow by the partitions that it does not have yet.
+    /// Adds partitions to the transaction, and opens one if necessary. `admit` checks the limits, given the partitions that are new.
     pub fn add(
         &mut self,
         producer: Producer,
@@ -187,7 +187,7 @@ impl ProducerTransaction {
             .ok_or(TransactionError::NotInTransaction)
     }
 
-    /// The producer keeps its epoch, so a repeated request is recognised only by its outcome.
+    /// Handles EndTxn without KIP-890. The epoch is not bumped, so a retry can be recognised only by asking for the outcome that was already decided.
     pub fn end_classic(
         &mut self,
         producer: Producer,
@@ -208,7 +208,7 @@ impl ProducerTransaction {
             Prepare(decided) | Complete(decided) if decided == outcome => {
                 Step::Unchanged(Ok(answer))
             }
-            // The producer aborts a transaction that never opened because it hit a limit. An error would be fatal for librdkafka.
+            // Accept the abort of a transaction that never opened because its first `Add` hit a limit. An error would be fatal for librdkafka.
             Empty | Complete(_) if is_add_refused && outcome == Abort => {
                 Step::Unchanged(Ok(answer))
             }
@@ -216,7 +216,7 @@ impl ProducerTransaction {
         }
     }
 
-    /// Every EndTxn bumps the epoch (KIP-890), so a retried request carries the previous epoch.
+    /// Handles EndTxn under `transaction.version` 2 (KIP-890). Every EndTxn bumps the epoch, so a retried request carries the previous epoch.
     pub fn end_v2(
         &mut self,
         producer: Producer,
@@ -226,7 +226,7 @@ impl ProducerTransaction {
     ) -> Step {
         if Some(producer) == self.previous {
             match (self.state, outcome) {
-                // A commit may also have lost the race against the timeout. Clients recover from fencing, but not from an invalid state.
+                // A commit can arrive after a timeout aborted the transaction. Clients recover from fencing, but not from INVALID_TXN_STATE.
                 (Empty | Ongoing, _) | (Prepare(Abort) | Complete(Abort), Commit) => {
                     return TransactionError::Fenced.into();
                 }
@@ -236,7 +236,7 @@ impl ProducerTransaction {
                 _ if self.current().epoch < FENCING_ONLY_EPOCH => {
                     return Step::Unchanged(Ok(TransactionAnswer::Producer(self.current())));
                 }
-                // The timeout has used up the last epoch, so this abort has to replace the producer id.
+                // The abort after a transaction timeout used up the last epoch. Continue below, so that this abort gets a new producer id.
                 _ => {}
             }
         } else if let Err(error) = self.check_current(producer) {
@@ -261,7 +261,7 @@ impl ProducerTransaction {
         Step::Changed(TransactionAnswer::Producer(next))
     }
 
-    /// Aborts the ongoing transaction with a bumped epoch. Only the producer `survivor` may continue, after it has asked for a new epoch.
+    /// Aborts the ongoing transaction and bumps the epoch. Every producer is fenced except `survivor`, which may ask for a new epoch and continue.
     pub fn abort(&mut self, survivor: Option<Producer>, wall: TimestampMs) {
         assert_eq!(
             self.state, Ongoing,

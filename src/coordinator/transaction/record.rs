@@ -56,7 +56,7 @@ pub fn decode_key(key: &[u8]) -> Result<TransactionalId, BadRecord> {
     reader.end().map(|()| id)
 }
 
-/// `topic_name` returns `None` for a deleted topic. Such a topic needs no marker and is omitted.
+/// Encodes a TransactionLogValue. `topic_name` returns `None` for a deleted topic. Such a topic needs no marker and is omitted.
 pub fn encode_value(
     transaction: &ProducerTransaction,
     topic_name: impl Fn(TopicId) -> Option<TopicName>,
@@ -104,7 +104,7 @@ fn as_slice<const N: usize>(bytes: &Option<[u8; N]>) -> Option<&[u8]> {
     bytes.as_ref().map(|bytes| &bytes[..])
 }
 
-/// `topic_id` looks up the topics of a value that has no topic ids.
+/// Decodes a TransactionLogValue. `topic_id` looks up a topic by name if the record has no topic id, as in records that Kafka wrote.
 pub fn decode_value(
     value: &[u8],
     topic_id: impl Fn(&str) -> Option<TopicId>,

@@ -34,7 +34,7 @@ pub enum TransactionRequest {
         producer: Producer,
         outcome: TransactionOutcome,
         flow: TransactionFlow,
-        /// Set after the answer `NeedsProducerId`.
+        /// A fresh producer id. The caller sets it when it repeats the request after the answer `NeedsProducerId`.
         unused_id: Option<ProducerId>,
     },
     Describe(TransactionalId),
@@ -47,12 +47,12 @@ pub struct InitRequest {
     pub timeout_ms: i32,
     /// The producer's current id and epoch, if it only wants an epoch bump (KIP-360).
     pub present: Option<Producer>,
-    /// Set after the answer `NeedsProducerId`.
+    /// A fresh producer id. The caller sets it when it repeats the request after the answer `NeedsProducerId`.
     pub unused_id: Option<ProducerId>,
 }
 
 impl TransactionRequest {
-    /// `None` for a request about all ids.
+    /// The request's transactional id. `None` for `List`, which concerns all ids.
     pub fn id(&self) -> Option<&TransactionalId> {
         match self {
             Self::Init(InitRequest { id, .. })

@@ -12,7 +12,7 @@ use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
 pub enum TransactionState {
     Empty,
     Ongoing,
-    /// The outcome is decided, and markers may be missing.
+    /// PrepareCommit or PrepareAbort: the outcome is decided, but some partitions may not have their marker yet.
     Prepare(TransactionOutcome),
     Complete(TransactionOutcome),
 }
@@ -27,7 +27,7 @@ impl TransactionState {
         Self::Complete(Abort),
     ];
 
-    /// Kafka's name.
+    /// The name of this state in Kafka.
     pub fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
@@ -55,7 +55,7 @@ impl TransactionState {
         Self::ALL.get(usize::try_from(code).ok()?).copied()
     }
 
-    /// Whether a partition may lack the transaction's marker.
+    /// Whether the transaction is ongoing or prepared, so that some of its partitions may not have their marker yet.
     pub fn is_open(self) -> bool {
         matches!(self, Self::Ongoing | Self::Prepare(_))
     }

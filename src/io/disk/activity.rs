@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::clock::{Clock, Monotonic};
 
-/// No operation is in flight.
+/// The value of a timestamp in `ActivityTimes` while no operation of its kind is in flight.
 const IDLE: u64 = u64::MAX;
 
-/// Each executor has its own.
+/// Records when one executor's disk operations start and complete, so that a hung disk can be detected.
 pub struct DiskActivity {
     clock: Clock,
     times: Arc<ActivityTimes>,
@@ -18,11 +18,12 @@ pub struct DiskActivity {
     sync_count: Cell<usize>,
 }
 
-/// Nanoseconds of the monotonic clock. One thread writes them, so they have their own cache lines.
+/// The progress timestamps of one executor's disk operations, in nanoseconds of the monotonic clock. Only that executor writes them, and
+/// the alignment keeps them on cache lines of their own.
 #[derive(Debug)]
 #[repr(align(128))]
 pub struct ActivityTimes {
-    /// Since when writes are in flight of which none has completed, or `IDLE`.
+    /// The time since which writes have been in flight without any of them completing, or `IDLE`.
     writes_wait_since: AtomicU64,
     syncs_wait_since: AtomicU64,
     store_waits_since: AtomicU64,
@@ -36,7 +37,7 @@ struct InFlight<'a> {
 }
 
 impl DiskActivity {
-    /// Awaits a write of log data. Its completion shows that the disk is at most slow.
+    /// Awaits and tracks a write of log data. A completed write proves that the disk is not hung, although it may be slow.
     pub async fn write<T>(&self, write: impl Future<Output = T>) -> T {
         let _in_flight = self.begin(&self.write_count, &self.times.writes_wait_since);
         let result = write.await;
@@ -45,13 +46,14 @@ impl DiskActivity {
         result
     }
 
-    /// Awaits a sync. Its completion says nothing about other operations, because a frozen file system completes syncs.
+    /// Awaits and tracks an fsync. Its completion does not prove that the disk works, because a frozen file system still completes syncs.
     pub async fn sync<T>(&self, sync: impl Future<Output = T>) -> T {
         let _in_flight = self.begin(&self.sync_count, &self.times.syncs_wait_since);
         sync.await
     }
 
-    /// Runs a store into a mapped file, which may block the executor. Its completion says nothing about the disk.
+    /// Runs and tracks `store`, which writes to a memory-mapped file and may block the executor on a page fault. Its completion does not
+    /// prove that the disk works.
     #[doc(hidden)]
     pub fn store<T>(&self, store: impl FnOnce() -> T) -> T {
         let since = &self.times.store_waits_since;
@@ -85,7 +87,7 @@ impl Drop for InFlight<'_> {
 }
 
 impl ActivityTimes {
-    /// Returns the executor's side and the watching thread's side.
+    /// Creates the tracker for the executor, and the shared timestamps that the monitoring thread reads.
     pub fn with_activity(clock: Clock) -> (DiskActivity, Arc<Self>) {
         let times = Arc::new(Self {
             writes_wait_since: IDLE.into(),
@@ -102,7 +104,7 @@ impl ActivityTimes {
         (activity, times)
     }
 
-    /// `None` if no operation is in flight.
+    /// The earliest time since which writes, syncs or a write to a mapped file have made no progress. `None` if no operation is in flight.
     pub fn waits_since(&self) -> Option<Monotonic> {
         let all = [
             &self.writes_wait_since,

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use super::OpenMode;
 use crate::ring;
 
-/// Also returns whether O_DIRECT is on.
+/// Opens the file, and returns its descriptor and whether O_DIRECT is enabled.
 pub(super) async fn open(path: &Path, mode: OpenMode) -> io::Result<(OwnedFd, bool)> {
     let flags = match mode {
         OpenMode::Existing => OFlags::RDWR,
@@ -28,7 +28,7 @@ pub(super) async fn open(path: &Path, mode: OpenMode) -> io::Result<(OwnedFd, bo
 }
 
 fn request_direct_io(file: &OwnedFd) -> io::Result<bool> {
-    // Newer kernels accept the flag on tmpfs, where it has no effect.
+    // Do not report tmpfs as direct: newer kernels accept O_DIRECT there, but it has no effect.
     if rustix::fs::fstatfs(file)?.f_type as u32 == libc::TMPFS_MAGIC as u32 {
         return Ok(false);
     }

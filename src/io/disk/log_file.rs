@@ -194,9 +194,9 @@ impl LogFile {
 
     /// Once this returns `Ok`, every write that completed before the call survives a power loss.
     ///
-    /// The kernel reports a failure to only one call. All other calls succeed, although the data is lost. So calls run one at a time, and all
-    /// fail after the first failure. Closing the file clears that state, so the caller must handle an error before it awaits anything.
-    /// Dropping the future early loses the error.
+    /// The kernel reports a write-back failure to only one fdatasync call. All other calls succeed, although the data is lost. So calls run one
+    /// at a time here, and all fail after the first failure. Closing the file forgets that failure, so the caller must handle an error before
+    /// it awaits anything else. Dropping the future early loses the error.
     pub async fn fdatasync(&self) -> Result<(), DiskError> {
         let _guard = self.0.syncs.take().await;
         let synced = match &self.0.file {
@@ -237,7 +237,7 @@ impl LogFile {
         FileWatch(Rc::downgrade(&self.0))
     }
 
-    /// By descriptor, because the file may have been renamed.
+    /// The file's current size. It is read through the descriptor and not the path, because the file may have been renamed.
     fn size_now(&self) -> Result<u64, DiskError> {
         let file = match &self.0.file {
             Handle::Real(file) => file,
@@ -288,7 +288,7 @@ impl fmt::Debug for LogFile {
     }
 }
 
-/// Unlike a drop, this reports an error.
+/// Closes the descriptor. Unlike dropping it, this reports an error from close(2).
 fn close(file: OwnedFd) -> io::Result<()> {
     // SAFETY: this function owns the descriptor.
     match unsafe { libc::close(file.into_raw_fd()) } {

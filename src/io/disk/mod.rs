@@ -1,4 +1,4 @@
-//! O_DIRECT files. Writes take whole chunks, and reads take any range. The result and length of every completion are checked.
+//! O_DIRECT files. Writes take whole chunks (page-aligned buffers), and reads take any range. The result and length of every operation are checked.
 //!
 //! When [`LogFile::write`] succeeds, the device has acknowledged all the bytes. They are only certain to survive a power loss after
 //! [`LogFile::fdatasync`].

@@ -1,7 +1,7 @@
-//! The task that drives the ring.
+//! The event loop: the task that submits the executor's io_uring operations and handles their completions.
 //!
-//! It yields to the end of glommio's only queue. If no other task has run when it is polled again, no task is runnable: the queue had
-//! none before this task, and nothing ran that could have added one after it. Only then does the executor sleep.
+//! After each iteration it yields to the back of glommio's only task queue. If no other task has run by the time it is polled again, then no task
+//! is runnable: none was queued ahead of it, and nothing ran that could have queued one after it. Only then does the executor sleep.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use super::scheduler::Scheduler;
 use super::watchdog::Progress;
 use crate::ring::{Ring, Wait};
 
-/// While tasks are runnable, the ring is polled after the first pass through the queue that ends this long after the previous poll.
+/// The minimum interval between two polls of io_uring while tasks are runnable. It is checked once per pass through the task queue.
 const BUSY_POLL_INTERVAL: Duration = Duration::from_micros(100);
 
-/// Never completes.
+/// Runs the event loop. The future never completes.
 pub(super) async fn run(progress: Arc<Progress>) {
     poll_fn(|cx| {
         progress.set_waker(cx.waker().clone());
@@ -39,7 +39,7 @@ pub(super) async fn run(progress: Arc<Progress>) {
             scheduler.admit_background_tasks(is_idle, polled_at);
         }
         scheduler.deliver_messages();
-        // glommio queues this task when the poll returns, after the tasks that were woken above.
+        // Yield. glommio requeues this task when the poll returns, so it runs after the tasks that were woken above.
         cx.waker().wake_by_ref();
         Poll::Pending
     })

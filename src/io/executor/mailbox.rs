@@ -13,7 +13,7 @@ use crate::ring::readiness::Readiness;
 use crate::ring::{Ring, Wait};
 
 pub(super) struct Mailbox<T> {
-    /// At most one wake-up per waker.
+    /// Unbounded, but each task's waker queues at most one wake-up at a time.
     messages: SegQueue<T>,
     is_asleep: AtomicBool,
     event: OwnedFd,
@@ -30,7 +30,7 @@ impl<T> Mailbox<T> {
 
     pub fn send(&self, message: T) {
         self.messages.push(message);
-        // With the fence in `sleep`: either this thread sees the flag, or the executor sees the message.
+        // Pairs with the fence in `sleep`: either this thread sees `is_asleep`, or the executor sees the message before it sleeps.
         fence(Ordering::SeqCst);
         if self.is_asleep.load(Ordering::Relaxed) && self.is_asleep.swap(false, Ordering::Relaxed) {
             let written = rustix::io::write(&self.event, &1_u64.to_ne_bytes());
@@ -38,12 +38,12 @@ impl<T> Mailbox<T> {
         }
     }
 
-    /// The messages that are here now.
+    /// Removes and returns the messages that are queued now. Messages that arrive during the iteration stay for the next call.
     pub fn take(&self) -> impl Iterator<Item = T> {
         (0..self.messages.len()).map_while(|_| self.messages.pop())
     }
 
-    /// Sleeps in the ring, unless a message is here. `armed` keeps the poll of the eventfd between calls.
+    /// Blocks in io_uring until an event arrives, unless a message is queued. `armed` holds the eventfd's poll request between calls.
     pub fn sleep(&self, ring: &Ring, armed: &mut Option<Readiness>) {
         let cx = &mut Context::from_waker(Waker::noop());
         if armed.as_mut().is_none_or(|poll| poll.poll(cx).is_ready()) {

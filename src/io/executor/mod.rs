@@ -1,7 +1,7 @@
 //! The async runtimes: one executor per core for shards, and a short-lived executor for tests and tools.
 //!
-//! glommio stores the tasks and runs them from one FIFO queue. Its reactor stays unused: one task, the `event_loop`, drives the executor's
-//! own ring and sleeps in it. So glommio's timers, files, sockets and channels must not be used, and every task must be spawned here.
+//! The `glommio` crate stores the tasks and runs them from one FIFO queue. Its I/O reactor stays unused: one task, the `event_loop`, drives the
+//! executor's own io_uring and sleeps in it. So glommio's timers, files, sockets and channels must not be used, and every task must be spawned here.
 
 mod abort;
 mod event_loop;

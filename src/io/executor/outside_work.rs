@@ -1,4 +1,4 @@
-//! An executor's blocking threads. The executor exits only after their calls have completed, so no call changes a file after a stop.
+//! The threads that run an executor's blocking calls. The executor exits only after those calls complete, so none changes a file after shutdown.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::threads::worker_pool::WorkerPool;
 
 struct Threads {
     pool: WorkerPool,
-    /// Each call in flight holds a clone.
+    /// Counts the blocking calls in flight: each holds a clone of this `Arc`.
     in_flight: Arc<()>,
 }
 
@@ -17,14 +17,14 @@ thread_local! {
     static THREADS: RefCell<Option<Threads>> = const { RefCell::new(None) };
 }
 
-/// Runs `work`, which must not panic. Dropping the future leaves the call in flight. After `close`, this never completes.
+/// Runs `work` on a blocking thread. `work` must not panic. Dropping the future does not cancel the call. After `close`, this never completes.
 pub(crate) async fn on_blocking_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {
     let call = THREADS.with_borrow(|threads| {
         let Threads { pool, in_flight } = threads.as_ref()?;
         let in_flight = Arc::clone(in_flight);
-        // The callers' own limits bound the queue.
+        // The queue needs no limit here, because each caller limits its own calls in flight.
         pool.submit(usize::MAX, move || {
             let _in_flight = in_flight;
             work()
@@ -32,7 +32,8 @@ pub(crate) async fn on_blocking_thread<T: Send + 'static>(
     });
     match call {
         Some(call) => call.await.expect("a blocking thread completes its calls"),
-        // The timer holds the waker. Otherwise glommio would drop the task, and release what it holds between two of its steps.
+        // The executor is exiting, so wait forever. Sleep, so that a timer holds the task's waker: glommio drops a task that nothing can wake,
+        // which would release the task's resources in the middle of its work.
         None => loop {
             time::sleep(Duration::MAX).await;
         },
@@ -44,7 +45,7 @@ pub(super) fn open(pool: WorkerPool) {
     THREADS.set(Some(Threads { pool, in_flight }));
 }
 
-/// Completes when no call is in flight. No call starts after that.
+/// Waits until no blocking call is in flight, and prevents any further call from starting.
 pub(super) async fn close() {
     let is_busy = |threads: &mut Threads| Arc::get_mut(&mut threads.in_flight).is_none();
     while THREADS.with_borrow_mut(|threads| threads.as_mut().is_some_and(is_busy)) {
@@ -100,7 +101,7 @@ mod tests {
         has_exited.store(true, Ordering::Release);
         let outlived = outlived.recv_timeout(std::time::Duration::from_millis(500));
         assert_ne!(outlived, Ok(true));
-        // The thread's next executor runs calls again.
+        // A new executor on the same thread can run blocking calls again.
         assert_eq!(block_on(blocking::run(|| 1)), 1);
     }
 }

@@ -13,13 +13,14 @@ use crate::ring::{Features, Ring};
 use crate::threads::worker_pool::WorkerPool;
 use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
 
-/// glommio runs its reactor only when it preempts its queue, or when that queue is empty. The event loop is always in the queue.
+/// A preemption interval so long that glommio's own I/O reactor never runs. glommio runs it only when it preempts its task queue, or when that
+/// queue is empty, and our event loop task is always in the queue.
 const NEVER_PREEMPT: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 
-/// Entries of each of glommio's unused rings.
+/// The number of entries in each io_uring instance that glommio creates for itself. Corelog does not use those instances.
 const UNUSED_RING_DEPTH: usize = 16;
 
-/// How long an exit waits for abandoned file operations. After that, their buffers and descriptors are leaked.
+/// How long an exiting executor waits for file operations whose futures were dropped. After that, their buffers and descriptors are leaked.
 const EXIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// An executor for the current thread.
@@ -79,7 +80,7 @@ impl Runtime {
             let _event_loop = glommio::spawn_local(event_loop::run(progress));
             let result = main.await;
             outside_work::close().await;
-            // The first sleep also lets glommio drop the tasks that were cancelled.
+            // Wait for the file operations that are still in flight. Sleep at least once, which also lets glommio drop the cancelled tasks.
             let started = Instant::now();
             loop {
                 time::sleep(Duration::from_millis(1)).await;

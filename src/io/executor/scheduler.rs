@@ -1,6 +1,6 @@
-//! Wraps every task, to provide what glommio provides only together with its reactor:
+//! Wraps every task, to add the scheduling features that glommio offers only through its I/O reactor, which Corelog does not run:
 //!
-//! - A count of the tasks that ran, from which the event loop knows that none is runnable.
+//! - A count of task polls, from which the event loop detects that no task is runnable.
 //! - Wakers that reach a sleeping executor from any thread.
 //! - Time slices, and a lower priority for background tasks.
 
@@ -23,15 +23,16 @@ const TIME_SLICE: Duration = Duration::from_micros(500);
 /// On a saturated executor, foreground tasks get this many times the CPU time of background tasks.
 const FOREGROUND_WEIGHT: u32 = 10;
 
-/// The longest wait between two admissions of background tasks. A stall of the whole process would otherwise be paid for tenfold.
+/// The longest time that background tasks wait on a busy executor. The wait is proportional to how long they last ran, so without this cap a
+/// stall of the whole process during a background task would hold them back for ten times as long as the stall.
 const BACKGROUND_PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// The background tasks that become runnable at once. More wait for the next iteration of the event loop.
+/// The maximum number of background tasks that one iteration of the event loop makes runnable. The others wait for a later iteration.
 const BACKGROUND_TASKS_PER_ITERATION_MAX: usize = 4;
 
 thread_local! {
     static CURRENT: RefCell<rc::Weak<Scheduler>> = const { RefCell::new(rc::Weak::new()) };
-    /// The priority of the running task, and the start of its slice.
+    /// The priority of the running task, and the start of its time slice.
     static RUNNING: Cell<Option<(Priority, Instant)>> = const { Cell::new(None) };
 }
 
@@ -55,17 +56,17 @@ pub(super) fn is_slice_over() -> bool {
 
 pub(super) enum Message {
     Wake(Arc<TaskWaker>),
-    /// glommio's waker, which must be dropped on its own thread.
+    /// Asks the executor to drop one of glommio's wakers, which must be dropped on the thread that created it.
     Drop(Waker),
 }
 
 pub(super) struct Scheduler {
     mailbox: Arc<Mailbox<Message>>,
-    /// Polls and drops of tasks.
+    /// How many times a task was polled or dropped. If it does not change between two event-loop iterations, the executor is idle.
     run_count: Cell<u64>,
     /// Background tasks that were woken and are not in glommio's queue yet.
     background: RefCell<VecDeque<Arc<TaskWaker>>>,
-    /// Until then, background tasks run only if no foreground task is runnable.
+    /// Before this time, background tasks run only if no foreground task is runnable.
     background_due: Cell<Instant>,
     is_closed: Cell<bool>,
 }
@@ -103,7 +104,7 @@ impl Scheduler {
         self.run_count.get()
     }
 
-    /// No task is polled after this, so glommio's queue runs empty.
+    /// Stops polling tasks, because the executor is exiting. glommio's task queue then drains.
     pub fn close(&self) {
         self.is_closed.set(true);
     }
@@ -121,7 +122,7 @@ impl Scheduler {
         !self.background.borrow().is_empty()
     }
 
-    /// Makes background tasks runnable if the executor is idle, or if they have had less than their share.
+    /// Makes waiting background tasks runnable if the executor is idle, or if they have had less than their share of CPU time.
     pub fn admit_background_tasks(&self, is_idle: bool, now: Instant) {
         if self.has_background_tasks() && (is_idle || now >= self.background_due.get()) {
             self.background_due.set(now);
@@ -140,22 +141,22 @@ impl Scheduler {
 }
 
 pub(super) struct TaskWaker {
-    /// glommio's waker. On another thread it would notify glommio's reactor, which does not run.
+    /// glommio's waker. Use it only on the task's own thread: from another thread it would notify glommio's reactor, which does not run.
     inner: Waker,
     priority: Priority,
     home: Weak<Mailbox<Message>>,
-    /// In the mailbox, or among the waiting background tasks.
+    /// A wake-up for this task is already queued, in the executor's mailbox or in `Scheduler::background`.
     is_queued: AtomicBool,
 }
 
 impl TaskWaker {
-    /// The task's scheduler, if this is its thread.
+    /// The task's scheduler, or `None` if the caller is not on the task's thread.
     fn local_scheduler(&self) -> Option<Rc<Scheduler>> {
         Scheduler::current().filter(|here| ptr::eq(&*here.mailbox, self.home.as_ptr()))
     }
 
     fn make_runnable(&self) {
-        // A swap, so that the task sees the writes of a thread that found the flag set.
+        // Use a swap, not a store: it synchronizes with a thread that found `is_queued` already set, so the task sees that thread's writes.
         self.is_queued.swap(false, Ordering::AcqRel);
         self.inner.wake_by_ref();
     }
@@ -187,7 +188,7 @@ impl Drop for TaskWaker {
     }
 }
 
-/// The future of a task, as glommio gets it.
+/// A task's future with its scheduling state. This wrapper is what glommio polls.
 pub(super) struct Scheduled<F> {
     future: F,
     task: TaskState,
@@ -226,11 +227,11 @@ impl<F: Future> Future for Scheduled<F> {
 }
 
 impl TaskState {
-    /// `None` if the executor is exiting.
+    /// Begins one poll of the task. Returns `None` if the executor is exiting, and the task must not be polled.
     fn start_slice(&mut self, inner: &Waker) -> Option<Slice> {
         let scheduler = Scheduler::current().expect("a task runs inside its executor");
         if scheduler.is_closed.get() {
-            // Leaks the task, like all tasks that are waiting at the exit.
+            // Leak the waker so that the task is never dropped, like all other tasks that are still waiting when the executor exits.
             mem::forget(inner.clone());
             return None;
         }
@@ -257,7 +258,7 @@ impl TaskState {
 }
 
 impl Drop for TaskState {
-    /// Dropping a cancelled task may wake other tasks.
+    /// Counts the drop in `run_count`, because dropping a cancelled task may wake other tasks, and the event loop must not sleep then.
     fn drop(&mut self) {
         if let Some(scheduler) = Scheduler::current() {
             scheduler.run_count.update(|count| count + 1);
@@ -269,13 +270,14 @@ impl Drop for TaskState {
 struct Slice {
     scheduler: Rc<Scheduler>,
     waker: Waker,
-    /// The first poll of a task runs inside `spawn_local`, in the slice of the caller.
+    /// Whether this poll runs inside another task's poll. `spawn_local` polls a new task immediately, within the caller's time slice.
     is_nested: bool,
 }
 
 impl Drop for Slice {
     fn drop(&mut self) {
-        // At the end, because the event loop's own first poll runs inside a slice of the main task.
+        // Count the poll when it ends, not when it starts: the event loop's first iteration runs inside a poll of the main task, and must not
+        // conclude that the executor is idle.
         self.scheduler.run_count.update(|count| count + 1);
         if !self.is_nested
             && let Some((Priority::Background, started)) = RUNNING.take()

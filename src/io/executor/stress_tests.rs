@@ -1,4 +1,4 @@
-//! Stress tests of the event loop and the ring, which the simulation replaces. Each runs with every fallback for older kernels.
+//! Stress tests of the event loop and io_uring, which the simulation does not cover. Each test also runs with every fallback for older kernels.
 
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
@@ -31,7 +31,7 @@ use corelog_base::model::FilePosition;
 const PAGE: u64 = 4096;
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// Runs `test` with the features of Linux 5.8, 5.11, 5.15, 5.19 and 6.15. A lost wake-up makes it hang, which fails it.
+/// Runs `test` with the io_uring features of Linux 5.8, 5.11, 5.15, 5.19 and 6.15. A lost wake-up makes the test hang, which counts as a failure.
 fn for_each_kernel(test: fn(Runtime)) {
     for age in 0..5 {
         let features = Features {
@@ -53,7 +53,7 @@ fn for_each_kernel(test: fn(Runtime)) {
     }
 }
 
-/// Completes when only the poll of the mailbox is left.
+/// Waits until the only io_uring operation in flight is the poll on the mailbox's eventfd.
 async fn until_ring_is_empty() {
     sleep(MOMENT).await;
     while Ring::current().entry_count() > 1 {
@@ -249,7 +249,7 @@ fn abandoned_file_operations_finish_and_leak_nothing() {
                 if page % 50 == 0 {
                     let mut open = Box::pin(LogFile::open(&path, OpenMode::ReadOnly));
                     assert!(poll_once(&mut open).await.is_none());
-                    // The last ones are dropped after their completion.
+                    // For the last pages, wait a moment, so that the `open` future is dropped after its operation has completed.
                     sleep(MOMENT * u32::from(page > 400)).await;
                 }
             }
@@ -318,7 +318,7 @@ fn a_full_socket_whose_peer_has_finished_sending_does_not_spin() {
             let parts = &mut [IoSlice::new(&bytes)];
             let writing = writer.write_all(parts, || sends.update(|count| count + 1));
             assert!(timeout(100 * MOMENT, writing).await.is_err());
-            // Each pause polls the task twice.
+            // Each wait for socket space costs two polls of the task. Many more polls would mean that the task spins.
             assert!(Scheduler::current().unwrap().run_count() < 2 * sends.get() + 20);
         });
     });

@@ -21,7 +21,7 @@ enum Handle<T> {
 }
 
 impl<T> Task<T> {
-    /// Lets the task run on its own.
+    /// Lets the task keep running after this handle is gone.
     pub fn detach(self) {
         match self.0 {
             Handle::Real(task) => drop(task.detach()),

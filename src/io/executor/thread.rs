@@ -34,7 +34,7 @@ pub enum Core {
     Unpinned,
 }
 
-/// See `spawn` and `spawn_small`.
+/// The kind of executor: `spawn` starts a `Full` one, and `spawn_small` a `Small` one with fewer blocking threads.
 #[derive(Clone, Copy, Debug)]
 enum Size {
     Full,
@@ -87,10 +87,11 @@ where
     spawn_with(name, core, Size::Full, main)
 }
 
-/// A hung disk blocks two of the controller's threads, one in the metadata log and one in the disk probe. The third resolves names.
+/// The blocking threads of the controller's executor. A hung disk can block two of them, one writing the metadata log and one probing the disk.
+/// The third keeps DNS lookups working.
 const SMALL_BLOCKING_THREADS: usize = 3;
 
-/// Like [`spawn`], for an executor that reads no logs. Its blocking threads stay on its core.
+/// Like [`spawn`], for an executor that reads no partition logs, such as the controller's. It has fewer blocking threads, pinned to its own core.
 pub fn spawn_small<T, F, M>(
     name: &str,
     core: Core,
@@ -126,7 +127,7 @@ where
     let run = move || {
         abort::abort_process_on_panic_here();
         let pin = || runtime::pin(&thread_name, core);
-        // The blocking threads inherit the cores. On a shard's core, their work would delay the shard.
+        // New threads inherit the CPU affinity. So pin a shard only after its blocking threads have started, or their work would delay the shard.
         let built = match size {
             Size::Full => Runtime::new(&thread_name, Features::ALL)
                 .and_then(|runtime| pin().map(|()| runtime)),

@@ -25,7 +25,7 @@ pub async fn sleep(duration: Duration) {
     }
 }
 
-/// Completes within `TICK_MS`, unless the core is busy. It is for retries that no event triggers; they all share one wake-up.
+/// Sleeps until the next multiple of `TICK_MS`. Use it to retry something that no event signals: all such waiters share one wake-up.
 #[cfg_attr(not(feature = "simulation"), allow(clippy::manual_async_fn))]
 pub fn next_tick() -> impl Future<Output = ()> {
     #[cfg(feature = "simulation")]

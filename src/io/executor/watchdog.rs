@@ -1,7 +1,7 @@
-//! A watchdog thread that logs when an executor is stalled: it neither sleeps in its ring nor completes an iteration.
+//! A watchdog thread that logs when an executor is stalled: it neither sleeps in io_uring nor completes an event-loop iteration.
 //!
-//! The watchdog also wakes such an executor through glommio. If a stray completion ever makes glommio 0.9 preempt its queue, it can park in
-//! its own reactor although tasks are runnable.
+//! The watchdog also wakes a stalled executor through glommio's waker. This works around glommio 0.9: if a stray completion ever makes it preempt
+//! its task queue, it can go to sleep in its own reactor although tasks are runnable.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -12,7 +12,8 @@ use std::time::Duration;
 const PERIOD_MS: u64 = 500;
 const PERIODS_UNTIL_WARNING: u64 = 2;
 
-/// A wake-up that was not needed keeps a reference to its task, and glommio counts those in 16 bits. At the limit, stalls are only logged.
+/// The most wake-ups that the watchdog sends to one executor. After that it only logs stalls. Each unnecessary wake-up leaks a reference to the
+/// event loop task, and glommio's reference count has only 16 bits.
 const WAKES_PER_EXECUTOR_MAX: u32 = 30_000;
 
 /// The state of one executor that the watchdog checks.
@@ -61,7 +62,7 @@ fn watchdog() -> MutexGuard<'static, Watchdog> {
     WATCHDOG.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Watches an executor for as long as the result is held.
+/// Starts watching an executor. The watchdog stops watching it when the returned `Progress` is dropped.
 pub(super) fn watch(name: &str) -> Arc<Progress> {
     let progress = Arc::new(Progress {
         name: name.to_owned(),
@@ -75,7 +76,7 @@ pub(super) fn watch(name: &str) -> Arc<Progress> {
             .spawn(check_all)
         {
             Ok(_detached) => watchdog.has_thread = true,
-            // The next executor tries again.
+            // Continue without a watchdog. The next executor that starts tries to spawn the thread again.
             Err(error) => tracing::warn!(%error, "cannot start the executor watchdog thread"),
         }
     }
@@ -103,7 +104,7 @@ impl Watched {
         }
     }
 
-    /// Returns false once the executor has exited.
+    /// Checks the executor's progress, and wakes it and warns if it is stalled. Returns false once the executor has exited.
     fn check(&mut self) -> bool {
         let Some(progress) = self.progress.upgrade() else {
             return false;

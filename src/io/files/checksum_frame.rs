@@ -85,7 +85,7 @@ impl ChecksumFrame {
     }
 }
 
-/// One of many entries in a file, little-endian:
+/// The frame around one entry, in a file that holds a sequence of entries. Integers are little-endian:
 ///
 /// ```text
 ///  0             4        8         9       12         20

@@ -15,8 +15,8 @@ pub fn sync_dir(directory: &Path) -> Result<(), FileError> {
     fault_point::change(|| opened.sync_all()).map_err(FileError::of(SYNC_DIRECTORY, directory))
 }
 
-/// Creates a directory and its missing ancestors, and syncs each new name. Also syncs the name of the deepest directory that already exists,
-/// because the process that created it may have crashed before its own sync.
+/// Creates a directory and its missing ancestors, and syncs the parent of each, so that they survive a power loss. Also syncs the parent of the
+/// deepest directory that already exists, because the process that created that directory may have crashed before its own sync.
 pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
     let above = parent_of(directory);
     let is_there = || fs::try_is_dir(directory).map_err(FileError::of("stat", directory));
@@ -36,13 +36,13 @@ pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     match sync_dir(above) {
-        // This process did not create a parent that it cannot read, and some file systems do not support syncing a directory.
+        // Ignore these errors. If we cannot open the parent, we did not create the directory; and some file systems cannot sync a directory.
         Err(error) if has_nothing_to_sync(&error.source) => Ok(()),
         synced => synced,
     }
 }
 
-/// Whether `directory` is the root or a mount point. Its name then does not belong to its own file system.
+/// Whether `directory` is the root or a mount point. Its directory entry is then not on its own file system, and needs no sync.
 fn is_mount_point(directory: &Path, above: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|it| it.device()).ok();
     directory.parent().is_none() || device(directory) != device(above)

@@ -5,7 +5,7 @@
 //! the open file, and the kernel releases the file only when the ring's last request has completed.
 //!
 //! The lock file holds one line: the owner's process id and, because process ids are reused, the start time of that process. On a full
-//! disk the file may stay empty. The lock holds all the same, but the next process cannot tell that the owner has ended.
+//! disk the file may stay empty. The lock still works then, but the next process cannot tell whether the owner has exited.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
@@ -68,7 +68,7 @@ fn describe(owner_pid: Option<u32>) -> String {
 /// io_uring rings have closed.
 #[derive(Debug)]
 pub struct DirLock {
-    /// The lock belongs to this open file.
+    /// The open lock file, which holds the flock.
     file: File,
 }
 
@@ -127,8 +127,8 @@ impl DirLock {
         }
     }
 
-    /// Registers the lock files with the ring of every executor, and returns the number of rings. Call it once, after the executors have
-    /// started and before the first write.
+    /// Registers the lock files with the io_uring instance of every executor, so that the locks outlast all in-flight writes. Returns the number
+    /// of instances. Call it once, after the executors have started and before the first write.
     pub fn tie_to_rings(locks: &[DirLock]) -> Result<usize, DirLockError> {
         let files: Vec<RawFd> = locks.iter().map(|lock| lock.file.as_raw_fd()).collect();
         crate::ring::tied_files::tie_to_all_rings(&files).map_err(DirLockError::Tie)
@@ -155,13 +155,14 @@ impl Owner {
         start_of(self.pid) != Some(self.started_at)
     }
 
-    /// Overwrites the previous line, because a full disk might not give a freed block back.
+    /// Writes this owner into the lock file. It overwrites in place instead of truncating first, because on a full disk the freed block might
+    /// not be available again.
     fn write_to(self, file: &File) -> io::Result<()> {
         let line = format!("{} {}\n", self.pid, self.started_at);
         let written = file.write_all_at(line.as_bytes(), 0);
         match written.and_then(|()| file.set_len(line.len() as u64)) {
             Err(error) if Shortage::of(&error) == Some(Shortage::Space) => {
-                // Only the line's removal is left to try. At worst the file names an earlier owner.
+                // The disk is full, so just try to clear the file. If that fails too, the file at worst names an earlier owner.
                 let _ = file.set_len(0);
                 Ok(())
             }
@@ -254,7 +255,7 @@ mod tests {
     }
 
     /// The body of the child process that `a_tied_lock_ends_with_the_rings_of_a_killed_owner` starts and kills. A separate process is needed,
-    /// because the main test process also has the rings of other tests.
+    /// because the lock would also be tied to the io_uring instances of other tests in the main test process.
     #[test]
     fn lock_owner() {
         let Some(directory) = std::env::var_os(CHILD) else {
@@ -264,7 +265,7 @@ mod tests {
         block_on(async move {
             let lock = DirLock::acquire(&directory).expect("the lock");
             assert!(DirLock::tie_to_rings(&[lock]).expect("rings") > 0);
-            // The `DirLock` has been dropped, so only the rings hold the lock.
+            // The `DirLock` has been dropped, so only the io_uring instances hold the lock.
             let error = DirLock::acquire(&directory).expect_err("the rings have not ended");
             assert!(matches!(error, DirLockError::Held { .. }), "{error}");
             println!("\nthe rings hold the directory");

@@ -15,14 +15,14 @@ pub struct FileError {
 /// The `operation` name for an fsync of a directory.
 pub const SYNC_DIRECTORY: &str = "sync directory";
 
-/// The operation that rewrites the damaged segments of one log. It needs far more room than the opening of another log.
+/// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does.
 #[doc(hidden)]
 pub const SALVAGE: &str = "salvage";
 
 /// The `operation` name for a syncfs.
 pub const SYNC_FILE_SYSTEM: &str = "sync the file system of";
 
-/// The `operation` name for an fsync of a log file, which is not rewritten after a failure.
+/// The `operation` name for an fsync of a log file. Unlike a small file, a log is not rewritten after a failed sync, so there is no safe retry.
 pub const SYNC_LOG: &str = "sync log";
 
 impl FileError {

@@ -103,7 +103,7 @@ pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     std::fs::create_dir_all(path)
 }
 
-/// The directory must be empty.
+/// Removes a directory, which must be empty.
 pub fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::remove_dir(path.as_ref()));
     std::fs::remove_dir(path)
@@ -115,19 +115,19 @@ pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     std::fs::remove_dir_all(path)
 }
 
-/// Open handles of the file stay usable.
+/// Removes a file. Open handles of the file stay usable.
 pub fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::remove_file(path.as_ref()));
     std::fs::remove_file(path)
 }
 
-/// Replaces `to` if it exists.
+/// Renames `from` to `to`. Replaces `to` if it exists.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::rename(from.as_ref(), to.as_ref()));
     std::fs::rename(from, to)
 }
 
-/// Fails if `to` exists.
+/// Creates `to` as a hard link to `from`. Fails if `to` exists.
 pub fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     simulated!(simulation::hard_link(from.as_ref(), to.as_ref()));
     std::fs::hard_link(from, to)
@@ -138,7 +138,7 @@ pub fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     std::fs::metadata(path).map(Metadata::real)
 }
 
-/// Returns false on any error.
+/// Whether `path` is a directory. Returns false on any error.
 pub fn is_dir(path: impl AsRef<Path>) -> bool {
     try_is_dir(path).unwrap_or(false)
 }

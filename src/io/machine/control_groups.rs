@@ -12,7 +12,7 @@ pub(crate) enum Hierarchy {
     V2,
 }
 
-/// A process's own group in a hierarchy, and where that hierarchy is mounted.
+/// The process's cgroup in one hierarchy (v1 or v2), and where that hierarchy is mounted.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) hierarchy: Hierarchy,
@@ -21,7 +21,7 @@ pub(crate) struct Group {
 }
 
 impl Group {
-    /// The groups of this process that may have `controller`, such as `memory`: one per mounted hierarchy.
+    /// The cgroups of this process that may have the cgroup controller `controller`, such as `memory`. There is one per mounted hierarchy.
     pub(crate) fn of_this_process(controller: &str) -> Vec<Self> {
         // If these files cannot be read, the process is treated as having no control groups.
         let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
@@ -49,7 +49,7 @@ impl Group {
     }
 }
 
-/// Returns `None` if there is no limit: the file is missing, or holds `max` or -1.
+/// Reads the number in a cgroup limit file. Returns `None` if there is no limit: the file is missing, or holds `max` or -1.
 pub(crate) fn limit_in(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }

@@ -8,7 +8,7 @@ use super::control_groups::{Group, Hierarchy, limit_in};
 /// The lowest quota of the process's control group and its ancestors.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CpuQuota {
-    /// CPU seconds per second; above 0.
+    /// The quota as a number of CPUs (CPU seconds per second). Always above 0.
     pub cpus: f64,
     /// The file that sets the quota.
     pub source: PathBuf,
@@ -36,7 +36,7 @@ impl CpuQuota {
                 (limit_in(&source)?, period_us, source)
             }
             Hierarchy::V2 => {
-                // "50000 100000", or "max 100000" without a quota.
+                // `cpu.max` holds the quota and the period in microseconds, such as "50000 100000", or "max 100000" if there is no quota.
                 let source = directory.join("cpu.max");
                 let text = fs::read_to_string(&source).ok()?;
                 let (quota_us, period_us) = text.trim().split_once(' ')?;

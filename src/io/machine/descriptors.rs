@@ -79,7 +79,7 @@ impl DescriptorShare {
         self.count_max
     }
 
-    /// Takes a permit. Returns `None` if the share is used up, or if `narrower_max` permits are already in use.
+    /// Takes a permit. Returns `None` if the quota is used up, or if the permits in use have reached the caller's own limit `narrower_max`.
     pub fn take(&self, narrower_max: usize) -> Option<DescriptorPermit> {
         let count_max = self.count_max.min(narrower_max);
         let one_more = |taken| (taken < count_max).then_some(taken + 1);
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn open_descriptors_can_be_counted_repeatedly() {
-        // Other tests in this process open and close files concurrently, but far fewer than this.
+        // Open enough files to drown out the few that other tests in this process open and close concurrently.
         const OPENED: u64 = 300;
         let open = OpenDescriptors::new().unwrap();
         let before = open.count().unwrap();

@@ -48,7 +48,8 @@ impl AvailableMemory {
         }
     }
 
-    /// The minimum over the machine and all cgroups. The page cache counts as available. `None`: the kernel's files cannot be read.
+    /// The available memory: the minimum over the machine and all cgroups of this process. The page cache counts as available. Returns `None` if
+    /// the kernel's files cannot be read.
     pub fn bytes(&self) -> Option<u64> {
         let meminfo = fs::read_to_string(&self.meminfo).ok()?;
         let machine_bytes = field(&meminfo, "MemTotal:")? * 1024;
@@ -102,7 +103,7 @@ fn limits_of(group: &Group) -> impl Iterator<Item = MemoryLimit> {
     visible.chain(inherited_limit(group))
 }
 
-/// A container does not see the directories of its parent groups, but version 1 reports their lowest limit. Version 2 has no such report.
+/// The lowest memory limit of the parent cgroups, whose directories a container cannot see. cgroup v1 reports it in `memory.stat`; v2 does not.
 fn inherited_limit(group: &Group) -> Option<MemoryLimit> {
     if group.hierarchy != Hierarchy::V1 {
         return None;

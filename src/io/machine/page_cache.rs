@@ -1,17 +1,19 @@
-//! Finds how many dirty pages the kernel tolerates, and whether a file system overwrites them in place.
+//! Finds how much data may stay dirty in the page cache before the kernel starts writing it to disk, and whether a file system overwrites in place.
 
 use std::path::Path;
 
 use super::memory_limit::MemoryLimit;
 
-/// A cgroup's threshold is a tenth of its memory that is not in use, and a busy broker uses most of its limit.
+/// Dirty pages are kept below the memory limit divided by this. The share is small because a cgroup starts background write-back at a tenth of its
+/// unused memory, and a busy broker uses most of its limit.
 const LIMIT_PART: u64 = 64;
 
-/// By the magic number of statfs(2): ext4, XFS, tmpfs, and overlayfs, which containers mostly put on one of the first two.
+/// The statfs(2) magic numbers of the file systems that overwrite data in place: ext4, XFS, tmpfs, and overlayfs, which in containers is
+/// usually on ext4 or XFS.
 const IN_PLACE_FILE_SYSTEMS: [u32; 4] = [0xEF53, 0x5846_5342, 0x0102_1994, 0x794C_7630];
 
-/// How much this process may keep dirty under `directory` without causing background write-back, which starts at a threshold of the
-/// machine and of each cgroup. It is 0 on a copy-on-write or network file system, where a store may need disk space or a server.
+/// How many bytes under `directory` this process may keep dirty in the page cache without reaching the machine's or a cgroup's threshold for
+/// background write-back. Returns 0 on a copy-on-write or network file system, where a write to a mapped page may need disk space or a server.
 pub fn dirty_bytes_max(directory: &Path) -> u64 {
     #[cfg(feature = "simulation")]
     if crate::simulation::here().is_some() {

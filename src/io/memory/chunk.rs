@@ -1,4 +1,4 @@
-//! Chunks: the buffers in which the tail of a log is appended, written to disk, cached and sent.
+//! Chunks: the page-aligned buffers in which the tail of a log is appended, written to disk, cached and sent.
 //!
 //! An [`OpenChunk`] has a single owner and accepts appends. Appended bytes never change, so readers on any core can hold a
 //! [`ChunkSlice`] of them while the owner appends more. [`OpenChunk::freeze`] turns it into a [`Chunk`], which the kernel can write.
@@ -49,7 +49,7 @@ impl ChunkPool {
         }
     }
 
-    /// Frees the dropped chunks that exceed `free_bytes_max`. Otherwise the next `take` does that.
+    /// Frees the dropped chunks that would take the pool above `free_bytes_max`. Without this call, they are freed at the next `take`.
     pub fn trim(&self) {
         self.0.collect();
     }
@@ -174,7 +174,7 @@ impl Chunk {
         self.len_bytes == 0
     }
 
-    /// The length that is written: `len` and the zeros up to a whole page.
+    /// The length that is written to disk: `len`, rounded up to a whole page.
     pub fn padded_len(&self) -> usize {
         self.len_bytes.next_multiple_of(PAGE_BYTES)
     }
@@ -219,7 +219,7 @@ impl fmt::Debug for Chunk {
 #[derive(Clone)]
 pub struct ChunkSlice {
     lease: Arc<Lease<PageMemory>>,
-    /// Always lies within the bytes that were appended.
+    /// The slice's position in the chunk. It always lies within the bytes that were appended.
     range: Range<usize>,
 }
 

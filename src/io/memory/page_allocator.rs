@@ -35,21 +35,21 @@ mod blocks;
 mod page_stack;
 mod region;
 
-/// Further threads share an arena with an earlier thread.
+/// The number of arenas. With more threads than this, several threads share an arena.
 const ARENAS_MAX: usize = 512;
 
 #[global_allocator]
 static ALLOCATOR: PageAllocator = PageAllocator::new();
 
 struct PageAllocator {
-    /// Another thread takes an arena's lock only to free one of that arena's blocks.
+    /// The free blocks of each thread's arena. The locks are rarely contended: another thread takes one only to free a block of that arena.
     arenas: [CachePadded<Mutex<Blocks>>; ARENAS_MAX],
-    /// Resident and entirely free.
+    /// The huge pages that are resident and entirely free.
     spare: PageStack,
-    /// Mapped, but not resident.
+    /// The huge pages that are mapped, but not resident.
     absent: PageStack,
     resident_bytes: AtomicUsize,
-    /// The limit on memory that is made resident in advance.
+    /// The limit on spare memory that the `page_toucher` thread makes resident (pre-faults) in advance.
     ahead_bytes_max: AtomicUsize,
     toucher: OnceLock<Thread>,
 }
@@ -59,12 +59,12 @@ pub fn spare_bytes() -> usize {
     ALLOCATOR.spare.size_bytes()
 }
 
-/// Returns `bytes` of spare memory to the kernel, or all spare memory if there is less.
+/// Returns `bytes` of spare (resident but free) memory to the kernel, or all spare memory if there is less.
 pub fn return_spare(bytes: usize) {
     ALLOCATOR.return_spare(bytes);
 }
 
-/// Sets the limit on memory that is made resident in advance.
+/// Sets the limit on spare memory that the `page_toucher` thread makes resident (pre-faults) in advance.
 pub fn limit_ahead(bytes_max: usize) {
     ALLOCATOR.ahead_bytes_max.store(bytes_max, Relaxed);
     ALLOCATOR.wake_toucher();
@@ -76,8 +76,8 @@ pub fn limit_parked(_bytes_max: usize) {}
 #[deprecated(note = "has no effect: sockets copy what they send")]
 pub fn allow_lending(_is_allowed: bool) {}
 
-/// Waits until too little memory is spare, and makes one more huge page resident. Returns false if no address space is left. Only one
-/// thread may call this.
+/// Blocks until the spare memory falls below its target, and then pre-faults one more huge page. Returns false if no address space is left.
+/// Only one thread may call this.
 pub(crate) fn touch_ahead() -> bool {
     ALLOCATOR.toucher.get_or_init(thread::current);
     while !ALLOCATOR.lacks_spare() {
@@ -100,7 +100,7 @@ fn order_of(layout: &Layout) -> Option<usize> {
 fn own_arena() -> usize {
     static THREAD_COUNT: AtomicUsize = AtomicUsize::new(0);
     thread_local! {
-        // It has no destructor, so using it allocates nothing and works while the thread exits.
+        // This thread's arena index. It has no destructor, so using it allocates nothing and works while the thread exits.
         static ARENA: Cell<Option<usize>> = const { Cell::new(None) };
     }
     let next = || THREAD_COUNT.fetch_add(1, Relaxed) % ARENAS_MAX;
@@ -109,7 +109,7 @@ fn own_arena() -> usize {
     arena
 }
 
-/// No page is touched or discarded while a lock is held.
+/// The slow operations, faulting a page in and returning it to the kernel, never run while an arena's lock is held.
 impl PageAllocator {
     const fn new() -> Self {
         Self {
@@ -127,13 +127,13 @@ impl PageAllocator {
         blocks.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The huge pages that are not entirely free.
+    /// The total size of the resident huge pages that are at least partly in use.
     fn used_bytes(&self) -> usize {
         let resident_bytes = self.resident_bytes.load(Relaxed);
         resident_bytes.saturating_sub(self.spare.size_bytes())
     }
 
-    /// The target for spare memory is the amount in use, so that an idle broker stays small.
+    /// Whether more memory should be pre-faulted. The target for spare memory equals the amount in use, so that an idle broker stays small.
     fn lacks_spare(&self) -> bool {
         let wanted_bytes = self.used_bytes().max(PREFAULT_BYTES_MIN);
         self.spare.size_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Relaxed))
@@ -145,7 +145,7 @@ impl PageAllocator {
         }
     }
 
-    /// Null if no address space is left.
+    /// Allocates a block of 2^`order` pages. Returns null if no address space is left.
     fn take(&self, order: usize) -> *mut u8 {
         let block = self.take_from(own_arena(), order);
         block.map_or(ptr::null_mut(), |block| block.address as *mut u8)
@@ -162,7 +162,7 @@ impl PageAllocator {
     }
 
     fn give_back(&self, block: Block) {
-        // The page stays in its arena while any of its blocks is in use.
+        // Reading `arena` without the lock is safe: a huge page stays in its arena while any of its blocks is in use.
         let arena = block.page().arena.load(Relaxed);
         let whole_page = self.lock(arena).give_back(block);
         if let Some(page) = whole_page {
@@ -183,7 +183,7 @@ impl PageAllocator {
         Some(page)
     }
 
-    /// Returns the first page of a new region. The other pages become absent.
+    /// Maps a new region and returns its first huge page. The other huge pages go onto the `absent` stack.
     fn add_region(&self) -> Option<Block> {
         let start = region::map()?;
         let others = (start + HUGE_PAGE_BYTES..start + REGION_BYTES).step_by(HUGE_PAGE_BYTES);

@@ -1,15 +1,15 @@
 //! A thread that makes memory resident before a shard needs it.
 //!
 //! The kernel zeroes a huge page on first touch, and that takes several milliseconds if a hypervisor must first provide the memory. This
-//! thread runs only on CPU time that no other thread wants. The cache grows only into the memory that it has touched, so filling the cache
-//! slows no client. If a shard needs other memory that is not resident, the shard touches it.
+//! thread pre-faults pages using only idle CPU time. The broker's cache grows only into pre-faulted memory, so filling the cache slows no
+//! client. If a shard needs memory for anything else and none is resident, the shard takes the page fault itself.
 
 use std::sync::Once;
 use std::thread;
 
 use super::page_allocator;
 
-/// The cache stops growing when less than this is spare. The rest is for the buffers in flight.
+/// The cache stops growing when less pre-faulted free memory than this is left. That remainder is reserved for I/O buffers in flight.
 const SPARE_BYTES_MIN: usize = 4 * 1024 * 1024;
 
 static STARTED: Once = Once::new();

@@ -36,7 +36,7 @@ pub(crate) struct Pool<M: Memory> {
 }
 
 impl<M: Memory> Pool<M> {
-    /// Both bounds are powers of two, and so is every class between them.
+    /// Creates a pool. Its size classes are the powers of two from `class_bytes_min` to `class_bytes_max`, which must be powers of two themselves.
     pub fn new(class_bytes_min: usize, class_bytes_max: usize, free_bytes_max: usize) -> Self {
         assert!(class_bytes_min.is_power_of_two() && class_bytes_max.is_power_of_two());
         assert!(class_bytes_min <= class_bytes_max);

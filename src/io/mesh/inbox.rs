@@ -14,7 +14,7 @@ pub(super) enum Receiving<T: Send> {
     Simulated(SimulatedQueue<Vec<T>>),
 }
 
-/// Receives the messages that one other member of the mesh sends to this member.
+/// Receives the messages that one other executor (a member of the mesh) sends to this executor.
 pub struct Inbox<T: Send + 'static> {
     peer: usize,
     receiver: Receiving<T>,
@@ -37,14 +37,14 @@ impl<T: Send + 'static> Inbox<T> {
         }
     }
 
-    /// The member at the other end.
+    /// The index of the executor that sends to this inbox.
     #[cfg(test)]
     pub(crate) fn peer(&self) -> usize {
         self.peer
     }
 
-    /// Returns the next batch, which is in push order and never empty. Returns `None` once the other member is gone and its last batch has
-    /// been received.
+    /// Returns the next batch of messages, which is in push order and never empty. Returns `None` once the sending executor is gone and its last
+    /// batch has been received.
     pub async fn recv(&mut self) -> Option<Vec<T>> {
         let batch = match &mut self.receiver {
             Receiving::Real(receiver) => receiver.recv().await?,
@@ -52,7 +52,7 @@ impl<T: Send + 'static> Inbox<T> {
             Receiving::Simulated(queue) => queue.recv().await,
         };
         self.waiting.fetch_sub(batch.len(), Ordering::Release);
-        // A member that sends has probably also received, so our queue to that member may have room again.
+        // Wake our tasks that wait to send to this peer: a peer that sends has probably also received, so our queue to it may have space again.
         self.outbox.notify_if_room(self.peer);
         Some(batch)
     }

@@ -1,4 +1,4 @@
-//! Bounded message queues between executors.
+//! The mesh: bounded message queues between executors. Each executor that takes part is a member of the mesh.
 //!
 //! The mesh has one queue for each ordered pair of executors. Messages pushed during one event-loop iteration travel as one batch, with at
 //! most one wake-up. A queue is full when it holds `MESH_QUEUE_MESSAGES_MAX` messages that the receiver has not taken. A task that has a

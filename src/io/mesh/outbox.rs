@@ -14,11 +14,11 @@ use crate::simulation::SimulatedQueue;
 use crate::sync::event::{Event, Signal};
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
-/// `push` panics if the target has not yet received this many messages. A sender that respects `MESH_QUEUE_MESSAGES_MAX` stays far below
+/// `push` panics if this many messages are queued for one target executor. A sender that respects `MESH_QUEUE_MESSAGES_MAX` stays far below
 /// this limit, so reaching it is a bug. Responses are exempt, because the requests in flight bound their number.
 const MESH_MESSAGES_UNTAKEN_MAX: usize = 256 * 1024;
 
-/// Sends messages to all other members of the mesh. Clones share the outbox.
+/// Sends messages from this executor to all other executors (members) of the mesh. Clones share the outbox.
 pub struct Outbox<T: Send + 'static>(Rc<TargetQueues<T>>);
 
 impl<T: Send + 'static> Clone for Outbox<T> {
@@ -31,7 +31,7 @@ struct TargetQueues<T: Send + 'static> {
     /// Indexed by the target member. This member's own entry is `None`.
     queues: Vec<Option<TargetQueue<T>>>,
     pushed: Signal,
-    /// Cancelled when the outbox and all inboxes are gone.
+    /// The task that flushes the queues. It is cancelled when the outbox and all inboxes are dropped.
     _flusher: Task<()>,
 }
 
@@ -63,7 +63,7 @@ impl<T: Send + 'static> TargetQueue<T> {
         self.waiting.load(Ordering::Acquire) >= MESH_QUEUE_MESSAGES_MAX
     }
 
-    /// Returns false if messages are still pending because the queue has no free slot.
+    /// Sends the pending messages as one batch. Returns false if they are still pending because the queue has no free slot.
     fn flush(&self) -> bool {
         let batch = self.pending.take();
         if batch.is_empty() {
@@ -149,7 +149,7 @@ impl<T: Send + 'static> Outbox<T> {
     pub async fn ready(&self, target: usize) {
         let queue = self.queue(target);
         while queue.is_full() {
-            // `room` is notified only when the target sends something back, so also recheck on each tick.
+            // The `room` event fires only when `target` sends something to us, so also recheck the queue on each timer tick.
             future::or(queue.room.wait(), next_tick()).await;
         }
     }
@@ -179,7 +179,7 @@ impl<T: Send + 'static> Outbox<T> {
 }
 
 impl<T: Send + 'static> TargetQueues<T> {
-    /// Returns false if any queue had no free slot for its batch.
+    /// Sends the pending messages of every queue. Returns false if any queue had no free slot for its batch.
     fn flush(&self) -> bool {
         let held_up = self
             .queues
@@ -191,7 +191,7 @@ impl<T: Send + 'static> TargetQueues<T> {
     }
 }
 
-/// The first push of an event-loop iteration wakes this task, so it runs after the tasks that were runnable at that time.
+/// The task that flushes the outbox. The first push of an event-loop iteration wakes it, so it runs after the tasks that were runnable then.
 async fn flush_after_each_iteration<T: Send + 'static>(
     pushed: Signal,
     queues: Weak<TargetQueues<T>>,

@@ -1,4 +1,4 @@
-//! Sets up the mesh. All queues are created in one place, and each member then connects its ends on its own executor.
+//! Sets up the mesh (the queues between executors). All queues are created in one place, and each executor then connects its own ends.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -9,7 +9,7 @@ use super::outbox::{Outbox, Sending, TargetQueue};
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedQueue};
 
-/// The most batches in one queue of the mesh. At the limit, new messages stay with the sender and join its next batch.
+/// The most message batches in one queue between two executors. At the limit, new messages stay with the sender and join its next batch.
 pub const MESH_QUEUE_BATCHES_MAX: usize = 64;
 
 /// The number of messages in one queue that were pushed but not yet received.

@@ -27,7 +27,7 @@ pub struct Connection {
 struct Stream {
     socket: Socket,
     peer: SocketAddr,
-    /// Set by a handshake. Borrowed only during a poll.
+    /// The TLS session, which the TLS handshake sets. The `RefCell` is never borrowed across an await.
     tls: OnceCell<Box<RefCell<TlsSession>>>,
 }
 
@@ -38,7 +38,7 @@ pub(super) enum Socket {
 }
 
 impl Drop for Stream {
-    /// Shuts the socket down, so that the peer sees the end of the stream at once. A plain close would wait until the ring releases its polls.
+    /// Shuts the socket down, so that the peer sees EOF at once. A plain close takes effect only when io_uring releases its poll requests.
     fn drop(&mut self) {
         self.socket.shutdown(Shutdown::Both);
     }
@@ -103,7 +103,8 @@ impl Stream {
         })
     }
 
-    /// Completes when the kernel has accepted all the ciphertext, so a connection holds none between writes.
+    /// Encrypts and sends the start of `parts`, and returns the number of plaintext bytes sent. Completes only when the kernel has accepted all
+    /// the ciphertext, so none stays buffered between writes.
     async fn write_encrypted(
         &self,
         tls: &RefCell<TlsSession>,
@@ -203,7 +204,7 @@ impl Reader {
     /// to another connection.
     pub fn release(self, writer: Writer) -> io::Result<Accepted> {
         drop(writer);
-        // Dropping the stream would end the connection.
+        // Do not drop the stream: its `Drop` would shut the socket down.
         let mut stream =
             ManuallyDrop::new(Rc::into_inner(self.stream).expect("both halves are here"));
         let tls = stream.tls.take().map(|tls| Box::new(tls.into_inner()));
@@ -219,7 +220,7 @@ impl Reader {
     }
 
     /// Waits for bytes, and copies as many as fit into `buffer`. Returns 0 at the end of the stream. Prefer a large buffer: one call then takes
-    /// all that has arrived, and each call that empties the socket costs a poll. Panics if `buffer` is empty.
+    /// all that has arrived, and each call that empties the socket costs an io_uring poll request. Panics if `buffer` is empty.
     pub async fn read(&mut self, buffer: &mut [u8]) -> Result<usize, NetError> {
         assert!(
             !buffer.is_empty(),
@@ -282,7 +283,7 @@ impl Writer {
         Ok(sent_bytes)
     }
 
-    /// Shuts down the write side. Bytes that were already sent still arrive.
+    /// Half-closes the connection: shuts down the write side. Bytes that were already sent still arrive.
     pub fn finish(&mut self) {
         if let Some(tls) = self.stream.tls.get() {
             tls.borrow_mut().finish(&self.stream.socket);
@@ -303,8 +304,8 @@ impl LowWaterMark {
         self.mark_bytes.get()
     }
 
-    /// Lowering the mark below the bytes that have arrived wakes a waiting read. The kernel grows the receive buffer to twice the mark, and caps
-    /// the mark by `net.ipv4.tcp_rmem`. If the kernel rejects the value, the previous mark stays in effect.
+    /// Sets the low-water mark. Lowering it below the bytes that have arrived wakes a waiting read. The kernel grows the receive buffer to twice
+    /// the mark, and caps the mark by `net.ipv4.tcp_rmem`. If the kernel rejects the value, the previous mark stays in effect.
     pub fn set(&self, bytes: usize) {
         let bytes = bytes.max(1);
         if bytes == self.mark_bytes.get() {
@@ -313,7 +314,7 @@ impl LowWaterMark {
         let Some(stream) = self.stream.upgrade() else {
             return;
         };
-        // With TLS, the session may already hold up to one incomplete record of the awaited bytes, which the socket no longer counts.
+        // With TLS, lower the mark by one TLS record: the session may have read an incomplete record already, which the socket no longer counts.
         let held_bytes = stream.tls.get().map_or(0, |_| RECORD_BYTES);
         let in_socket = |bytes: usize| bytes.saturating_sub(held_bytes).max(1);
         if in_socket(bytes) == in_socket(self.mark_bytes.get()) {

@@ -184,7 +184,7 @@ impl Accepted {
 
     pub(super) fn new(socket: TcpStream, tls: Option<Box<TlsSession>>) -> io::Result<Self> {
         let peer = socket.peer_addr()?;
-        // Without TCP_NODELAY, a response of several segments waits 40 ms for the client's delayed ACK.
+        // Without TCP_NODELAY, a response that spans several TCP segments waits 40 ms for the client's delayed ACK.
         socket.set_nodelay(true)?;
         let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(TCP_KEEPALIVE_AFTER_S));
         socket2::SockRef::from(&socket.as_fd()).set_tcp_keepalive(&keepalive)?;
@@ -271,7 +271,7 @@ mod tests {
                 spawn("accepts", Core::Unpinned, accepting).expect("an executor")
             })
             .collect();
-        // The kernel picks by a hash of both ports: 64 connections miss one of two listeners once in 2^63 runs.
+        // The kernel picks a listener by a hash of both ports. The chance that 64 connections all go to the same one of two is 1 in 2^63.
         let clients: Vec<_> = (0..64)
             .map(|_| std::net::TcpStream::connect(address))
             .collect();

@@ -1,8 +1,8 @@
-//! TCP: one listening socket per executor on a shared address, and connections that two tasks share.
+//! TCP: one listening socket per executor on a shared address, and connections that are split into a read half and a write half.
 //!
 //! [`bind`] is called once, before the executors start, so that an address in use causes one clear error. The kernel spreads connections
 //! over the listening sockets. An [`Accepted`] socket can still be sent to another executor and become a [`Connection`] there.
-//! After a TLS handshake a connection encrypts, and its session moves with it.
+//! After a TLS handshake a connection encrypts its traffic, and its TLS session moves with it to the other executor.
 
 mod connection;
 mod error;

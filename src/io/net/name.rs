@@ -5,7 +5,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::LazyLock;
 
-/// Resolves `host` to at least one address. Blocks unless `host` is an IP address. The simulation uses only IP addresses.
+/// Resolves `host` to at least one address. Does a blocking DNS lookup unless `host` is an IP address. The simulation uses only IP addresses.
 pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     if addresses.is_empty() {
@@ -14,7 +14,8 @@ pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(addresses)
 }
 
-/// The canonical name of this machine, as `hostname -f` prints it; `localhost` if its name does not resolve. The first call blocks.
+/// The canonical name of this machine, as `hostname -f` prints it, or `localhost` if its name does not resolve. The first call does a
+/// blocking DNS lookup.
 pub fn host_name() -> String {
     static NAME: LazyLock<Option<String>> =
         LazyLock::new(|| canonical_name(rustix::system::uname().nodename()));

@@ -1,4 +1,4 @@
-//! Real TCP sockets. No call blocks: a task waits for readiness in the executor's ring.
+//! Real (not simulated) TCP sockets. No call blocks: a task waits until the executor's io_uring reports that the socket is ready.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, IoSlice};
@@ -12,15 +12,15 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::ring::readiness::Readiness;
 
-/// The most slices that one call takes (the kernel's UIO_MAXIOV).
+/// The most buffers that one vectored write accepts (the kernel's UIO_MAXIOV).
 const SLICES_PER_CALL_MAX: usize = 1024;
 
-/// One task may read while another writes.
+/// A connected, non-blocking socket. One task may read while another writes.
 pub(super) struct TcpStream {
     socket: Socket,
     readable: RefCell<Option<Readiness>>,
     writable: RefCell<Option<Readiness>>,
-    /// The socket is new or the last read emptied it, so the next read waits before it tries.
+    /// The socket is new or the last read emptied it. The next read then waits for readiness first, which saves a `recv` that would fail.
     is_drained: Cell<bool>,
     has_received: Cell<bool>,
 }
@@ -43,7 +43,7 @@ impl TcpStream {
             Some(Protocol::TCP),
         )?;
         socket.set_tcp_nodelay(true)?;
-        // A repeated call reports the outcome of the first.
+        // On a non-blocking socket, calling `connect` again reports the outcome of the first call.
         while let Err(error) = socket.connect(&peer.into()) {
             match error.raw_os_error() {
                 Some(libc::EINPROGRESS | libc::EALREADY | libc::EINTR) => {
@@ -103,7 +103,7 @@ impl AsRawFd for TcpStream {
     }
 }
 
-/// Repeats `attempt` until it does not have to wait.
+/// Retries the non-blocking call `attempt` until it no longer fails with `WouldBlock`, and waits for readiness in between.
 fn poll_attempts(
     cx: &mut Context<'_>,
     waiting: &mut Option<Readiness>,
@@ -133,12 +133,12 @@ fn must_wait(error: &io::Error) -> bool {
 pub(super) struct TcpListener(Socket);
 
 impl TcpListener {
-    /// The socket must be listening and non-blocking.
+    /// Wraps `socket`, which must already be listening and non-blocking.
     pub fn new(socket: Socket) -> Self {
         Self(socket)
     }
 
-    /// Dropping the future loses no connection.
+    /// Accepts the next connection. This is cancel-safe: dropping the future loses no connection.
     pub async fn accept(&self) -> io::Result<Socket> {
         loop {
             match self.0.accept() {
@@ -150,7 +150,7 @@ impl TcpListener {
 }
 
 impl Drop for TcpListener {
-    /// Frees the port now. A poll keeps the socket open until the ring has cancelled it.
+    /// Shuts the socket down to free its port immediately. After a plain close, a pending io_uring poll keeps it open until cancelled.
     fn drop(&mut self) {
         let _not_listening = self.0.shutdown(Shutdown::Both);
     }

@@ -53,7 +53,7 @@ fn slices_arrive_whole_and_in_order_however_slowly_the_peer_reads() {
             );
         });
         let (_reader, mut writer) = connection.split();
-        // The slices range from empty to a megabyte, and there are more than one system call accepts.
+        // Use slices from empty to a megabyte in size, and more of them than one system call accepts.
         let mut parts: Vec<&[u8]> = Vec::new();
         let mut rest = &sent[..];
         for len_bytes in [0, 1, 0, 4095, 1 << 20, 3, 0]
@@ -88,7 +88,7 @@ fn chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_reads
         let (_reader, mut writer) = connection.split();
         let pool = ChunkPool::new(64 << 20);
         for piece in sent.chunks(400_000) {
-            // As in a fetch response, bytes from the heap lie between runs of chunks.
+            // Mimic a fetch response, in which small heap buffers alternate with record data from pooled chunks.
             let (head, records) = piece.split_at(100);
             let chunks = records.chunks(150_001).map(|bytes| {
                 let mut chunk = pool.take(bytes.len());

@@ -1,4 +1,4 @@
-//! Performs the TLS handshake on a connection. Callers set the deadline.
+//! Performs the TLS handshake on a connection. There is no timeout here: callers must apply their own.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use super::tls_session::{TlsSession, poll_feed, poll_flush};
 use crate::executor::{sleep, timeout};
 use crate::tls::{FailureCause, HandshakePriority, ServerTls, TlsFailure, handshake_threads};
 
-/// How long a failed handshake waits for the other side to close. Closing with unread bytes would reset the connection and lose the alert.
+/// How long a failed handshake waits for the peer to close. Closing with unread bytes would reset the connection, and the peer would not get
+/// our TLS alert.
 const ALERT_WAIT: Duration = Duration::from_millis(200);
 
 const PEEK_PAUSE: Duration = Duration::from_millis(2);
@@ -21,7 +22,7 @@ const PEEK_PAUSE: Duration = Duration::from_millis(2);
 type Presented = Option<CertificateDer<'static>>;
 
 impl Connection {
-    /// After this, both halves of the connection encrypt.
+    /// Performs the server's side of the TLS handshake. Afterwards all reads and writes on the connection are encrypted.
     pub async fn accept_tls(
         &self,
         server: &ServerTls,
@@ -104,7 +105,7 @@ impl Connection {
         let _closed = poll_fn(|cx| poll_flush(tls, cx, socket)).await;
         socket.shutdown(std::net::Shutdown::Write);
         let mut scrap = vec![0; 1024];
-        // Bound the reads: a well-behaved client sends little more before it reads the alert.
+        // Discard incoming bytes until the peer closes, for at most 16 reads: a well-behaved client sends little more before it reads our alert.
         for _ in 0..16 {
             if !matches!(
                 poll_fn(|cx| socket.poll_read(cx, &mut scrap)).await,

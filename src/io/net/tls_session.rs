@@ -3,8 +3,8 @@
 //! rustls takes ciphertext 4 KiB at a time. To save system calls, a read takes as much from the socket as the caller has room for, into a
 //! buffer that all connections of the executor share. A write encrypts several records and sends them with one call.
 //!
-//! Between calls a connection holds at most four records: the incomplete one, one of plaintext that the caller had no room for, one of
-//! ciphertext after that, and one that the socket has not taken. Larger unsent writes share `UNSENT_BYTES_PER_EXECUTOR_MAX`.
+//! Between calls a connection buffers at most four TLS records: an incomplete one, one of plaintext that did not fit in the caller's buffer, one
+//! of ciphertext after that, and one that the socket has not accepted yet. Larger unsent writes count against `UNSENT_BYTES_PER_EXECUTOR_MAX`.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, IoSlice, Write};
@@ -17,24 +17,25 @@ use crate::tls::explain;
 
 const PLAINTEXT_BYTES_PER_RECORD_MAX: usize = 16 * 1024;
 
-/// More than the header, nonce and tag of any supported cipher suite.
+/// An upper bound on the bytes that TLS adds to a record (header, nonce and authentication tag) in any supported cipher suite.
 const RECORD_OVERHEAD_BYTES: usize = 32;
 
-/// An upper bound on the plaintext of any record, and on the encrypted size of an ordinary record.
+/// An upper bound on the plaintext of any TLS record, and on the encrypted size of an ordinary TLS record.
 pub(super) const RECORD_BYTES: usize = PLAINTEXT_BYTES_PER_RECORD_MAX + RECORD_OVERHEAD_BYTES;
 
-/// The memory budget for each connection: four records and the session's state. A handshake buffers at most 64 KiB.
+/// The memory budget for each TLS connection: four TLS records and the session's state. A handshake buffers at most 64 KiB.
 pub const TLS_BYTES_PER_CONNECTION: usize = 80 * 1024;
 
-/// The limits on the ciphertext of one read and on the plaintext of one write. Both fit into the CPU cache between the kernel and the cipher.
+/// The limits on the ciphertext of one read and on the plaintext of one write. They are small enough that the data stays in the CPU cache
+/// between the system call and the cipher.
 const READ_BYTES_MAX: usize = 256 * 1024;
 const WRITE_BYTES_MAX: usize = 128 * 1024;
 
-/// While the connections of an executor hold this many unsent bytes, each write encrypts only one record.
+/// While the connections of an executor hold this many encrypted but unsent bytes, each write encrypts only one TLS record.
 const UNSENT_BYTES_PER_EXECUTOR_MAX: usize = 4 * 1024 * 1024;
 
 thread_local! {
-    /// Empty until the executor's first TLS read.
+    /// The receive buffer that all TLS connections of this executor share. It is allocated at the first TLS read.
     static CIPHERTEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     static UNSENT_BYTES: Cell<usize> = const { Cell::new(0) };
 }
@@ -43,12 +44,12 @@ thread_local! {
 #[derive(Debug)]
 pub(super) struct TlsSession {
     tls: rustls::Connection,
-    /// Ciphertext that was read when the caller's buffer filled up.
+    /// Ciphertext that was read from the socket but not decrypted yet, because the caller's buffer was full.
     undecrypted: Vec<u8>,
     has_peer_finished: bool,
 }
 
-/// Counts a write in `UNSENT_BYTES` until it is dropped.
+/// A guard that counts an encrypted but unsent write in `UNSENT_BYTES`, until the guard is dropped.
 pub(super) struct Unsent {
     pub plaintext_bytes: usize,
 }
@@ -62,7 +63,7 @@ impl Drop for Unsent {
 impl TlsSession {
     pub fn new(mut tls: rustls::Connection) -> Self {
         assert!(!tls.is_handshaking(), "the handshake is complete");
-        // `encrypt` sets the limit.
+        // Turn off rustls's limit on its send buffer. `encrypt` limits how much is buffered instead.
         tls.set_buffer_limit(None);
         Self {
             tls,
@@ -71,7 +72,8 @@ impl TlsSession {
         }
     }
 
-    /// Returns 0 at the end of the stream, with or without a close_notify. Frames carry their length, so a truncation is detected anyway.
+    /// Reads plaintext into `out`. Returns 0 at the end of the stream, with or without a TLS close_notify. That is safe because requests and
+    /// responses have a length prefix, so a truncated one is detected anyway.
     pub fn poll_read(
         &mut self,
         cx: &mut Context<'_>,
@@ -93,7 +95,7 @@ impl TlsSession {
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending if filled_bytes > 0 => break,
                 Poll::Pending => {
-                    // rustls shrinks its buffer only at the start of a read.
+                    // Make an empty read so that an idle connection releases memory: rustls shrinks its buffer only at the start of a read.
                     let _would_block = self.tls.read_tls(&mut NothingYet);
                     return Poll::Pending;
                 }
@@ -102,7 +104,7 @@ impl TlsSession {
         Poll::Ready(Ok(filled_bytes))
     }
 
-    /// Reads from the socket once. Returns the bytes of plaintext, which are 0 while a record is incomplete.
+    /// Reads from the socket once and decrypts into `out`. Returns the number of plaintext bytes, which is 0 while a TLS record is incomplete.
     fn poll_receive(
         &mut self,
         cx: &mut Context<'_>,
@@ -123,7 +125,7 @@ impl TlsSession {
         })
     }
 
-    /// Fills `out` as far as possible, and advances `ciphertext`. Some of it remains only if `out` is full.
+    /// Decrypts into `out` as much as fits, and advances `ciphertext` past the bytes used. Ciphertext is left over only if `out` is full.
     fn decrypt(&mut self, ciphertext: &mut &[u8], out: &mut [u8]) -> io::Result<usize> {
         assert!(
             self.undecrypted.is_empty(),
@@ -198,7 +200,7 @@ pub(super) fn poll_flush(
     Poll::Ready(Ok(()))
 }
 
-/// Gives rustls the next bytes of a handshake. 0 is the end of the stream.
+/// Passes the next handshake bytes from the socket to rustls. Returns their number, which is 0 at the end of the stream.
 pub(super) fn poll_feed(
     tls: &mut rustls::Connection,
     cx: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! File operations. Each returns the kernel's result as it is, so the caller checks the length.
+//! File operations through io_uring. Each returns the kernel's result unchanged, so the caller must check for short reads and writes.
 
 use std::ffi::CString;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -22,18 +22,18 @@ pub async fn open(path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
     let entry = opcode::OpenAt::new(Fd(libc::AT_FDCWD), path.as_ptr())
         .flags((flags | OFlags::CLOEXEC).bits() as i32)
         .mode(0o666);
-    // SAFETY: the path is held.
+    // SAFETY: `Held::Open` keeps the path alive until the operation completes.
     let descriptor = unsafe { Operation::start(entry.build(), Held::Open(path)) }.await?;
     // SAFETY: the kernel has just opened the descriptor.
     Ok(unsafe { OwnedFd::from_raw_fd(descriptor as RawFd) })
 }
 
-/// Returns how many of the chunk's padded bytes were written.
+/// Writes the chunk, including its padding to a whole page. Returns how many bytes were written.
 pub async fn write(file: &Arc<OwnedFd>, chunk: &Chunk, position: u64) -> io::Result<usize> {
     let bytes = chunk.padded_bytes();
     let entry = opcode::Write::new(Fd(file.as_raw_fd()), bytes.as_ptr(), length(bytes.len())?);
     let held = Held::Write(Arc::clone(file), chunk.clone());
-    // SAFETY: the chunk is held, and never changes.
+    // SAFETY: `held` keeps the chunk alive until the operation completes, and a chunk never changes.
     let written = unsafe { Operation::start(entry.offset(position).build(), held) };
     Ok(written.await? as usize)
 }
@@ -43,7 +43,7 @@ pub async fn read(file: &Arc<OwnedFd>, position: u64, len_bytes: usize) -> io::R
     let memory = Arc::new(PageMemory::allocate(len_bytes));
     let entry = opcode::Read::new(Fd(file.as_raw_fd()), memory.start(), wanted_bytes);
     let held = Held::Read(Arc::clone(file), Arc::clone(&memory));
-    // SAFETY: the memory is held, and is not read before the completion.
+    // SAFETY: `held` keeps the buffer alive until the operation completes, and nothing reads the buffer before then.
     let read_bytes = unsafe { Operation::start(entry.offset(position).build(), held) }.await?;
     assert!(read_bytes <= wanted_bytes, "a read stays within its buffer");
     let len_bytes = read_bytes as usize;
@@ -52,14 +52,14 @@ pub async fn read(file: &Arc<OwnedFd>, position: u64, len_bytes: usize) -> io::R
 
 pub async fn allocate(file: &Arc<OwnedFd>, size_bytes: u64) -> io::Result<()> {
     let entry = opcode::Fallocate::new(Fd(file.as_raw_fd()), size_bytes);
-    // SAFETY: the entry refers to no memory.
+    // SAFETY: the submission entry points to no memory.
     unsafe { Operation::start(entry.build(), Held::File(Arc::clone(file))) }.await?;
     Ok(())
 }
 
 pub async fn fdatasync(file: &Arc<OwnedFd>) -> io::Result<()> {
     let entry = opcode::Fsync::new(Fd(file.as_raw_fd())).flags(FsyncFlags::DATASYNC);
-    // SAFETY: the entry refers to no memory.
+    // SAFETY: the submission entry points to no memory.
     unsafe { Operation::start(entry.build(), Held::File(Arc::clone(file))) }.await?;
     Ok(())
 }

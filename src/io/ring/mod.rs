@@ -1,7 +1,7 @@
 //! The io_uring of one executor: file operations, the readiness of sockets, and timers.
 //!
-//! Tasks only queue their operations. The event loop submits them and sleeps in one system call, [`Ring::poll`].
-//! Futures refer to the ring weakly, so a leaked task does not keep it open.
+//! Tasks only queue their operations. The event loop submits them and sleeps, both in the one system call of [`Ring::poll`].
+//! Futures hold only a weak reference to the io_uring instance (the ring), so a leaked task does not keep it open.
 
 pub(crate) mod file;
 mod operation;
@@ -33,7 +33,7 @@ pub(crate) struct Ring {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wait {
     No,
-    /// Until a completion arrives or a timer is due.
+    /// Sleep until an operation completes or a timer is due.
     ForEvent,
 }
 
@@ -46,7 +46,7 @@ impl Ring {
         })
     }
 
-    /// This thread's tasks use the ring until it is dropped.
+    /// Makes this the io_uring instance that the current thread's tasks use, until it is dropped.
     pub fn make_current(self: &Rc<Self>) {
         CURRENT.set(Rc::downgrade(self));
     }
@@ -63,9 +63,10 @@ impl Ring {
             Wait::ForEvent => self.timers.borrow().until_first(),
         };
         self.queues.borrow_mut().enter(timeout);
-        // After a stall of the process, a task must see what arrived in time before it sees its timeout.
+        // Read the clock before handling completions. After the process has stalled, a task then sees I/O that completed in time before it
+        // sees its timeout.
         let now = Instant::now();
-        // No borrow is held while a waker runs.
+        // Release each `RefCell` borrow before calling a waker, which may use the ring again.
         let next_completion = || self.queues.borrow_mut().next_completion();
         while let Some((key, result)) = next_completion() {
             let waker = self.operations.borrow_mut().complete(key, result);
@@ -83,7 +84,7 @@ impl Ring {
         self.operations.borrow().has_file_operations()
     }
 
-    /// The operations and timers that the ring keeps state for.
+    /// The number of io_uring operations and timers that are currently tracked.
     #[cfg(test)]
     pub fn entry_count(&self) -> usize {
         self.operations.borrow().count() + self.timers.borrow().count()

@@ -1,4 +1,4 @@
-//! Operations in flight. The ring owns the buffer and the descriptor of each until its completion arrives, even if its future is dropped.
+//! io_uring operations in flight. The `Ring` owns each operation's buffer and descriptor until it completes, even if its future is dropped.
 
 use std::ffi::CString;
 use std::future::Future;
@@ -19,9 +19,9 @@ use crate::memory::page_memory::PageMemory;
 /// The resources that the kernel uses during an operation. Holding the descriptor keeps its number from being reused before the submission.
 #[expect(dead_code, reason = "the fields are only kept alive")]
 pub(super) enum Held {
-    /// A poll of the wrong file would do no harm.
+    /// A readiness poll holds no descriptor. If the number were reused, polling the wrong file would do no harm.
     Poll,
-    /// The result is a new descriptor.
+    /// The path that is being opened. The operation's result is a new descriptor.
     Open(CString),
     File(Arc<OwnedFd>),
     Write(Arc<OwnedFd>, Chunk),
@@ -30,7 +30,7 @@ pub(super) enum Held {
 
 enum State {
     InFlight(Option<Waker>),
-    /// In flight, without a future.
+    /// The operation is still in flight, but its future has been dropped.
     Abandoned,
     Completed(i32),
 }
@@ -40,7 +40,7 @@ struct Slot {
     held: Held,
 }
 
-/// Bounded by the callers: two polls per socket, and the limits on reads, writes and syncs in flight.
+/// The operations in flight. The callers bound their number: two polls per socket, plus their limits on concurrent reads, writes and syncs.
 #[derive(Default)]
 pub(super) struct Operations(Slab<Slot>);
 
@@ -80,7 +80,7 @@ impl Slot {
 }
 
 impl Drop for Operations {
-    /// Closing a ring does not wait for the device.
+    /// Leaks the buffers and descriptors of unfinished file operations. Closing an io_uring does not wait for them, so the device may still use them.
     fn drop(&mut self) {
         self.0
             .drain()
@@ -89,10 +89,10 @@ impl Drop for Operations {
     }
 }
 
-/// The future of an operation's result. Dropping it cancels a poll, and lets any other operation finish.
+/// The future of an operation's result. Dropping it cancels a readiness poll. Any other operation keeps running until it completes.
 #[derive(Debug)]
 pub(super) struct Operation {
-    /// Empty after the result was taken.
+    /// The ring that runs the operation. Cleared once the result has been taken.
     ring: Weak<Ring>,
     key: usize,
 }
@@ -103,7 +103,7 @@ impl Operation {
     pub unsafe fn start(entry: squeue::Entry, held: Held) -> Self {
         let (ring, state) = (Ring::current(), State::InFlight(None));
         let key = ring.operations.borrow_mut().0.insert(Slot { state, held });
-        // SAFETY: the slot is removed only after the completion.
+        // SAFETY: the slot owns `held`, and is removed only after the operation completes.
         unsafe { ring.queues.borrow_mut().push(entry, key) };
         let ring = Rc::downgrade(&ring);
         Self { ring, key }

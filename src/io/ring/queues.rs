@@ -1,4 +1,4 @@
-//! The kernel's submission and completion queues, and the differences between kernels. Linux 5.8 has everything that is not in [`Features`].
+//! io_uring's submission and completion queues, and the differences between kernels. Everything that is not in [`Features`] works on Linux 5.8.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,32 +10,32 @@ use io_uring::{EnterFlags, IoUring, opcode, squeue};
 
 use super::tied_files::Registration;
 
-/// At the limit, further entries take another system call.
+/// The size of the submission queue. Submitting more entries than this at once takes an additional system call.
 const SUBMISSION_ENTRIES: u32 = 256;
 
-/// At the limit, the kernel keeps further completions in a list until there is room.
+/// The size of the completion queue. When it is full, the kernel keeps further completions in an overflow list.
 const COMPLETION_ENTRIES: u32 = 1024;
 
-/// A ring may start four kernel threads per CPU for file operations that block, and further operations queue. On a small machine the limit
-/// is raised to this, so that writes and preallocations less often wait for a round of syncs.
+/// The minimum for io_uring's limit on kernel worker threads, which run the file operations that block. The default is four per CPU, and further
+/// operations queue. On a small machine it is raised to this, so that writes and preallocations less often queue up after many slow syncs.
 const FILE_WORKER_LIMIT_MIN: u32 = 32;
 
 /// The pause before a retry when the kernel has no memory for a submission.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
 
-/// The user data of entries whose completions are ignored.
+/// The `user_data` value of submission entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
 
 /// Optional io_uring features, which a ring uses if the kernel supports them. Tests turn each one off.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Features {
-    /// A wait takes its timeout as an argument (5.11). Otherwise each wait submits a timeout operation.
+    /// `io_uring_enter` takes a timeout argument (Linux 5.11). Without it, each wait submits a timeout operation.
     pub timeout_argument: bool,
-    /// The number of kernel threads can be set (5.15).
+    /// The limit on kernel worker threads can be set (Linux 5.15).
     pub worker_limit: bool,
-    /// A completion does not interrupt the running thread (5.19).
+    /// A completion does not interrupt the running thread (`IORING_SETUP_COOP_TASKRUN`, Linux 5.19).
     pub cooperative: bool,
-    /// A wait does not count as iowait (6.15).
+    /// Sleeping in io_uring does not count as iowait in the CPU statistics (Linux 6.15).
     pub no_iowait: bool,
 }
 
@@ -49,14 +49,14 @@ impl Features {
 }
 
 pub(super) struct Queues {
-    /// Dropped before the ring closes.
+    /// This ring's entry in the list of `tied_files`. It is declared before `ring`, so that it is dropped before the ring closes.
     _registration: Registration,
     ring: IoUring,
-    /// Not yet in the submission queue. It holds at most two entries per operation.
+    /// The entries that are not in the kernel's submission queue yet. There are at most two per operation: the operation and its cancellation.
     queued: VecDeque<squeue::Entry>,
     has_timeout_argument: bool,
     wait_flags: EnterFlags,
-    /// Boxed, because a timeout operation points to it until it is submitted.
+    /// The timeout of the current wait. It is boxed for a stable address, because a timeout operation points to it until that is submitted.
     timeout: Box<Timespec>,
 }
 
@@ -74,7 +74,7 @@ impl Queues {
         };
         let ring: IoUring = build(allowed.cooperative).or_else(|_unknown_flag| build(false))?;
         if allowed.worker_limit {
-            // Zeros change nothing, and the kernel returns the current limits.
+            // Query the current worker limits: passing zeros changes nothing, and the kernel returns the current values.
             let (submitter, mut limits) = (ring.submitter(), [0; 2]);
             if submitter.register_iowq_max_workers(&mut limits).is_ok()
                 && limits[0] < FILE_WORKER_LIMIT_MIN
@@ -106,7 +106,8 @@ impl Queues {
         self.queued.push_back(entry.user_data(key as u64));
     }
 
-    /// The poll still completes. A later poll with the same key is not affected, because the kernel takes entries in order.
+    /// Cancels a readiness poll, which still produces a completion. A later poll that reuses `key` is not affected, because the kernel
+    /// processes entries in order.
     pub fn cancel_poll(&mut self, key: usize) {
         let entry = opcode::PollRemove::new(key as u64).build();
         self.queued.push_back(entry.user_data(NO_KEY));
@@ -118,7 +119,7 @@ impl Queues {
             return;
         };
         match error.raw_os_error() {
-            // With EBUSY, an older kernel takes no entries until the caller has made room for completions.
+            // Return, so that the caller handles completions. With EBUSY, an older kernel accepts no entries until the completion queue has space.
             Some(libc::EINTR | libc::ETIME | libc::EBUSY) => {}
             Some(libc::EAGAIN | libc::ENOMEM) => std::thread::sleep(SHORTAGE_PAUSE),
             _ => panic!("io_uring_enter failed: {error}"),
@@ -128,12 +129,12 @@ impl Queues {
     fn try_enter(&mut self, timeout: Duration) -> io::Result<usize> {
         *self.timeout = timeout.into();
         if !timeout.is_zero() && !self.has_timeout_argument {
-            // Any other completion ends it too, so that timeouts do not pile up.
+            // With `count(1)`, any other completion also ends this timeout operation, so that old timeouts do not pile up.
             let entry = opcode::Timeout::new(&raw const *self.timeout).count(1);
             self.queued.push_front(entry.build().user_data(NO_KEY));
         }
         while let Some(entry) = self.queued.front() {
-            // SAFETY: see `push` and `timeout`.
+            // SAFETY: callers of `push` keep their entries' memory valid, and the timeout entry points to the boxed `self.timeout`.
             if unsafe { self.ring.submission().push(entry) }.is_ok() {
                 self.queued.pop_front();
             } else {
@@ -156,7 +157,7 @@ impl Queues {
         }
     }
 
-    /// The key and the result of an operation.
+    /// Takes the next completion from the completion queue, and returns its operation's key and result.
     pub fn next_completion(&mut self) -> Option<(usize, i32)> {
         let entry = self
             .ring

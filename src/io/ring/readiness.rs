@@ -1,7 +1,7 @@
 //! Waits until a descriptor can be read or written.
 //!
-//! The caller then moves the bytes with an ordinary system call. So the kernel holds no buffer of an idle connection, and a read that is
-//! dropped loses nothing.
+//! The caller then transfers the bytes with an ordinary system call. So the kernel holds no buffer for an idle connection, and dropping a pending
+//! read loses no data.
 
 use std::future::Future;
 use std::os::fd::AsRawFd;
@@ -15,11 +15,11 @@ use io_uring::{opcode, types};
 use super::operation::{Held, Operation};
 use super::timer::Timer;
 
-/// The wait after a poll that failed, or that reported only other events. io_uring always reports that the peer has finished sending, so
-/// a writer with a full socket would otherwise spin.
+/// The delay before a retry when a poll has failed, or has reported only events that were not asked for. io_uring always reports the peer's
+/// half-close (POLLRDHUP), so without the delay a writer with a full send buffer would spin.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Completes when the next attempt is worthwhile. That attempt may still find that it would block.
+/// A future that completes when a read or write on the descriptor is worth trying. That call may still fail with `WouldBlock`.
 #[derive(Debug)]
 pub struct Readiness {
     events: u32,
@@ -39,7 +39,7 @@ impl Readiness {
     fn new(descriptor: &impl AsRawFd, events: libc::c_short) -> Self {
         let events = (events | libc::POLLERR | libc::POLLHUP) as u32;
         let entry = opcode::PollAdd::new(types::Fd(descriptor.as_raw_fd()), events);
-        // SAFETY: the entry refers to no memory.
+        // SAFETY: the submission entry points to no memory.
         let poll = unsafe { Operation::start(entry.build(), Held::Poll) };
         Self {
             events,

@@ -1,13 +1,14 @@
-//! Makes all rings of the process hold a file open, until their last operation has completed. `dir_lock` explains why.
+//! Registers a file with every io_uring instance (ring) of the process, so that it stays open until their last operation has completed. This keeps a
+//! data directory locked while writes are in flight; see `dir_lock`.
 //!
-//! Each ring starts with an empty table of files, which is updated later. Older kernels wait for a ring to be idle before they register a
-//! table, and a running ring never is.
+//! Each ring registers an empty file table when it is created, and files are added to the table later. Registering the table later would hang on
+//! older kernels, which wait for the ring to become idle, and a running ring never does.
 
 use std::io;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Tying more files to one ring fails.
+/// The size of each ring's table of registered files. Registering more files fails.
 const TIED_FILES_MAX: usize = 16;
 
 /// `IORING_REGISTER_FILES_UPDATE` of io_uring_register(2).
@@ -31,7 +32,7 @@ fn open_rings() -> MutexGuard<'static, Vec<OpenRing>> {
     RINGS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Lists a ring until it is dropped.
+/// Keeps an io_uring instance in the process-wide list of open rings, until this value is dropped.
 pub(super) struct Registration(RawFd);
 
 impl Registration {
@@ -52,7 +53,7 @@ impl Drop for Registration {
     }
 }
 
-/// Returns the number of rings.
+/// Registers `files` with every io_uring instance of the process. Returns the number of instances.
 pub(crate) fn tie_to_all_rings(files: &[RawFd]) -> io::Result<usize> {
     let mut rings = open_rings();
     for ring in rings.iter_mut() {

@@ -1,4 +1,4 @@
-//! Timers. Setting or dropping one costs no system call: the first deadline becomes the timeout of the executor's sleep.
+//! Timers. Setting or dropping one costs no system call: the earliest deadline becomes the timeout of the executor's sleep in io_uring.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use super::Ring;
 
-/// The longest sleep of an executor. It sleeps again after that.
+/// The upper bound on one sleep of an executor. If no timer is due when it ends, the executor just sleeps again.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
-    /// Since the ring was created.
+    /// The deadline, in nanoseconds since the executor's `Ring` was created.
     due_ns: u64,
     sequence: u64,
 }
@@ -22,7 +22,7 @@ struct Key {
 pub(super) struct Timers {
     started: Instant,
     set_count: u64,
-    /// A timer leaves when it is due or dropped.
+    /// The pending timers, ordered by deadline. A timer is removed when it is due or dropped.
     waiting: BTreeMap<Key, Waker>,
 }
 
@@ -57,7 +57,7 @@ impl Timers {
     }
 }
 
-/// Completes in the first poll of the ring after its deadline.
+/// A future that completes the first time that the event loop polls io_uring after the deadline.
 #[derive(Debug)]
 pub struct Timer {
     ring: Weak<Ring>,

@@ -24,12 +24,12 @@ const WAIT_NS_MAX: u64 = 300_000;
 const LATE_SHARE: f64 = 0.02;
 const LATE_NS_MAX: u64 = 50_000_000;
 
-/// How long after the end of a hang an operation may complete.
+/// The longest interval between two checks of whether a simulated disk hang has ended. A hung operation completes at the next check.
 const HANG_POLL_NS_MAX: u64 = 200_000_000;
 
-/// The probability that other work runs before a file operation of a call.
+/// The probability that a blocking call is preempted before one of its file operations, so that other simulated work runs first.
 const INTERRUPTED_SHARE: f64 = 0.1;
-/// The most calls that are interrupted at once, because each keeps its stack. At the limit, a call runs without interruption.
+/// The most blocking calls that can be preempted at the same time, because each stays on the thread's stack. Further calls are not preempted.
 const INTERRUPTED_CALLS_MAX: usize = 3;
 
 /// The limit on the file operations that an in-flight call still performs after its process is killed.
@@ -46,7 +46,7 @@ struct Answer<T> {
     waker: Option<Waker>,
 }
 
-/// Returns a panic in `work` as an error. Dropping the future does not cancel the work.
+/// Schedules `work` as a simulated blocking call. A panic in `work` is returned as an error. Dropping the future does not cancel the work.
 pub(crate) fn on_blocking_thread<T: 'static>(
     work: impl FnOnce() -> T + 'static,
 ) -> impl Future<Output = Result<T, Box<dyn Any + Send>>> {
@@ -129,7 +129,7 @@ pub(crate) fn pause(duration: Duration) {
 type Completion = Box<dyn FnOnce(&Rc<Shared>)>;
 
 impl Shared {
-    /// Runs `complete` now, or when neither the node's disks nor `disk` hang, or when the process has died.
+    /// Runs `complete` immediately, unless a hang is injected on the node or on `disk`. In that case it runs once the hang ends or the process dies.
     pub(super) fn unless_hung(
         self: &Rc<Self>,
         here: Here,
@@ -149,7 +149,7 @@ impl Shared {
         }
     }
 
-    /// Runs before each file operation of a blocking call. Sometimes simulates a preempted thread, by running the rest of the world for a while.
+    /// Runs before each file operation of a blocking call. Sometimes simulates a preempted thread, by running the rest of the simulation for a while.
     pub(super) fn interrupt_call(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         let may = state.is_in_call && state.interrupted_count < INTERRUPTED_CALLS_MAX;

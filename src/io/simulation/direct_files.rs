@@ -22,18 +22,18 @@ impl<'a> Files<'a> {
             .collect()
     }
 
-    /// `None` if there is no such file.
+    /// The size of the file, or `None` if it does not exist.
     pub fn size_bytes(&self, path: &Path) -> Option<u64> {
         let disk = self.0.of(path);
         Some(disk.stat(disk.find(path).ok()?).size_bytes)
     }
 
-    /// `None` if there is no such file.
+    /// The whole content of the file, or `None` if it does not exist.
     pub fn read_all(&self, path: &Path) -> Option<Vec<u8>> {
         self.read(path, 0, self.size_bytes(path)? as usize)
     }
 
-    /// Returns `None` unless the file contains the whole range.
+    /// Reads `size_bytes` at `position`. Returns `None` unless the file contains that whole range.
     pub fn read(&self, path: &Path, position: u64, size_bytes: usize) -> Option<Vec<u8>> {
         let disk = self.0.of(path);
         let file = disk

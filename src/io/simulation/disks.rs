@@ -13,7 +13,7 @@ use super::world::World;
 pub struct DiskId(pub usize);
 
 impl DiskId {
-    /// Holds every path that is not below a mount point.
+    /// The node's root disk, which holds every path that is not below a mount point.
     pub const ROOT: Self = Self(0);
 }
 
@@ -60,7 +60,7 @@ impl IndexMut<DiskId> for Disks {
     }
 }
 
-/// One disk at rest. See [`OneDisk::snapshot`].
+/// A saved copy of one simulated disk. See [`OneDisk::snapshot`].
 #[derive(Clone, Debug)]
 pub struct DiskSnapshot(Disk);
 
@@ -120,14 +120,14 @@ impl OneDisk<'_> {
         self.with(|disk| disk.mount_point.clone())
     }
 
-    /// `None` unmounts the disk, and the path leads to the root disk again. Files that are open stay usable.
+    /// Mounts the disk at a path. `None` unmounts it, so that the path belongs to the root disk again. Open files stay usable.
     pub fn mount(self, at: Option<&Path>) {
         assert!(self.id != DiskId::ROOT, "the root disk stays");
         self.trace_line(format_args!("mounted at {at:?}"));
         self.with(|disk| disk.mount_point = at.map(Path::to_owned));
     }
 
-    /// These faults replace the node's for this disk. With `hangs`, only the blocking calls that use this disk hang.
+    /// Sets fault rates for this disk, which override the node's. With `hangs`, only the blocking calls that use this disk hang.
     pub fn set_faults(self, faults: Option<DiskFaults>) {
         self.trace_line(format_args!("{faults:?}"));
         let mut state = self.world.shared.state.borrow_mut();
@@ -151,7 +151,7 @@ impl OneDisk<'_> {
         self.with(|disk| disk.set_capacity_bytes(bytes));
     }
 
-    /// The disk loses what was not synced, as when it is detached. The node has no process.
+    /// Discards unsynced changes at the rates in `loss`, as when the disk is detached. The node's process must not be running.
     pub fn lose_unsynced(self, loss: PowerLoss) {
         assert!(!self.world.is_alive(self.node), "the node is at rest");
         self.trace_line(format_args!("{loss:?}"));
@@ -159,7 +159,7 @@ impl OneDisk<'_> {
         state.nodes[self.node.index()].disks[self.id].lose_power(loss, &mut state.rng);
     }
 
-    /// A snapshot of a running node has what a power loss might leave.
+    /// Takes a snapshot of the disk. If the node is running, the snapshot has only what a power loss might leave.
     pub fn snapshot(self) -> DiskSnapshot {
         let mut copy = self.with(|disk| disk.clone());
         if self.world.is_alive(self.node) {
@@ -169,13 +169,13 @@ impl OneDisk<'_> {
         DiskSnapshot(copy)
     }
 
-    /// The mount point stays. The node has no process.
+    /// Replaces the disk's content with the snapshot, and keeps its mount point. The node's process must not be running.
     pub fn restore(self, snapshot: &DiskSnapshot) {
         self.trace_line(format_args!("restored from a snapshot"));
         self.replace_with(snapshot.0.clone());
     }
 
-    /// Puts an empty disk of the same size in its place. The node has no process.
+    /// Replaces the disk with an empty one of the same size. The node's process must not be running.
     pub fn erase(self) {
         self.trace_line(format_args!("erased"));
         self.replace_with(Disk::new(self.capacity_bytes()));

@@ -20,7 +20,7 @@ pub struct DiskFaults {
     pub stall: Duration,
     /// No asynchronous request and no blocking call completes while this is set.
     pub hangs: bool,
-    /// The share of asynchronous writes to segment files that take up to `stall` longer, while the journal stays fast.
+    /// The share of asynchronous writes to segment files that take up to `stall` longer. Writes to the journal (the write-ahead log) stay fast.
     pub segment_write_stalls: f64,
     /// Opens that fail because no file descriptor is left (EMFILE).
     pub no_descriptor: f64,

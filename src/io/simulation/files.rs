@@ -29,7 +29,7 @@ pub(super) enum Operation {
     Link,
     Rename,
     Remove,
-    /// Into a mapped file.
+    /// A write through a memory mapping.
     Store,
 }
 
@@ -72,7 +72,7 @@ pub(super) enum Fate {
 }
 
 impl State {
-    /// A blocking call that uses a hung disk does not complete.
+    /// Notes that the running blocking call uses `disk`. If that disk is hung, the call does not complete until the hang ends.
     pub(super) fn note_use(&mut self, here: Here, disk: DiskId) {
         if self.is_in_call && self.node(here.node).faults_of(disk).hangs {
             self.hung_on = Some(disk);
@@ -194,7 +194,7 @@ fn perform<T>(
     perform_as(locate(path), operation, &path.display(), effect)
 }
 
-/// Neither a rename nor a link crosses disks.
+/// Like `locate`, for the two paths of a rename or hard link. Fails with EXDEV if they are on different disks.
 fn locate_both(from: &Path, to: &Path) -> io::Result<(Here, DiskId)> {
     let place = locate(from);
     (place.1 == locate(to).1)

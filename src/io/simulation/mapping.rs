@@ -1,5 +1,5 @@
-//! Simulates a mapped file. A store outlives a kill. The kernel writes pages back whenever it likes, so a power loss keeps each page at
-//! any age since its last sync.
+//! Simulates a memory-mapped file. Writes to it survive a kill of the process. The kernel may write pages to disk at any time, so after a power
+//! loss each page may have any content that it has had since its last sync.
 
 use std::io;
 use std::ops::Range;
@@ -11,10 +11,10 @@ use super::context::{here, world};
 use super::files::{Fate, Operation, SimulatedFile, SimulatedOpen};
 use super::world::State;
 
-/// The share of stores after which the file's state is remembered for a power loss.
+/// The share of writes after which the file's content is remembered as a state that a power loss may leave.
 const REMEMBERED_SHARE: f64 = 0.1;
 
-/// The share of checks that find a page written back.
+/// The share of `is_dirty` calls that report that the kernel has written a page to disk.
 const WRITTEN_BACK_SHARE: f64 = 0.01;
 
 pub(crate) struct SimulatedMapping(SimulatedFile);
@@ -36,7 +36,7 @@ impl SimulatedMapping {
             .random_bool(WRITTEN_BACK_SHARE)
     }
 
-    /// Takes simulated time, and never completes on a hung disk.
+    /// Simulates pre-faulting the pages. It takes simulated time, and does not complete while the disk is hung.
     pub async fn touch(&self) -> io::Result<()> {
         let (here, disk) = (here().expect("files are used by a node"), self.0.disk());
         crate::blocking::run(move || world().state.borrow_mut().note_use(here, disk)).await;

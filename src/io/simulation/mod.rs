@@ -7,7 +7,7 @@
 //! The simulation keeps these guarantees of `io`, and may reorder everything else:
 //!
 //! - `spawn_local` immediately runs the task until it first waits.
-//! - Connections, mesh queues and foreign queues are FIFO.
+//! - Connections and the queues between executors (`mesh`, `foreign_queue`) are FIFO.
 //! - Every read sees all writes that completed before it.
 //!
 //! This module needs the `simulation` feature, which release builds do not enable.

@@ -221,7 +221,7 @@ impl Shared {
             let connection = state.network.connections.get_mut(&id);
             let end = &mut connection.expect("it was listed").ends[at];
             end.is_open = false;
-            // The kernel sends a reset if bytes were unread (RFC 2525, 2.17). It may hold more than `arrived`, so also reset at random.
+            // A kernel sends RST instead of FIN if bytes were unread (RFC 2525, 2.17). It may hold more than `arrived`, so also reset at random.
             let packet = match state.rng.random_bool(0.5) || !end.arrived.is_empty() {
                 true => Packet::Reset,
                 false => Packet::End,

@@ -38,7 +38,7 @@ pub(super) enum ProcessState {
 pub(super) struct Node {
     pub disks: Disks,
     pub faults: DiskFaults,
-    /// These replace `faults`.
+    /// Fault rates for individual disks, which override `faults`.
     pub faults_by_disk: BTreeMap<DiskId, DiskFaults>,
     pub clock: Clock,
     /// How much too fast the node's clock runs, in parts per million.
@@ -54,7 +54,7 @@ pub(super) struct Node {
     pub disk_operations: u64,
     /// The number of the disk operation during which the process will be killed.
     pub killed_at: Option<u64>,
-    /// If set, the kill waits for the first change from `killed_at` on whose description contains this text.
+    /// If set, the kill is delayed until the first disk change at or after operation `killed_at` whose description contains this text.
     pub killed_at_word: Option<&'static str>,
     /// How many more disk operations the in-flight calls of a killed process may perform.
     pub operations_left: Option<u64>,

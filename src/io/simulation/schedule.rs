@@ -413,7 +413,7 @@ pub(super) fn wait_until(until_ns: u64) -> impl Future<Output = ()> {
     })
 }
 
-/// The event of the current executor's next tick.
+/// The event that fires at the current executor's next timer tick (see `next_tick`). `None` outside a simulated executor.
 pub(crate) fn tick_event() -> Option<Event> {
     let executor = here()?.executor?;
     let world = world();

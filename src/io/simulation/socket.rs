@@ -12,7 +12,7 @@ use super::world::State;
 /// The most unread bytes in one direction of a connection.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
 
-/// Dropping it closes the connection's end.
+/// One end of a simulated TCP connection. Dropping it closes that end.
 #[derive(Debug)]
 pub(crate) struct SimulatedStream {
     connection: ConnectionId,
@@ -112,7 +112,7 @@ impl SimulatedStream {
         }
     }
 
-    /// Closes the connection. The local reader and writer see the end at once.
+    /// Closes the connection. The local reader and writer see the end of the stream immediately.
     pub fn close(&self) {
         let Some(world) = world_if_any() else { return };
         let mut woken = [None, None];

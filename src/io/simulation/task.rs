@@ -40,7 +40,7 @@ impl<T> Drop for Over<T> {
     }
 }
 
-/// With `runs_now` the task runs to its first wait inside this call.
+/// Spawns a simulated task. With `runs_now`, the task runs inside this call until it first has to wait.
 pub(crate) fn spawn<T: 'static>(
     future: impl Future<Output = T> + 'static,
     runs_now: bool,

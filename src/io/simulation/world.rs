@@ -49,13 +49,13 @@ pub(super) struct State {
     pub next_call: u64,
     /// How long the current blocking call has been stalled by its disk.
     pub stalled_ns: u64,
-    /// The hung disk that this call has used.
+    /// The hung disk that the current blocking call has used, if any.
     pub hung_on: Option<DiskId>,
     /// Whether a blocking call is currently running.
     pub is_in_call: bool,
     pub interrupted_count: usize,
     pub device_calls: BTreeMap<u64, DeviceCall>,
-    /// The `io` calls since the current poll began or last had a chance to yield. `io_calls_max` is the highest count so far.
+    /// The number of calls into this crate since the running task last had a chance to yield. `io_calls_max` is the highest count so far.
     io_calls: u64,
     io_calls_max: u64,
     /// The run fails if `io_calls` exceeds this limit.
@@ -161,7 +161,7 @@ pub struct World {
 }
 
 impl World {
-    /// A panic inside the world is not printed, but recorded as the failure of the run.
+    /// Creates a simulation from `seed`. A panic inside it is not printed, but recorded as the failure of the run.
     pub fn new(seed: u64, keeps_trace: bool) -> Self {
         catch_panics_of_worlds();
         let state = State {
@@ -193,7 +193,7 @@ impl World {
         Self { shared }
     }
 
-    /// Shards that start after this call put a partition into a test role that truncates its log, about once per `interval`.
+    /// Makes shards that start after this call truncate the log of one of their partitions, for testing, about once per `interval`.
     pub fn set_truncation_interval(&self, interval: Option<Duration>) {
         self.shared.state.borrow_mut().truncation_interval = interval;
     }
@@ -301,7 +301,7 @@ impl World {
         node.killed_at_word = None;
     }
 
-    /// Like `kill_at_operation`, but then waits for a change whose description contains `word`. A description reads "Rename of /data/orders-0/...".
+    /// Like `kill_at_operation`, but then waits for a disk change whose description, such as "Rename of /data/orders-0/...", contains `word`.
     pub fn kill_in(&self, node: NodeId, word: &'static str, after: u64) {
         self.kill_at_operation(node, after);
         let mut state = self.shared.state.borrow_mut();
@@ -331,7 +331,7 @@ impl World {
         }
     }
 
-    /// The disks of a node that has no process, as they are now.
+    /// Copies all disks of a node. Panics if the node's process is running.
     pub fn copy_disk(&self, node: NodeId) -> DiskCopy {
         assert!(!self.is_alive(node), "a disk is copied at rest");
         DiskCopy(self.shared.state.borrow().node(node).disks.clone())
@@ -498,7 +498,7 @@ impl Drop for World {
     }
 }
 
-/// See [`World::copy_disk`].
+/// A copy of all disks of a node, from [`World::copy_disk`].
 #[derive(Debug)]
 pub struct DiskCopy(Disks);
 
@@ -511,7 +511,7 @@ impl<T> Running<T> {
         self.0.is_finished()
     }
 
-    /// Panics if the executor's main task has not completed.
+    /// Returns the result of the executor's main task. Panics if that task has not completed.
     pub fn join(self) -> T {
         self.0.join()
     }

@@ -1,4 +1,4 @@
-//! A FIFO semaphore for the tasks of one executor. Its unit is the caller's: operations in flight, or bytes.
+//! A FIFO semaphore for the tasks of one executor. The caller chooses what it counts, such as operations in flight or bytes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -6,20 +6,20 @@ use std::rc::Rc;
 
 use super::oneshot::{OneshotSender, oneshot};
 
-/// A clone shares the permits. At the limit, tasks wait in the order of arrival.
+/// An async counting semaphore. Clones share the permits. At the limit, tasks wait in the order of their arrival.
 #[derive(Clone)]
 pub struct Semaphore(Rc<Shared>);
 
 struct Shared {
     limit: usize,
-    /// A larger request is admitted as soon as this much is free. `None` if no request may exceed the limit.
+    /// With a soft limit: a request for more than this is granted as soon as this much is free. `None` if the limit is strict.
     needed_max: Option<usize>,
     used: Cell<usize>,
-    /// The tasks that wait bound its length: abandoned entries are removed before it grows.
+    /// The waiting tasks, each with the amount that it wants. Cancelled entries are removed before the queue grows, so it stays bounded.
     waiters: RefCell<VecDeque<(usize, OneshotSender<Permit>)>>,
 }
 
-/// Holds a part of the limit until it is dropped.
+/// An amount acquired from a `Semaphore`. Dropping the permit releases it.
 pub struct Permit {
     semaphore: Semaphore,
     amount: usize,
@@ -30,7 +30,7 @@ impl Semaphore {
         Self::build(limit, None)
     }
 
-    /// Admits a request of any size once half of the limit is free, so one large request can exceed the limit.
+    /// Creates a semaphore that grants a request of any size once half of `limit` is free. So one large request can exceed the limit.
     pub fn with_soft_limit(limit: usize) -> Self {
         Self::build(limit, Some(limit / 2))
     }
@@ -57,12 +57,12 @@ impl Semaphore {
         !self.0.waiters.borrow().is_empty()
     }
 
-    /// Fails while other tasks wait, so that it cannot starve them.
+    /// Acquires `amount` without waiting, if it is free. Also fails while other tasks wait, so that it cannot starve them.
     pub fn try_acquire(&self, amount: usize) -> Option<Permit> {
         (!self.has_waiters() && self.has_room(amount)).then(|| self.overdraw(amount))
     }
 
-    /// The caller must hold no permit that only its own progress would free.
+    /// Waits until `amount` is free, and acquires it. Holding another permit that is released only after this returns can deadlock.
     pub async fn acquire(&self, amount: usize) -> Permit {
         assert!(
             self.needed(amount) <= self.0.limit,
@@ -84,7 +84,8 @@ impl Semaphore {
             .expect("a waiter stays in the queue until it gets its permit")
     }
 
-    /// Ignores the limit and the waiters. For a caller that exchanges a permit for permits of the sizes that it turns out to need.
+    /// Acquires `amount` immediately, ignoring the limit and the waiting tasks. This is for a caller that swaps a permit for permits of the
+    /// sizes that it actually needs.
     pub fn overdraw(&self, amount: usize) -> Permit {
         self.0.used.update(|used| used + amount);
         Permit {
@@ -120,7 +121,7 @@ impl Semaphore {
 }
 
 impl Permit {
-    /// `None` if this permit holds less than `amount`.
+    /// Moves `amount` out of this permit into a new one. Returns `None` if this permit holds less than `amount`.
     pub fn split_off(&mut self, amount: usize) -> Option<Self> {
         self.amount = self.amount.checked_sub(amount)?;
         Some(Self {
@@ -129,7 +130,7 @@ impl Permit {
         })
     }
 
-    /// Releases all but `amount`. `None` if nothing is left.
+    /// Shrinks the permit to at most `amount`, and releases the rest. Returns `None` if nothing is left.
     pub fn keep(mut self, amount: usize) -> Option<Self> {
         self.split_off(amount.min(self.amount))
             .filter(|kept| kept.amount > 0)

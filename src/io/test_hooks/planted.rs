@@ -8,7 +8,7 @@ pub enum Planted {
     AckBeforeWrite,
     /// A failed write is acknowledged as if it had succeeded.
     FailedWriteConfirmed,
-    /// A checkpoint is written before the log is synced up to it.
+    /// A recovery checkpoint is written before the log is synced up to the checkpoint's offset.
     CheckpointAhead,
     /// Recovery trusts the bytes that it read, without syncing them.
     RecoveryWithoutSync,
@@ -32,7 +32,7 @@ pub enum Planted {
     TombstoneTooEarly,
     /// A replica removes tombstones although another replica has not compacted its log that far.
     LaggingCleanerIgnored,
-    /// A metadata log that may have been emptied is appended to at its old end.
+    /// After a failed attempt to empty the metadata log file, appends continue at its old end, which can leave a hole.
     MetadataBehindHole,
     /// The name of a data directory that already exists is not synced.
     DirectoryNameUnsynced,
@@ -44,15 +44,15 @@ pub enum Planted {
     NameReusedEarly,
     /// A replica directory that was never created is treated as lost.
     UncreatedReplicaCountsAsLost,
-    /// Clients see a new leader only when the directories of earlier changes are created.
+    /// Clients learn of a new partition leader only after the broker has created the directories for earlier metadata changes.
     MetadataAfterDirectories,
-    /// Metadata names a leader whose connections have just closed.
+    /// A Metadata response names a leader whose connections have just closed, instead of waiting for the election.
     MetadataBeforeElection,
     /// A restarted voter forgets its vote.
     VoteForgotten,
     /// The controller commits an entry that no other voter has.
     CommitWithoutMajority,
-    /// A snapshot claims one entry more than it holds.
+    /// A metadata snapshot claims to cover one more Raft log entry than it does.
     SnapshotSkipsEntry,
     /// A node that is not the active controller applies a metadata change twice.
     DeltaAppliedTwice,
@@ -62,11 +62,11 @@ pub enum Planted {
     BrokerEpochReused,
     /// A starting broker accepts clients before its shards have the ACLs.
     ServedBeforeAcls,
-    /// A snapshot lacks the ACLs, SCRAM credentials and quotas.
+    /// A metadata snapshot lacks the ACLs, SCRAM credentials and quotas.
     SnapshotWithoutSecurity,
-    /// A record or config is written before the cluster level allows it.
+    /// A metadata record or config is written before the cluster level (metadata version) allows it.
     RecordBeforeLevel,
-    /// The cluster level rises although a member is down.
+    /// The cluster level (metadata version) is raised although a node is down.
     LevelRisesWithoutMember,
     /// A follower truncates its log to its own high watermark before it subscribes.
     TruncateToHighWatermark,
@@ -82,11 +82,11 @@ pub enum Planted {
     HighWatermarkUnderMinIsr,
     /// A batch whose ack was pending in one leader epoch is acknowledged when that epoch ends.
     AckKeptOverEpoch,
-    /// A lease starts when the heartbeat's response arrives, instead of when the heartbeat was sent.
+    /// A broker's lease (the time in which it cannot be fenced) starts when the heartbeat response arrives, not when the heartbeat was sent.
     LeaseFromAnswer,
-    /// A leader without a lease acknowledges acks=1 requests without waiting for its followers.
+    /// A leader whose lease has expired, so that it may be fenced, acknowledges acks=1 requests without waiting for its followers.
     LoneAckWithoutLease,
-    /// A leader without a lease reports the latest offsets without asking its followers.
+    /// A leader whose lease has expired reports the latest offsets without checking with its followers that it is still the leader.
     LeaderCheckSkipped,
     /// A follower treats its whole log as committed, and exposes those records once it becomes the leader.
     FollowerBeyondHighWatermark,
@@ -96,7 +96,7 @@ pub enum Planted {
     FollowerRejectsLaterOffset,
     /// A broker that lost power stays eligible to lead, as if only its process had been killed.
     PowerLostStaysElectable,
-    /// A replica that restarted after a kill leads without a comparison with a second log.
+    /// An eligible replica (ELR) whose broker crashed can become the leader without its log being compared with another replica's.
     RestartedReplicaTrusted,
     /// A broker whose disk hangs continues to offer itself as a leader.
     HungDiskKeepsLeading,
@@ -110,25 +110,25 @@ pub enum Planted {
     TransactionTimeoutIgnored,
     /// The offsets of an aborted transaction are applied.
     AbortedOffsetsApplied,
-    /// Journal blocks are freed before their segments are synced.
+    /// Blocks of the journal (the shard's write-ahead log) are freed before the segment files with the same data are synced.
     JournalFreedEarly,
-    /// A journal entry counts as durable although earlier bytes of its log are not written yet.
+    /// A journal entry counts as durable although earlier bytes of its partition's log are not written yet.
     DurableAcrossHole,
-    /// Replay accepts blocks that an earlier lap or an earlier process left in the ring.
+    /// Journal replay accepts stale blocks, left in the circular journal file from before it wrapped around or by an earlier process.
     StaleLapReplayed,
-    /// A log is truncated while its journal entries are still valid.
+    /// A partition's log is truncated without invalidating its journal entries first.
     RevokeSkipped,
     /// Readers look in the segment for bytes that are only in the journal.
     EvictedBeforeSegment,
-    /// A journal sync is enough to move the recovery point.
+    /// A log's recovery point advances after only the journal was synced, and not the segment files.
     RecoveryPointByJournalSync,
-    /// A missing journal ring counts as an empty one.
+    /// A missing journal ring file is treated as an empty one.
     MissingRingIgnored,
-    /// Startup ignores the mark that shows that a replica acknowledged records from memory.
+    /// Startup ignores the marker that shows that a replica acknowledged records while they were only in memory (write caching).
     CachingMarkIgnored,
     /// A reassignment completes before its target replicas are in sync.
     OldReplicaDroppedEarly,
-    /// A cancellation drops the added replicas at once, even if the ISR needs them.
+    /// Cancelling a reassignment drops the added replicas at once, even if the ISR needs them.
     CancellationLosesIsr,
     /// A replica that returns to a broker keeps the files of the replica that was removed there.
     StaleReplicaReused,
@@ -142,44 +142,44 @@ pub enum Planted {
     MarkerNotRetried,
     /// A leader appends a batch that the coordinator did not find in the transaction.
     VerificationIgnored,
-    /// A classic marker does not void a verification of `transaction.version` 2.
+    /// A transaction marker from a classic EndTxn does not invalidate a pending partition verification under `transaction.version` 2.
     ClassicMarkerIgnored,
     /// Transactional batches and markers are acknowledged before they are synced.
     TransactionUnsynced,
-    /// A replica evicts segments whose upload is not committed.
+    /// With tiered storage, a replica deletes local segments whose upload to the remote store is not committed yet.
     EvictedBeforeCommit,
-    /// A sweep of the remote store deletes nothing.
+    /// The garbage collection of the remote store (tiered storage) deletes nothing.
     SweepKeepsGarbage,
     /// A group member gets a partition that its previous owner has not revoked.
     AssignedBeforeRevoked,
     /// A group member that waits for partitions does not get them after their revocation.
     RevokedPartitionNotAssigned,
-    /// A start does not replay the ack buffers.
+    /// Startup does not replay the ack buffers (the memory-mapped files from which small batches are acknowledged).
     AckBufferIgnored,
-    /// An entry of the ack buffer is freed without a write.
+    /// An entry of the ack buffer is freed before its batch is written to disk.
     AckBufferFreedEarly,
     /// A truncation leaves the partition's entries in the ack buffer.
     AckBufferNotVoided,
-    /// A follower of a compacted topic continues from a restored disk, although the tombstones after its log end are gone.
+    /// A follower of a compacted topic keeps its old log from a restored disk, although compaction has since removed tombstones that it missed.
     RestoredReplicaContinues,
-    /// A move between log directories leaves the replica's entries in the source's journal.
+    /// Moving a replica between log directories leaves its entries valid in the journal of the source directory.
     MovedReplicaNotRevoked,
     /// A move between log directories commits its new copy before that copy's segments are synced.
     MovedCopyUnsynced,
-    /// The replicas of a log directory that returns from a snapshot stay eligible.
+    /// The replicas in a log directory that was restored from an older disk snapshot stay eligible to lead.
     StaleDiskTrusted,
     /// The empty mount point of a missing disk is formatted as a new log directory.
     MissingDiskFormatted,
     /// A share group responds to an acknowledgement before its coordinator has stored it.
     AcceptanceNotStored,
-    /// A share group's snapshot counts a locked record as finished.
+    /// A share group's state snapshot counts a record that a consumer has only acquired as finished.
     LockedRecordFinished,
-    /// A share group releases every lock at its next tick.
+    /// A share group releases every acquisition lock at its next tick, before the lock's timeout.
     LockExpiresEarly,
 }
 
 impl Planted {
-    /// The faults that the released array `ALL` has no room for.
+    /// The bugs that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.
     #[doc(hidden)]
     pub const LATER: [Self; 11] = [
         Self::AckBufferIgnored,

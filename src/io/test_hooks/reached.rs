@@ -2,17 +2,17 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
-    /// A journal block was placed at the start of a ring that had been used up to its end.
+    /// The journal (the shard's write-ahead log) wrapped around: a block was placed at the start of its ring file.
     RingWrapped,
-    /// A ring had no room for another block.
+    /// A journal ring file had no space for another block.
     RingFull,
     JournalBypassed,
-    /// Acks had to wait for write-back to free memory.
+    /// Acks had to wait until write-back (the deferred writes to segment files) had freed memory.
     WriteBackMemoryFull,
-    /// Write-back waited because the disk was at its limit.
+    /// Write-back to segment files was postponed because the disk was at its I/O limit.
     WriteBackDelayed,
     JournalRevoked,
-    /// One syncfs replaced the fdatasyncs that freeing the journal needs.
+    /// One syncfs replaced the per-file fdatasyncs that are needed before journal space can be freed.
     FileSystemSynced,
     /// Journal entries were written into a partition's segments.
     JournalReplayed,
@@ -22,19 +22,19 @@ pub enum Reached {
     EntriesHeld,
     /// Write caching counted bytes as durable while they were only in memory.
     WriteCached,
-    /// Background work waited for its configured rate.
+    /// Background work was throttled to its configured rate.
     BackgroundWorkWaited,
     /// Batches were served from a cached block without another CRC check.
     CachedBlockReused,
-    /// A shard was woken to evict, by memory pressure or by another shard.
+    /// A shard was woken to evict data from its cache, by memory pressure or by another shard.
     CacheShrunkOnDemand,
     /// A running broker deleted a replica that a reassignment had removed.
     ReplicaRemoved,
     /// Startup deleted a replica that a reassignment had removed.
     ReplicaRemovedAtStart,
-    /// A new replica found the directory of a removed one.
+    /// A new replica found the leftover directory of a removed replica.
     StaleDirectoryReplaced,
-    /// A new replica found the journal entries of a removed one.
+    /// A new replica found leftover journal entries of a removed replica.
     StaleEntriesVoided,
     /// A leader pointed a consumer to a follower.
     ConsumerRedirected,
@@ -46,22 +46,22 @@ pub enum Reached {
     PinnedRecordsCopied,
     /// A replica moved to another log directory.
     ReplicaMoved,
-    /// A move began again, because its log was truncated or a resource was short.
+    /// A replica's move between log directories restarted, because its log was truncated or a resource ran out.
     MoveRestarted,
-    /// A disk error cancelled a move.
+    /// A disk error cancelled a replica's move between log directories.
     MoveFailed,
-    /// Startup finished a move between log directories that the directory table had committed, by renaming the new copy.
+    /// Startup finished a replica's move between log directories by renaming the new copy, because the move was already recorded as committed.
     MoveCompletedAtStart,
     /// Startup found a second directory for the same replica.
     SurplusCopyFound,
-    /// A start found a log directory that was older than the broker had left it.
+    /// Startup found a log directory in an older state than the broker had left it in, as after a restore from a disk snapshot.
     StaleDiskFound,
     /// A broker started without one of its log directories.
     StartedWithOfflineDisk,
 }
 
 impl Reached {
-    /// The paths that the released array `ALL` has no room for.
+    /// The paths that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.
     #[doc(hidden)]
     pub const LATER: [Self; 7] = [
         Self::ReplicaMoved,

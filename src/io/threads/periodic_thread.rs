@@ -4,13 +4,13 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{io, thread};
 
-/// The thread ends when this is dropped.
+/// A handle to a thread that runs a function periodically. The thread exits when the handle is dropped.
 pub struct PeriodicThread {
     waker: mpsc::SyncSender<()>,
 }
 
 impl PeriodicThread {
-    /// Calls `step` at once, and again after each pause that it returns.
+    /// Starts a thread that calls `step` immediately and then repeatedly. Each call returns how long to sleep before the next one.
     pub fn start(
         name: &str,
         mut step: impl FnMut() -> Duration + Send + 'static,
@@ -22,10 +22,10 @@ impl PeriodicThread {
         Ok(Self { waker })
     }
 
-    /// Ends the current pause, or the next one if a step is running. Does not block.
+    /// Makes the thread call `step` now, or right after the current call if one is running. Does not block.
     #[doc(hidden)]
     pub fn wake(&self) {
-        // A full channel already holds a wake-up.
+        // Ignore a full channel: it already holds a wake-up.
         let _ = self.waker.try_send(());
     }
 }

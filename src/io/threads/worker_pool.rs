@@ -11,12 +11,12 @@ const NICENESS: i32 = 10;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The threads exit when the last clone is dropped.
+/// A handle to a pool of worker threads. The threads exit when its last clone is dropped.
 #[derive(Clone)]
 pub struct WorkerPool(Sender<Job>);
 
 impl WorkerPool {
-    /// The threads inherit the caller's cores, so the caller must not be pinned.
+    /// Starts `thread_count` low-priority threads. They inherit the caller's CPU affinity, so the caller must not be pinned to a core.
     pub fn start(name: &str, thread_count: usize) -> io::Result<Self> {
         Self::with_niceness(name, thread_count, NICENESS)
     }

@@ -23,7 +23,7 @@ use corelog_base::model::{ClientAuth, TlsSettings};
 
 const SUITES_ARE_CHECKED: &str = "a cipher suite exists for one of the versions";
 
-/// Reads the stores, so it blocks.
+/// Builds a client configuration from `settings`. Does blocking I/O to read the key store and the trust store.
 pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
     Materials::load(settings)?.client_config(settings)
 }
@@ -42,7 +42,7 @@ pub(crate) fn client_config_trusting(
     materials.client_config(&settings)
 }
 
-/// The keys, certificates and protocol choices of the settings, loaded and checked.
+/// The keys, certificates, TLS versions and cipher suites from the `ssl.*` settings, loaded and validated.
 pub(super) struct Materials {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
@@ -69,7 +69,8 @@ impl Materials {
         })
     }
 
-    /// Keeps only the key that other nodes most likely accept, because a node has one subject in both directions.
+    /// Keeps only the key whose certificate other nodes are most likely to accept, and returns that prediction. A node must present the same
+    /// subject as a TLS client and as a TLS server.
     pub fn keep_node_key(&mut self, settings: &TlsSettings) -> Result<NodeCertificate, TlsError> {
         let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
         let trust = self.trust.as_ref().ok_or(TlsError::NoTrustStore)?;
@@ -136,7 +137,7 @@ fn system_trust() -> Result<Arc<Trust>, TlsError> {
         .ok_or(TlsError::NoSystemRoots)
 }
 
-/// `allowed` is an allow list, like the list of cipher suites, so an entry that rustls does not support is ignored.
+/// The TLS versions in `allowed`, or all supported ones if it is empty. As with cipher suites, an entry that rustls does not support is ignored.
 fn versions(allowed: &[String]) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
     let is_allowed = |name: &str| {
         allowed.is_empty() || allowed.iter().any(|other| other.eq_ignore_ascii_case(name))

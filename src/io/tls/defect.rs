@@ -19,7 +19,7 @@ const KNOWN_EXTENSIONS: [&str; 6] = [
     "2.5.29.37",
 ];
 
-/// Each message continues "the certificate".
+/// A reason to refuse a certificate. Each error message completes a sentence that begins with "the certificate".
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Defect {
     #[error(
@@ -42,7 +42,8 @@ pub(super) enum Defect {
         "is X.509 version 1, or has such an intermediate CA: issue it again with a subject alternative name, which makes it version 3"
     )]
     Version,
-    /// An entry in the trust store would admit it too, but would let its owner sign a certificate for any principal.
+    /// The peer presented a CA certificate as its own. The message does not suggest adding it to the trust store: that would work, but would
+    /// let its owner sign a certificate for any principal.
     #[error("is a CA certificate: issue one with basicConstraints=CA:FALSE")]
     IsCa,
     #[error(
@@ -94,7 +95,8 @@ impl From<Defect> for Error {
     }
 }
 
-/// Translates webpki's refusal of `certificate`, whose own dates are valid.
+/// Converts the error with which the `webpki` crate rejected `certificate` into a rustls error. The certificate's own validity period is
+/// known to be fine.
 pub(super) fn of_webpki(
     error: webpki::Error,
     certificate: &CertificateDer<'_>,

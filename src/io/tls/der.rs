@@ -2,7 +2,7 @@
 
 use x509_parser::asn1_rs::{Any, FromBer};
 
-/// Deeper values are refused. A PKCS12 file has about 10 levels.
+/// The maximum nesting depth of ASN.1 values. Deeper input is refused. A PKCS12 file has about 10 levels.
 const DEPTH_MAX: usize = 32;
 
 const CONSTRUCTED: u8 = 0x20;
@@ -45,7 +45,7 @@ pub(super) fn content(bytes: &[u8], tag: u8) -> Option<&[u8]> {
     (bytes[0] == tag).then_some(value.data)
 }
 
-/// Gives every value a definite length, and joins the pieces of octet strings.
+/// Converts BER to DER: gives every value a definite length, and joins the pieces of constructed octet strings.
 pub(super) fn from_ber(bytes: &[u8]) -> Option<Vec<u8>> {
     convert(bytes, DEPTH_MAX)
 }

@@ -4,7 +4,7 @@ use std::io;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// `store` is a role and a path, or the name of an inline config.
+    /// A key store or trust store is unusable. `store` names it for the message: its kind and path, or the config that holds it inline.
     #[error("{store}: {problem}")]
     Store {
         store: String,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::failure::{FailureCause, TlsFailure};
 
-/// Each cause has its own limit, so that a flood of one kind does not hide another.
+/// The minimum time between two log lines for the same failure cause. Causes are limited separately, so that a flood of one does not hide another.
 const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ impl FailureLog {
     pub fn note(&mut self, listener: &str, peer: SocketAddr, failure: &TlsFailure) {
         let failures = self.0.entry(failure.cause).or_default();
         failures.count += 1;
-        // Health checks connect and close all the time.
+        // Count but do not log a connection that just closed: health checks connect and close all the time.
         if failure.cause == FailureCause::Closed {
             return;
         }
@@ -39,7 +39,7 @@ impl FailureLog {
         tracing::warn!(listener, %peer, unlogged_before, "TLS handshake failed: {failure}");
     }
 
-    /// Also lists causes with a count of 0, so that a Prometheus `rate` detects the first failure.
+    /// The number of failed handshakes for each cause. Includes causes with a count of 0, so that a Prometheus `rate` detects the first failure.
     pub fn counts(&self) -> Vec<(FailureCause, u64)> {
         let count = |cause| {
             (

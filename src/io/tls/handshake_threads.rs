@@ -1,7 +1,7 @@
 //! Runs the cryptography of clients' TLS handshakes off the executors, on threads of low priority.
 //!
-//! An RSA signature takes longer than most requests, so a flood of handshakes on a shard would delay established clients. Each executor has
-//! one step in flight at a time. Its other handshakes wait in order, until their deadline.
+//! An RSA signature takes longer than most requests, so a flood of handshakes on a shard would delay established clients. A step is one call that
+//! lets rustls process received handshake bytes. Each executor has one step in flight; its other handshakes wait in order, until their deadline.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -17,19 +17,19 @@ use crate::sync::fifo_lock::FifoLock;
 
 const CORES_PER_THREAD: usize = 4;
 
-/// Beside a saturated shard, a thread with this nice value gets a quarter of the core.
+/// The nice value of the handshake threads. When one competes with a fully busy shard for a core, it gets a quarter of the CPU time.
 const NICE: libc::c_int = 5;
 
-/// After this much time in steps, an executor pauses its handshakes for as long. A pause after every step would cost a wait for the CPU
-/// each time on a busy machine.
+/// With `HandshakePriority::Paced`, an executor pauses its handshakes for this long after it has spent this much time on them. It does not pause
+/// after every step, because on a busy machine each pause adds a wait for the CPU.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Where the steps of a handshake run. Handshakes between nodes avoid the threads, which starve on an overloaded machine.
+/// Where a handshake's cryptography runs. Handshakes between nodes do not use the low-priority threads, which starve on an overloaded machine.
 #[derive(Clone, Copy, Debug)]
 pub enum HandshakePriority {
     /// On the handshake threads.
     Low,
-    /// On the executor, one at a time and with about half of its time.
+    /// On the executor, one handshake step at a time, using at most about half of the executor's time.
     Paced,
     /// On the executor, at once. For connections that this node opens, whose number it controls.
     Immediate,
@@ -38,7 +38,8 @@ pub enum HandshakePriority {
 type Processed = (Box<rustls::Connection>, Result<(), rustls::Error>);
 type Step = (Box<rustls::Connection>, ForeignSender<Processed>);
 
-/// The queue to the threads. It holds one step per executor, plus steps that were abandoned at their deadline. `None` if no thread could start.
+/// The work queue of the handshake threads. It holds one step per executor, plus the steps of handshakes that have timed out. `None` if no
+/// thread could be started.
 static STEPS: OnceLock<Option<Sender<Step>>> = OnceLock::new();
 
 thread_local! {
@@ -46,9 +47,10 @@ thread_local! {
     static WORK_SINCE_PAUSE: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// The threads inherit the caller's CPU affinity, so a thread that is not pinned should call this first. They end with the process.
+/// Starts the handshake threads, which run until the process exits. They inherit the caller's CPU affinity, so call this first from a thread
+/// that is not pinned to a core.
 pub fn start() {
-    // The first use of the random generator collects entropy, which is too slow for an executor or a handshake's deadline.
+    // Warm up the random generator now. Its first use collects entropy, which would stall an executor or make a handshake time out.
     aws_lc_rs::rand::fill(&mut [0]).expect("the system has a source of randomness");
     steps();
 }
@@ -71,7 +73,7 @@ fn steps() -> Option<&'static Sender<Step>> {
     STEPS.get_or_init(spawn_all).as_ref()
 }
 
-/// Lets rustls process the bytes that it has been given.
+/// Runs one handshake step: rustls processes the bytes that it has received. `priority` decides on which thread.
 pub(crate) async fn process(
     tls: Box<rustls::Connection>,
     priority: HandshakePriority,
@@ -111,7 +113,7 @@ fn process_here(mut tls: Box<rustls::Connection>) -> Processed {
 fn work(steps: &Receiver<Step>) {
     // SAFETY: all zeros is a valid `sched_param`, and on Linux both calls affect only this thread. If they fail, it keeps its priority.
     unsafe {
-        // A batch thread does not preempt a shard when it wakes.
+        // With SCHED_BATCH, this thread does not preempt a shard when it wakes up.
         libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed());
         libc::nice(NICE);
     }

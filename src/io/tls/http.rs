@@ -1,4 +1,5 @@
-//! An HTTP client that uses a given rustls configuration. ureq's own TLS settings cannot express Kafka's stores and host name rule.
+//! An HTTP client that uses a given rustls configuration. The TLS settings of the `ureq` crate cannot express Kafka's key stores, trust stores
+//! and `ssl.endpoint.identification.algorithm`.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -16,7 +17,8 @@ use ureq::unversioned::transport::{
 use super::{client_config, explain};
 use corelog_base::model::TlsSettings;
 
-/// Without `tls`, https trusts the system's certificates. Redirects are not followed, and every status is a response.
+/// Builds an HTTP client. Without `tls`, https trusts the system's certificates. Redirects are not followed, and an HTTP error status is
+/// returned as a normal response.
 pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> ureq::Agent {
     let config = ureq::Agent::config_builder()
         .timeout_global(Some(timeout))

@@ -7,7 +7,8 @@
 //! certificate: type (only in version 2) | length u32 | DER
 //! ```
 //!
-//! The crate `jks` allocates whatever a damaged length asks for, which would end a running broker, and handles only ASCII passwords.
+//! The `jks` crate is not used: it allocates whatever a damaged length asks for, which would crash a running broker, and it handles only ASCII
+//! passwords.
 
 use std::io;
 
@@ -25,12 +26,12 @@ const KEY_ENTRY: u32 = 1;
 const TRUST_ENTRY: u32 = 2;
 
 pub(super) struct Entry<'a> {
-    /// `None` in a trust entry.
+    /// The encrypted private key. `None` in a trusted certificate entry.
     pub encrypted_key: Option<&'a [u8]>,
     pub chain: Chain,
 }
 
-/// As in Java, the checksum is verified only if there is a password.
+/// Parses all entries of a JKS file. As in Java, the file's checksum is verified only if a password is given.
 pub(super) fn entries<'a>(
     file: &'a [u8],
     password: Option<&str>,
@@ -47,7 +48,8 @@ pub(super) fn entries<'a>(
     Ok(entries)
 }
 
-/// The encrypted data is a salt, the key XOR a chain of hashes that starts from the salt, and a hash of the key.
+/// Decrypts a private key. The encrypted data has three parts: a salt, the key XORed with a chain of hashes that starts from the salt, and a
+/// hash of the key.
 pub(super) fn decrypt(
     encrypted_key: &[u8],
     password: &str,

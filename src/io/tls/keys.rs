@@ -15,9 +15,10 @@ use super::usage::{self, Role};
 
 pub(super) type Chain = Vec<CertificateDer<'static>>;
 
-/// `chain_of` gets the key's SubjectPublicKeyInfo and returns the chain that starts with its certificate.
+/// Pairs a private key with its certificate chain. `chain_of` gets the key's SubjectPublicKeyInfo, and returns the chain that starts with the
+/// key's certificate.
 ///
-/// rustls's own constructor refuses a certificate that webpki does not read, although the other side may accept it.
+/// rustls's own constructor is not used, because it refuses a certificate that `webpki` cannot parse, although the peer may accept it.
 pub(super) fn certified(
     key: PrivateKeyDer<'static>,
     provider: &CryptoProvider,
@@ -49,7 +50,7 @@ pub(super) fn starting_with(public_key: &[u8], mut chain: Chain) -> Option<Chain
 pub(super) struct Keys(Vec<Arc<CertifiedKey>>);
 
 impl Keys {
-    /// Skips unusable keys. If none is left, the first one's problem is the error.
+    /// Collects the usable keys and skips the others. If no key is usable, returns the error of the first entry.
     pub fn of(
         entries: impl IntoIterator<Item = Result<CertifiedKey, StoreProblem>>,
     ) -> Result<Self, StoreProblem> {
@@ -73,7 +74,7 @@ impl Keys {
         Self(vec![key])
     }
 
-    /// The key that suits `role` best. Among equals, the lowest `rank` decides, then the store's order.
+    /// The key that best suits `role` (TLS client or server). Among equally suitable keys the lowest `rank` wins, then the first in the key store.
     pub fn best<R: Ord>(&self, role: Role, rank: impl Fn(&CertifiedKey) -> R) -> Arc<CertifiedKey> {
         self.choose(role, |_| true, rank)
     }
@@ -122,7 +123,8 @@ impl ResolvesServerCert for Keys {
 }
 
 impl ResolvesClientCert for Keys {
-    /// Unlike Java, sends a certificate even if the server names none of its issuers, so that the server can log why it refuses.
+    /// Chooses the client certificate. Unlike Java, sends one even if the server lists none of its issuers, so that the server can log why it
+    /// refuses the certificate.
     fn resolve(&self, issuers: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let has_other_issuers = |key: &CertifiedKey| {
             let mut chain = key.cert.iter().filter_map(|link| trust::parse(link).ok());

@@ -2,7 +2,8 @@
 //!
 //! Owns: the store formats, the reload of changed stores, principal mapping, and the wording of TLS failures. `io::net` encrypts connections.
 //! Must never know: which listener or client uses a configuration, or what a principal may do.
-//! Runs on: any thread. Loading blocks, so it stays off the executors. rustls draws its own time and randomness, so the simulation uses no TLS.
+//! Runs on: any thread. Loading stores does blocking I/O, so it stays off the executors. rustls uses the real clock and real randomness, so the
+//! simulation uses no TLS.
 //! After a crash: the stores are read again.
 
 mod configs;

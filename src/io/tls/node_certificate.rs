@@ -11,7 +11,7 @@ use super::failure::{FailureCause, TlsFailure};
 use super::trust::{self, Trust};
 use super::usage::Role;
 
-/// From best to worst.
+/// The prediction of whether other nodes will accept this node's certificate. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Outlook {
     Accepted,
@@ -23,12 +23,13 @@ pub(super) enum Outlook {
 #[derive(Clone, Debug)]
 pub(super) struct NodeCertificate {
     pub outlook: Outlook,
-    /// Empty if it is accepted.
+    /// Why other nodes may refuse the certificate. Empty if `outlook` is `Accepted`.
     pub reason: String,
 }
 
 impl NodeCertificate {
-    /// Ignores the dates of the first certificate, which the caller reports. A certificate that may serve may also connect.
+    /// Predicts whether other nodes accept `chain`. The validity period of the node's own certificate is ignored, because the caller reports that.
+    /// Only the server role is checked: between nodes, a certificate that is valid for a server is also accepted from a client.
     pub fn judge(
         chain: &[CertificateDer<'_>],
         trust: &Trust,

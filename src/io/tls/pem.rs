@@ -1,6 +1,7 @@
 //! Reads certificates and private keys from PEM text.
 //!
-//! Line breaks are optional, because a properties file joins the lines of an inline config. The parsers of rustls require them.
+//! Line breaks are optional, because a properties file joins the lines of an inline config. The PEM parsers of rustls cannot be used, as they
+//! require line breaks.
 //! As in Kafka, the number of dashes, header lines and base64 padding do not matter, and a key's content decides its format.
 
 use base64::Engine;
@@ -33,7 +34,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     if blocks.is_empty() {
         return Err(StoreProblem::NoCertificate);
     }
-    // OpenSSL's TRUSTED CERTIFICATE has trust settings after the certificate. Java ignores them.
+    // Keep only the first DER value: OpenSSL's TRUSTED CERTIFICATE blocks have trust settings after the certificate, which Java ignores too.
     let first_value = |block: Vec<u8>| {
         der::content(&block, SEQUENCE)
             .map(|fields| der::encode(SEQUENCE, fields))
@@ -54,7 +55,7 @@ pub(super) fn private_key(
         return Err(StoreProblem::SeveralKeys(keys.len()));
     }
     let key = keys.pop().ok_or(StoreProblem::NoKey)?;
-    // An encrypted key starts with its algorithm, and any other key with a version.
+    // Detect an encrypted key by its first field: that is the algorithm (a SEQUENCE), whereas any other key starts with a version number.
     if der::content(&key, SEQUENCE).is_some_and(|fields| fields.first() == Some(&SEQUENCE)) {
         let key = decrypt(&key, password.map_or("", Secret::expose))?;
         return Ok(PrivateKeyDer::Pkcs8(key.into()));
@@ -62,9 +63,9 @@ pub(super) fn private_key(
     PrivateKeyDer::try_from(key).map_err(|_| StoreProblem::KeyType)
 }
 
-/// The blocks whose label ends in `suffix`. Text outside the blocks is ignored.
+/// Decodes the PEM blocks whose label ends in `suffix`. Text outside the blocks is ignored.
 fn blocks(bytes: &[u8], suffix: &str) -> Result<Vec<Vec<u8>>, StoreProblem> {
-    // An environment variable often has the two characters \n for a line break.
+    // Accept a literal backslash and `n` as a line break, which is common when the PEM text comes from an environment variable.
     let text = String::from_utf8_lossy(bytes)
         .replace("\\r", "\n")
         .replace("\\n", "\n");

@@ -1,7 +1,7 @@
 //! Reads PKCS12 files (RFC 7292), and finds the chain of each key as Java does.
 //!
-//! `p12_keystore` does all decryption, but reads only DER and takes one password. Java also reads BER, which Bouncy Castle and NSS
-//! write, and keys with a password of their own. Such a file is split into its safes, and each safe is read as a file of its own.
+//! The `p12_keystore` crate does all decryption, but reads only DER and takes one password. Java also reads BER, which Bouncy Castle and NSS write,
+//! and keys with their own password. Such a file is split into its safes (the containers of keys and certificates), and each is read separately.
 
 use p12_keystore::error::Error;
 use p12_keystore::{Pkcs12Archive, PrivateKeyBag};
@@ -23,7 +23,7 @@ const SIGNED_DATA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02";
 const SHROUDED_KEY_BAG: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x0a\x01\x02";
 
 pub(super) struct Passwords<'a> {
-    /// As in Java, the MAC is verified only if there is a password.
+    /// The password of the whole file. As in Java, the file's MAC is verified only if this is set.
     pub store: Option<&'a str>,
     pub store_config: &'static str,
     pub key: Option<&'a str>,
@@ -41,7 +41,8 @@ pub(super) fn read(file: &[u8], passwords: &Passwords<'_>) -> Result<Pkcs12Archi
     };
     let is_password_verified = passwords.store.is_some() && !parts.mac.is_empty();
     if is_password_verified {
-        // The library verifies the MAC, and then stops at a content type that it does not support.
+        // Verify only the MAC, by giving `p12_keystore` a content type that it does not support. It checks the MAC first, so
+        // `UnsupportedContentType` means that the password is correct.
         let only_mac = file_of(SIGNED_DATA, &parts.content, &parts.mac);
         match Pkcs12Archive::from_pkcs12(&only_mac, password).err() {
             Some(Error::UnsupportedContentType) => {}
@@ -66,7 +67,7 @@ pub(super) fn read(file: &[u8], passwords: &Passwords<'_>) -> Result<Pkcs12Archi
     Ok(archive)
 }
 
-/// Decrypts an EncryptedPrivateKeyInfo, by reading a file whose only bag it is.
+/// Decrypts an EncryptedPrivateKeyInfo, by wrapping it in a minimal PKCS12 file and reading that file.
 pub(super) fn decrypt_key(encrypted_key: &[u8], password: &str) -> Result<Vec<u8>, Error> {
     let bags = der::encode(SEQUENCE, &typed(SHROUDED_KEY_BAG, encrypted_key));
     let archive = read_safe(&typed(DATA, &der::encode(OCTET_STRING, &bags)), password)?;
@@ -102,7 +103,7 @@ pub(super) fn chain(
         if may_have_issued(last, last) {
             break;
         }
-        // Java takes the first match even if it has expired and its renewal is in the file too.
+        // Find the issuer, and prefer one that has not expired. Java takes the first match, even if the file also has its renewal.
         link = all
             .iter()
             .filter(|(bag, next)| {
@@ -116,7 +117,7 @@ pub(super) fn chain(
     (!chain.is_empty()).then(|| chain.iter().map(|link| link.to_vec().into()).collect())
 }
 
-/// The names match, and so do the key identifiers if both certificates have one.
+/// Whether `issuer` may have issued `certificate`: the names match, and so do the key identifiers if both certificates have one.
 fn may_have_issued(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
     let text = |name: &X509Name<'_>| name.to_string().to_lowercase();
     let ids = key_id(issuer).zip(issuer_key_id(certificate));
@@ -147,9 +148,9 @@ fn issuer_key_id<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
 struct Parts {
     /// The bytes that the MAC covers.
     content: Vec<u8>,
-    /// In DER. Empty if the file has none.
+    /// The file's MAC data, in DER. Empty if the file has none.
     mac: Vec<u8>,
-    /// The content's safes, in DER.
+    /// The safes (containers of keys and certificates) in `content`, each in DER.
     safes: Vec<Vec<u8>>,
 }
 

@@ -1,8 +1,9 @@
-//! Parses and applies `ssl.principal.mapping.rules` as Kafka's `SslPrincipalMapper` does. A rule that could give another name is refused.
+//! Parses and applies `ssl.principal.mapping.rules` as Kafka's `SslPrincipalMapper` does. A rule is refused if it could produce a different name
+//! here than in Kafka.
 
 use corelog_base::config::{JavaPattern, Replacement, UnsupportedText};
 
-/// Java's `\s`.
+/// The whitespace characters that `\s` matches in a Java regex.
 const BLANKS: [char; 6] = [' ', '\t', '\n', '\x0b', '\x0c', '\r'];
 
 pub struct PrincipalRules(Vec<Rule>);
@@ -17,7 +18,7 @@ enum Rule {
 }
 
 impl PrincipalRules {
-    /// `DEFAULT` or `RULE:pattern/replacement/[LU]`, separated by commas. Patterns and replacements may contain commas.
+    /// Parses a comma-separated list of rules, each `DEFAULT` or `RULE:pattern/replacement/[LU]`. Patterns and replacements may contain commas.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut rules, mut rest) = (Vec::new(), text);
         loop {

@@ -1,4 +1,4 @@
-//! Handles SyncGroup: writes the leader's assignment to the log, then sends each member its own assignment.
+//! Handles SyncGroup: writes the group leader's assignment to `__consumer_offsets`, then sends each member its own assignment.
 
 use std::collections::BTreeMap;
 
@@ -76,7 +76,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Members that the leader omitted get an empty assignment. Assignments for unknown member ids are dropped.
+    /// Begins writing the group leader's assignments. Members that it omitted get an empty assignment, and unknown member ids are dropped.
     fn store_assignments(&mut self, context: &mut CallContext<'_, T>, request: &SyncRequest) {
         let mut assignments: BTreeMap<MemberId, Bytes> = BTreeMap::new();
         for (id, assignment) in &request.assignments {
@@ -114,7 +114,7 @@ impl<T> Membership<T> {
             if let Some(token) = waiting.flatten() {
                 context.answer(token, self.synced(&id));
             }
-            // A session timeout is ignored while the member waits, so the timer may have stopped. Restart it.
+            // The session timeout is ignored while the member waits for its SyncGroup response, so the timer may have stopped. Restart it.
             self.touch(context, &id);
         }
     }

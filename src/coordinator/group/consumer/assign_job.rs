@@ -18,7 +18,8 @@ use crate::group::write::GroupRecord;
 use corelog_base::config::Assignor;
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 
-/// A job runs on the shard up to this weight: members, topic names and partitions, times the distinct subscriptions and racks.
+/// The largest estimated cost of a job that runs directly on the shard. Larger jobs run on another thread. The cost is
+/// (members + topic names + partitions) * distinct subscriptions * distinct member racks.
 const SMALL_WEIGHT_MAX: usize = 2_000;
 
 #[doc(hidden)]
@@ -27,7 +28,8 @@ pub struct AssignJob {
     id: JobId,
     group: GroupId,
     epoch: MemberEpoch,
-    /// Set if the target is current, unless the topics' hash differs from this.
+    /// The topics hash of the group's target assignment, or `None` if that assignment is older than the group epoch. If the subscribed
+    /// topics still have this hash, the job computes no new assignment.
     known_hash: Option<i64>,
     assignor: Assignor,
     topics: Arc<dyn Topics>,
@@ -50,11 +52,11 @@ struct Candidate {
 pub struct Assigned {
     pub(super) id: JobId,
     group: GroupId,
-    /// The group epoch of the snapshot.
+    /// The group epoch at the time when the job was created.
     pub(super) epoch: MemberEpoch,
     pub(super) topics_version: u64,
     pub(super) topics_hash: i64,
-    /// `None`: the target is still current.
+    /// The members whose target assignment has changed. `None` if the group's existing target assignment is still up to date.
     pub(super) changed_targets: Option<Vec<ChangedTarget>>,
 }
 
@@ -62,7 +64,7 @@ pub struct Assigned {
 pub(super) struct ChangedTarget {
     pub member: MemberId,
     pub entry: Entry,
-    /// The encoded form of `entry`. The job encodes it, because encoding takes longer than applying the entry.
+    /// `entry` as a `__consumer_offsets` record. It is encoded in the job, not on the shard, because encoding takes longer than applying the entry.
     pub record: GroupRecord,
 }
 
@@ -73,7 +75,8 @@ impl Assigned {
 }
 
 impl AssignJob {
-    /// Copies only references, so its time grows with the members and not with their topics or partitions.
+    /// Captures the group's state for the job. Only shared references are copied, so the cost grows with the number of members and not
+    /// with their topics or partitions.
     pub(super) fn new(
         id: JobId,
         group: &GroupId,
@@ -84,7 +87,7 @@ impl AssignJob {
         let mut subscriptions = Vec::new();
         let mut numbers = BTreeMap::new();
         let members = roster.members().map(|(id, profile)| {
-            // The roster shares equal lists, so the address identifies a list.
+            // Members with equal topic lists share one allocation in `roster`, so comparing pointers is enough to compare the lists.
             let key = (profile.topics.as_ptr(), profile.regex.as_deref());
             let subscription = *numbers.entry(key).or_insert_with(|| {
                 let resolved = key.1.and_then(|regex| roster.resolved(regex));
@@ -159,7 +162,7 @@ impl AssignJob {
         }
     }
 
-    /// `topics` is sorted by id.
+    /// Runs the assignor, and returns the members whose target assignment has changed. `topics` must be sorted by id.
     fn assign(
         &mut self,
         topics: &[(TopicId, Vec<RackSet>)],
@@ -170,7 +173,7 @@ impl AssignJob {
         for (_, racks) in topics {
             problem.add_topic(racks);
         }
-        // Different names and regexes may come to the same topics.
+        // Deduplicate again: subscriptions with different topic names or regexes may resolve to the same topic ids.
         let mut numbers = BTreeMap::new();
         let subscriptions: Vec<usize> = subscribed
             .iter()
@@ -180,7 +183,7 @@ impl AssignJob {
                 })
             })
             .collect();
-        // A static member keeps its range when it restarts under another member id.
+        // Order static members by instance id, so that the `range` assignor gives a member the same partitions after a restart changes its member id.
         self.members
             .sort_by_cached_key(|member| (member.instance.is_none(), member.instance.clone()));
         for member in &self.members {
@@ -221,7 +224,8 @@ impl AssignJob {
     }
 }
 
-/// Not Kafka's function. A hash from another function only costs a group epoch.
+/// Hashes the ids, partition counts and racks of the topics. Kafka uses a different hash function, which is harmless: a stored hash
+/// that does not match only causes one extra group epoch bump.
 fn hash_of(topics: &[(TopicId, Vec<RackSet>)]) -> i64 {
     if topics.is_empty() {
         return 0;

@@ -1,8 +1,8 @@
 //! The changes of one consumer group that are applied in memory and not replicated yet, and the responses that wait for them.
 //!
-//! A group has at most one write in flight. The log may refuse a write and accept the next, and a change without its predecessor could give
-//! a partition two owners. Changes that arrive meanwhile share the next write. So the log always holds a prefix of the changes, and a refusal
-//! rolls back all changes after that prefix.
+//! A group has at most one write to `__consumer_offsets` in flight. With two, the log could refuse the first and accept the second, and a change
+//! without its predecessor could give a partition two owners. Changes that arrive meanwhile are batched into the next write. So the log always
+//! holds a prefix of the changes, and a refused write rolls back all changes after that prefix.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -14,7 +14,7 @@ use crate::group::id::GroupId;
 use crate::group::pending_writes::Awaited;
 use crate::group::write::{GroupRecord, WriteRefused};
 
-/// Changes share a write up to this size, far below the log's limit for a batch.
+/// Queued changes are batched into one write up to this size, which is far below the maximum batch size of `__consumer_offsets`.
 const WRITE_BYTES: usize = 128 * 1024;
 
 /// At this size of unreplicated records, the group's requests get COORDINATOR_NOT_AVAILABLE.
@@ -22,7 +22,7 @@ const QUEUED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 #[derive(Debug)]
 pub struct ChangeQueue<T> {
-    /// The change that the current call is making.
+    /// The change that the running coordinator call is still adding records to.
     open: Change<T>,
     changes: VecDeque<Change<T>>,
     /// The number of changes at the front of `changes` that belong to the write in flight.
@@ -31,7 +31,7 @@ pub struct ChangeQueue<T> {
     bytes: usize,
 }
 
-/// Records that reach the log together.
+/// One atomic change to the group. Its records always go into the same write.
 #[derive(Debug)]
 struct Change<T> {
     records: Vec<GroupRecord>,
@@ -39,7 +39,7 @@ struct Change<T> {
     undo: Vec<Entry>,
     /// The response to the request that made the change.
     author: Option<(T, GroupAnswer)>,
-    /// Responses that changed nothing, and were computed from the state after this change.
+    /// Responses to read-only requests that saw the state after this change. They are held until this change is replicated.
     readers: Vec<(T, GroupAnswer)>,
 }
 
@@ -68,12 +68,12 @@ impl<T> Default for ChangeQueue<T> {
 }
 
 impl<T> ChangeQueue<T> {
-    /// The state in memory is the replicated state.
+    /// Whether all changes are replicated, so that the state in memory equals the replicated state.
     pub fn is_idle(&self) -> bool {
         self.changes.is_empty() && self.open.undo.is_empty()
     }
 
-    /// A response would have to wait for a write that has timed out, or for too many.
+    /// Whether new requests must be refused: the write in flight has timed out, or the queued records have reached `QUEUED_BYTES_MAX`.
     pub fn is_stalled(&self) -> bool {
         self.has_timed_out || self.bytes >= QUEUED_BYTES_MAX
     }
@@ -108,7 +108,8 @@ impl<T> ChangeQueue<T> {
         self.open.undo.push(undo);
     }
 
-    /// Lets a large change continue in another write. The state up to here must be valid without the rest.
+    /// Closes the open change if it has reached `WRITE_BYTES`, so that further records can go into a later write. Call this only where the
+    /// group's state is valid even if those further records are lost.
     pub fn split_if_large(&mut self) {
         if self.open.bytes >= WRITE_BYTES {
             self.close();
@@ -133,7 +134,7 @@ impl<T> ChangeQueue<T> {
         }
     }
 
-    /// Ends the current call's change, and begins a write unless one is in flight.
+    /// Closes the open change, and starts writing the queued changes unless a write is already in flight.
     pub fn flush(&mut self, context: &mut CallContext<'_, T>, group: &GroupId) {
         self.close();
         if self.in_flight_count > 0 || self.changes.is_empty() {
@@ -160,7 +161,7 @@ impl<T> ChangeQueue<T> {
         }
     }
 
-    /// The changes stay, because the log has the records.
+    /// Fails the waiting responses after the write has timed out. Nothing is rolled back, because the records are already in the log.
     pub fn on_timed_out(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         self.has_timed_out = true;
         context
@@ -169,7 +170,8 @@ impl<T> ChangeQueue<T> {
             .extend(self.fail_responses(why.error()));
     }
 
-    /// Returns the entries that restore the replicated state, in the order in which to apply them.
+    /// Fails the waiting responses and drops all queued changes, after the log has refused the write. Returns the undo entries that restore
+    /// the replicated state, in the order in which to apply them.
     pub fn on_refused(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -177,7 +179,7 @@ impl<T> ChangeQueue<T> {
     ) -> Vec<Entry> {
         let mut error = why.error();
         if why == WriteRefused::TooLarge {
-            // Clients give up on that error, so only the cause gets it.
+            // Clients do not retry after the too-large error, so only the request that caused it gets it. The others get a retriable error.
             let cause = self
                 .changes
                 .front_mut()

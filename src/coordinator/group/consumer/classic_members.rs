@@ -1,7 +1,7 @@
-//! Handles JoinGroup, SyncGroup and Heartbeat in a consumer group, during a migration.
+//! Handles JoinGroup, SyncGroup and Heartbeat from classic members of a consumer group (KIP-848), during a migration between the protocols.
 //!
-//! A classic member's generation is its member epoch, and it is never the leader. Its JoinGroup reports what it owns and reconciles it, its
-//! SyncGroup fetches the result, and REBALANCE_IN_PROGRESS asks it to repeat both.
+//! A classic member gets its member epoch as its generation, and is never the group leader. Its JoinGroup reports the partitions that it owns and
+//! triggers reconciliation. Its SyncGroup fetches the resulting assignment. REBALANCE_IN_PROGRESS makes it send both again.
 
 use super::ConsumerGroup;
 use super::entry::{ClassicProfile, Current, Profile, Progress};
@@ -17,7 +17,7 @@ use crate::group::request::{HeartbeatRequest, JoinRequest, SyncRequest};
 use crate::group::rules::ConsumerRules;
 use corelog_base::config::MigrationPolicy;
 
-/// A member id that the coordinator made is a client id or an instance id, with a suffix.
+/// The length limit of a classic member id. The coordinator generates the id from a client id or an instance id, plus a UUID suffix.
 const CLASSIC_MEMBER_ID_BYTES_MAX: usize = GROUP_NAME_BYTES_MAX + 64;
 
 impl<T> ConsumerGroup<T> {
@@ -137,7 +137,7 @@ impl<T> ConsumerGroup<T> {
         {
             return Err(GroupError::InconsistentProtocol);
         }
-        // A member that must revoke learns from this response what it may keep.
+        // A member with an outdated epoch must rejoin, unless it has partitions to revoke: then it needs this response to learn which ones it keeps.
         if current.epoch != self.roster.assignment_epoch()
             && current.progress != Progress::Unrevoked
         {
@@ -164,7 +164,8 @@ impl<T> ConsumerGroup<T> {
         let (_, current) = self.check_classic(id, request.instance.as_ref(), request.generation)?;
         self.touch(context, rules, id);
         self.renew_target_if_due(context, rules);
-        // An eager member stops consuming to rejoin, so it waits until its whole target is free.
+        // A member with an eager assignor stops consuming when it rejoins. So make it rejoin only once other members have released all
+        // partitions of its target assignment.
         let is_target_free = || {
             let target = self.wanted_target(context, id);
             !target

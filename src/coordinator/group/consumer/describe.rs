@@ -1,4 +1,4 @@
-//! Shows a consumer group to tools and metrics.
+//! Describes a consumer group for ConsumerGroupDescribe and for the metrics.
 
 use super::ConsumerGroup;
 use super::entry::Current;
@@ -8,7 +8,7 @@ use crate::group::rules::ConsumerRules;
 use crate::group::state::GroupState;
 
 impl<T> ConsumerGroup<T> {
-    /// Shares the lists of topics and partitions, so its time grows only with the members.
+    /// Builds the ConsumerGroupDescribe result. Topic and partition lists are shared, not copied, so the cost grows only with the member count.
     pub(super) fn describe(&self, rules: &ConsumerRules) -> DescribedConsumerGroup {
         let members = self.roster.members().map(|(id, profile)| {
             let current = self.roster.current(id);
@@ -51,7 +51,7 @@ impl<T> ConsumerGroup<T> {
             })
     }
 
-    /// Whether the member holds a partition that it must give up, or will be told to at its next heartbeat.
+    /// Whether the member holds a partition that it must revoke, either already or from its next heartbeat on.
     fn is_blocking(&self, id: &MemberId, current: &Current) -> bool {
         if !current.revoking.partitions().is_empty() {
             return true;

@@ -1,4 +1,4 @@
-//! The replicated state of a consumer group, in pieces that are one record each.
+//! The replicated state of a consumer group, divided into entries. Each entry corresponds to one record in `__consumer_offsets`.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::group::member::Protocols;
 use corelog_base::config::Assignor;
 use corelog_base::model::{TimestampMs, TopicPartition};
 
-/// The key and the value of one record. `None` is a tombstone.
+/// The decoded key and value of one `__consumer_offsets` record. A value of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
     GroupEpoch(Option<GroupEpoch>),
@@ -52,7 +52,7 @@ pub struct GroupEpoch {
 pub struct TargetEpoch {
     /// The group epoch for which the target assignment was computed.
     pub epoch: MemberEpoch,
-    /// In an empty group, this is when the last member left.
+    /// When the target assignment was computed. In an empty group, this is when the last member left.
     pub time: TimestampMs,
 }
 
@@ -64,7 +64,7 @@ pub struct Profile {
     pub client_id: Arc<str>,
     pub client_host: Arc<str>,
     pub topics: TopicNames,
-    /// Never the empty string.
+    /// The subscription regex, if any. Never the empty string.
     pub regex: Option<Arc<str>>,
     pub rebalance_timeout_ms: i32,
     pub assignor: Option<Assignor>,
@@ -82,7 +82,7 @@ pub struct ClassicProfile {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Current {
     pub epoch: MemberEpoch,
-    /// The epoch that the client has if it missed the response with `epoch`.
+    /// The member epoch that the client still has if it missed the response that carried `epoch`.
     pub previous_epoch: MemberEpoch,
     pub progress: Progress,
     pub assigned: Holding,
@@ -97,26 +97,26 @@ impl Current {
         assigned.chain(self.revoking.partitions().iter())
     }
 
-    /// The epoch at which the member got a partition that it holds.
+    /// The member epoch at which the partition was assigned to this member. `None` if the member does not hold the partition.
     pub fn held_since(&self, partition: &TopicPartition) -> Option<MemberEpoch> {
         let assigned = self.assigned.since(partition);
         assigned.or_else(|| self.revoking.since(partition))
     }
 }
 
-/// Kafka's `MemberState`, with its numbers.
+/// A member's reconciliation state. It corresponds to Kafka's `MemberState`, and has the same numeric values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Progress {
-    /// The member has the target of its epoch.
+    /// The member has been assigned all partitions of the target assignment for its epoch.
     #[default]
     Stable = 0,
     /// The member must acknowledge that it has revoked partitions.
     Unrevoked = 1,
-    /// Other members still hold partitions of this member's target.
+    /// The member waits for partitions of its target assignment that other members have not released yet.
     Unreleased = 2,
 }
 
-/// Partitions, each with the epoch at which its member got it.
+/// A set of partitions, each with the member epoch at which it was assigned to the member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holding {
     partitions: Partitions,
@@ -170,7 +170,7 @@ pub struct ResolvedRegex {
     pub time: TimestampMs,
 }
 
-/// Establishes the order of `Partitions` and `TopicNames`.
+/// Sorts the items and removes duplicates, as `Partitions` and `TopicNames` require.
 pub fn sorted<T: Ord>(mut items: Vec<T>) -> Arc<[T]> {
     items.sort_unstable();
     items.dedup();

@@ -110,7 +110,8 @@ impl<T> ConsumerGroup<T> {
     }
 }
 
-/// The previous epoch passes if the client has only missed a response: it owns nothing that it should not.
+/// Validates the request's member epoch. The previous epoch is also accepted if the client has merely missed a response, that is, if
+/// all partitions that it reports as owned are still assigned to it.
 fn check_epoch(current: &Current, request: &ConsumerHeartbeatRequest) -> Result<(), GroupError> {
     let has_missed_response = || {
         request.epoch < current.epoch
@@ -127,7 +128,7 @@ fn check_epoch(current: &Current, request: &ConsumerHeartbeatRequest) -> Result<
     Err(GroupError::FencedMemberEpoch)
 }
 
-/// A client sends every field after an error or a timeout, and then needs its assignment again.
+/// Whether this is a full heartbeat, with every field set. A client sends one after an error or a timeout, and needs its assignment resent.
 fn is_full(request: &ConsumerHeartbeatRequest) -> bool {
     request.rebalance_timeout_ms.is_some()
         && (request.topics.is_some() || request.regex.is_some())

@@ -10,7 +10,7 @@ use crate::group::member::millis;
 use crate::group::request::LeavingMember;
 use crate::group::rules::ConsumerRules;
 
-/// Members of one consumer group, whatever `group.consumer.max.size` says. One more: GROUP_MAX_SIZE_REACHED.
+/// The hard limit on the members of one consumer group, even if `group.consumer.max.size` is higher. Further joins get GROUP_MAX_SIZE_REACHED.
 const CONSUMER_GROUP_MEMBERS_MAX: usize = 10_000;
 
 pub fn member_count_max(rules: &ConsumerRules) -> usize {
@@ -36,7 +36,7 @@ impl<T> ConsumerGroup<T> {
         if holder == id {
             return Ok(is_away.then(|| holder.clone()));
         }
-        // A classic static member never says that it leaves, so the newcomer fences it.
+        // Classic static members send no leave request when they stop. So if the old or the new member is classic, the new one fences the old.
         let profile = self.roster.profile(holder);
         let fences = is_classic || profile.is_some_and(|profile| profile.classic.is_some());
         if !is_away && !fences {
@@ -48,7 +48,7 @@ impl<T> ConsumerGroup<T> {
         Ok(Some(holder.clone()))
     }
 
-    /// A static member continues under a new member id, with its partitions and without a new group epoch.
+    /// Moves a static member to a new member id. The member keeps its partitions, and the group epoch is not bumped.
     pub(super) fn replace(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -98,7 +98,7 @@ impl<T> ConsumerGroup<T> {
         has_resubscribed
     }
 
-    /// The members exist and differ. Their partitions are free at once.
+    /// Removes the members, and releases their partitions immediately. `ids` must be existing members, without duplicates.
     pub(super) fn remove_members(&mut self, context: &mut CallContext<'_, T>, ids: &[MemberId]) {
         for (index, id) in ids.iter().enumerate() {
             self.changes.split_if_large();
@@ -174,8 +174,8 @@ impl<T> ConsumerGroup<T> {
         }
     }
 
-    /// Starts the timers that the member's state needs and stops the others, after a load or a rollback. A classic member's next heartbeat
-    /// starts its rebalance timeout.
+    /// Starts the timers that the member's state needs and stops the others, after the group was loaded or rolled back. A classic member's
+    /// rebalance timeout is not started here, but by its next heartbeat.
     pub(super) fn align_timers(
         &mut self,
         context: &mut CallContext<'_, T>,

@@ -19,14 +19,15 @@ use crate::group::write::GroupRecord;
 
 const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);
 
-/// These assignors need no user data from an assignment, although librdkafka sends some.
+/// Classic assignors that allow an upgrade even if their assignments carry user data. They do not need that data, but librdkafka sends some.
 const STANDARD_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
 
 const MALFORMED: GroupError =
     GroupError::UpgradeRefused("the embedded consumer protocol is malformed");
 
 impl<T> ConsumerGroup<T> {
-    /// The group that `request` can join in place of `classic`, and its records.
+    /// Builds the consumer group that replaces the `classic` group, and the records that store it. Fails if the upgrade is not allowed, or
+    /// if the sender of `request` could not join the new group.
     pub fn upgraded(
         context: &CallContext<'_, T>,
         classic: &Membership<T>,
@@ -77,8 +78,8 @@ impl<T> ConsumerGroup<T> {
             members.push((member, subscription, assignment.partitions));
         }
         for (member, subscription, assigned) in members {
-            // In a cooperative rebalance a member still consumes what it owned at its last join, until it joins again. The leader assigns
-            // such a partition to no one meanwhile.
+            // In a cooperative rebalance, a member keeps consuming the partitions that it owned at its last JoinGroup until it rejoins. The group
+            // leader leaves a moving partition unassigned meanwhile. So treat owned but unassigned partitions as still being revoked.
             let owned = subscription.owned_partitions(&*topics);
             let unassigned = owned
                 .iter()
@@ -122,7 +123,7 @@ impl<T> ConsumerGroup<T> {
         Ok(())
     }
 
-    /// Only classic members are left, and the configs allow a classic group.
+    /// Whether to convert this group into a classic group now: only classic members are left, and the configs allow the downgrade.
     pub fn wants_downgrade(&self, context: &CallContext<'_, T>) -> bool {
         self.roster.has_only_classic_members()
             && context.now >= self.next_downgrade
@@ -134,8 +135,8 @@ impl<T> ConsumerGroup<T> {
                 .allows_downgrade()
     }
 
-    /// The classic group with the same members, and its record. The record names no leader, so whichever coordinator loads it begins a
-    /// rebalance. `None` if the members have no protocol in common. The next attempt is due after `DOWNGRADE_RETRY`.
+    /// Builds the classic group with the same members, and its record. The record names no group leader, so any coordinator that loads it starts
+    /// a rebalance. Returns `None` if the members have no assignor in common. Another downgrade is attempted after `DOWNGRADE_RETRY` at the earliest.
     pub fn downgraded(
         &mut self,
         context: &CallContext<'_, T>,

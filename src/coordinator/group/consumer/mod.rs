@@ -47,12 +47,12 @@ use roster::{MEMBER_BYTES, Roster, names_bytes};
 use sessions::Sessions;
 use target::TargetSchedule;
 
-/// The invariants:
-/// - The roster's indexes are those that a load of its entries would build. An instance id leads to a member that has it.
+/// A group of the consumer protocol (KIP-848). Its invariants:
+/// - The lookup indexes in `roster` match its entries. Each indexed instance id maps to a member with that instance id.
 /// - Only members have timers.
-/// - The write in flight has the oldest changes, and every later change still has its records.
+/// - The write in flight contains the oldest queued changes. All later changes still hold their unwritten records.
 ///
-/// One owner for each partition is not an invariant: a classic leader or a log that has lost a batch can assign a partition twice.
+/// A partition can have two owners: the leader of an upgraded classic group may have assigned it twice, or the log may have lost a batch.
 #[derive(Debug)]
 pub struct ConsumerGroup<T> {
     id: GroupId,
@@ -61,7 +61,7 @@ pub struct ConsumerGroup<T> {
     sessions: Sessions,
     target_schedule: TargetSchedule,
     regex_schedule: RegexSchedule,
-    /// After a downgrade has failed, the group stays a consumer group until then.
+    /// The earliest time to retry a failed downgrade to a classic group.
     next_downgrade: Monotonic,
 }
 
@@ -91,7 +91,7 @@ impl<T> ConsumerGroup<T> {
         self.changes.is_idle()
     }
 
-    /// The log has no record of the group, and will get none.
+    /// Whether the group has no records, neither in the log nor waiting to be written.
     pub fn is_blank(&self) -> bool {
         self.roster.is_blank() && self.is_idle()
     }
@@ -104,7 +104,7 @@ impl<T> ConsumerGroup<T> {
         self.roster.uses_regex(regex)
     }
 
-    /// `NONE` while the group has members.
+    /// When the group became empty. `NONE` while it has members.
     pub fn empty_since(&self) -> TimestampMs {
         if self.member_count() > 0 {
             return TimestampMs::NONE;
@@ -143,7 +143,7 @@ impl<T> ConsumerGroup<T> {
         usize::from(is_new) * MEMBER_BYTES + topics.map_or(0, |topics| names_bytes(topics))
     }
 
-    /// Takes the requests about members. Every other request belongs to the group's offsets.
+    /// Handles a membership request, such as a heartbeat, join or leave. Offset requests are handled by `Group` and never arrive here.
     pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         let rules = context.cluster().rules(&self.id);
         if self.changes.is_stalled() {
@@ -189,7 +189,7 @@ impl<T> ConsumerGroup<T> {
         })));
     }
 
-    /// Must follow every call that may have changed the group.
+    /// Starts writing the queued changes. Call this after every call that may have changed the group.
     pub fn flush(&mut self, context: &mut CallContext<'_, T>) {
         self.changes.flush(context, &self.id);
     }
@@ -212,7 +212,7 @@ impl<T> ConsumerGroup<T> {
         self.changes.on_timed_out(context, why);
     }
 
-    /// Rolls back to the replicated state.
+    /// Rolls the group back to its replicated state, after the log has refused a write.
     pub fn on_refused(&mut self, context: &mut CallContext<'_, T>, why: WriteRefused) {
         let mut members = BTreeSet::new();
         for undo in self.changes.on_refused(context, why) {
@@ -229,12 +229,12 @@ impl<T> ConsumerGroup<T> {
         self.regex_schedule.invalidate();
     }
 
-    /// Applies a record of the log.
+    /// Applies an entry without writing a record, for example while `__consumer_offsets` is being loaded.
     pub fn restore(&mut self, entry: Entry) {
         self.roster.apply(entry);
     }
 
-    /// The group was loaded or converted: each member has a whole session to send a heartbeat.
+    /// Starts the timers after the group was loaded or converted. Each member gets a full session timeout to send a heartbeat.
     pub fn resume(&mut self, context: &mut CallContext<'_, T>) {
         for orphan in self.roster.orphans() {
             self.set(orphan);
@@ -246,7 +246,7 @@ impl<T> ConsumerGroup<T> {
             self.align_timers(context, &rules, id);
             newest = newest.max(self.roster.current(id).epoch);
         }
-        // The load has skipped a damaged batch. Clients reject an epoch that falls.
+        // The group epoch can be too low if loading skipped a damaged batch. Raise it, because clients reject a member epoch that decreases.
         if newest > self.roster.epoch() {
             self.set(Entry::GroupEpoch(Some(GroupEpoch {
                 epoch: newest.next(),
@@ -255,7 +255,7 @@ impl<T> ConsumerGroup<T> {
         }
     }
 
-    /// Stops the timers, and ignores a computation in progress.
+    /// Stops the members' timers, and discards the result of any target assignment that is still being computed.
     pub fn suspend(&mut self, context: &mut CallContext<'_, T>) {
         self.sessions.end_all(context.timers);
         self.target_schedule.invalidate();

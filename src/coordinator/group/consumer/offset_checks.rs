@@ -7,8 +7,8 @@ use crate::group::request::{CommitRequest, OffsetToCommit};
 use corelog_base::model::TopicPartition;
 
 impl<T> ConsumerGroup<T> {
-    /// An older epoch passes for partitions that the member has held ever since that epoch (KIP-1251). The member's epoch rises with every
-    /// change in the group, so a commit is often overtaken by a heartbeat.
+    /// Validates the member and epoch of an offset commit. An older member epoch is accepted for partitions that the member has held ever since
+    /// that epoch (KIP-1251). This is common: every change in the group bumps the member epoch, and a heartbeat often overtakes a commit.
     pub fn check_commit(&self, request: &CommitRequest) -> Result<(), GroupError> {
         let epoch = MemberEpoch(request.generation.0);
         let is_transactional = request.transaction.is_some();

@@ -1,4 +1,5 @@
-//! Chooses the time until a member's next heartbeat. A member learns of a change only from a response, so it returns sooner while it waits.
+//! Chooses the heartbeat interval to send to a member. A member learns of changes only from heartbeat responses, so it gets a shortened interval
+//! while it waits for a rebalance.
 
 use std::time::Duration;
 
@@ -11,14 +12,15 @@ use corelog_io::clock::Monotonic;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// The short interval grows by this for each member that may get it. So the waiting members of a group send about 1,000 heartbeats a
-/// second at most, and the same holds for the others.
+/// A shortened heartbeat interval is at least this long per member that may get it. So the members that wait for partitions send about 1,000
+/// heartbeats a second at most, and so do the group's other members.
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(1);
 
-/// While members join or leave in numbers, the next target is likely to move partitions of every member.
+/// The heartbeat interval of stable members while many members join or leave. The next assignment will then probably move their partitions too.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A wait of more than two configured intervals is for a member that is stuck. The interval is then this fraction of the wait so far.
+/// Backoff for a member that has waited longer than twice the configured heartbeat interval, which suggests that another member is stuck.
+/// Its interval then grows to the time waited so far, divided by this number.
 const LONG_WAIT_DIVISOR: u32 = 20;
 
 impl<T> ConsumerGroup<T> {

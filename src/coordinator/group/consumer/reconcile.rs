@@ -1,4 +1,4 @@
-//! Moves one member towards its target. A member gets a partition only when no other member holds it.
+//! Reconciliation: moves one member towards its target assignment. A member gets a partition only when no other member holds it.
 
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use corelog_io::planted::Planted;
 
 /// The state that a member reports in a request.
 pub struct Report<'a> {
-    /// The epoch that the client knows.
+    /// The member epoch that the client currently has.
     pub epoch: MemberEpoch,
-    /// The partitions that the client owns, sorted. `None` does not acknowledge any revocation.
+    /// The partitions that the client owns, sorted. `None` if the request omits them, in which case it acknowledges no revocation.
     pub owned: Option<&'a [TopicPartition]>,
     pub has_resubscribed: bool,
 }
@@ -31,7 +31,7 @@ impl Report<'_> {
 }
 
 impl<T> ConsumerGroup<T> {
-    /// Returns the member's state afterwards.
+    /// Moves the member as far towards its target assignment as is possible now. Returns the member's resulting state.
     pub(super) fn reconcile(
         &mut self,
         context: &CallContext<'_, T>,
@@ -60,7 +60,7 @@ impl<T> ConsumerGroup<T> {
         next
     }
 
-    /// The member's target, without the topics that it has stopped subscribing to since the target was computed.
+    /// The member's target assignment, without the topics that it has unsubscribed from since that assignment was computed.
     pub(super) fn wanted_target(&self, context: &CallContext<'_, T>, id: &MemberId) -> Partitions {
         let (Some(target), Some(profile)) = (self.roster.target(id), self.roster.profile(id))
         else {

@@ -1,4 +1,5 @@
-//! Decides when a group's regexes are matched against the topics, and stores the results. The host does the matching.
+//! Decides when a group's subscription regexes are matched against the topic names, and stores the results. The matching itself is a `MatchJob`,
+//! which runs on another thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,31 +15,32 @@ use crate::group::job::Job;
 use corelog_base::model::TopicName;
 use corelog_io::clock::Monotonic;
 
-/// The topic names of one subscription or one regex must fit in a record. More names: INVALID_REQUEST. A regex that matches more:
-/// INVALID_REGULAR_EXPRESSION.
+/// The size limit for the topic names of one subscription or one regex, so that they fit in a record. A longer topic list gets INVALID_REQUEST.
+/// A regex that matches more gets INVALID_REGULAR_EXPRESSION.
 pub const SUBSCRIPTION_BYTES_MAX: usize = 768 * 1024;
 
-/// Distinct regexes in one group. One more: INVALID_REGULAR_EXPRESSION.
+/// The maximum number of distinct regexes in one group. A further regex gets INVALID_REGULAR_EXPRESSION.
 const REGEXES_PER_GROUP_MAX: usize = 1_000;
 
-/// The topic names that all regexes of one group match. The regex that exceeds it: INVALID_REGULAR_EXPRESSION.
+/// The size limit for the topic names that all regexes of one group match together. The regex that exceeds it gets INVALID_REGULAR_EXPRESSION.
 const MATCHED_BYTES_PER_GROUP_MAX: usize = 4 * 1024 * 1024;
 
-/// The least time between two matches of one regex.
+/// The minimum pause before the same regex is matched against the topics again.
 const MATCH_PAUSE_MIN: Duration = Duration::from_secs(1);
 
-/// After a slow match, the pause is this many times as long as the match.
+/// The pause before a regex is matched again is also at least this many times as long as its last matching took.
 const MATCH_PAUSE_FACTOR: u32 = 4;
 
-/// How long the target waits for the first match of a regex. Without the wait, a member that changes its regex would lose its partitions.
+/// How long a new target assignment is delayed while a new regex has not been matched against the topics yet. Without the delay, a member that
+/// changes its regex would lose its partitions.
 const FIRST_MATCH_WAIT: Duration = Duration::from_secs(1);
 
-/// The size of the names in a record.
+/// The encoded size of the topic names in a record.
 pub fn subscription_bytes(names: &[TopicName]) -> usize {
     names.iter().map(|name| name.as_str().len() + 2).sum()
 }
 
-/// Asks the host for the topics that match `regex` and that `caller` may describe.
+/// A job that finds the topics that match `regex` and that `caller` is authorized to describe.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct MatchJob {
@@ -51,7 +53,7 @@ pub struct MatchJob {
 
 #[derive(Debug, Default)]
 pub struct RegexSchedule {
-    /// A group has at most one job at a time.
+    /// Whether a `MatchJob` is running. A group has at most one at a time.
     is_matching: bool,
     unresolved_since: Option<Monotonic>,
     last_matches: BTreeMap<Arc<str>, LastMatch>,
@@ -82,7 +84,7 @@ impl<T> ConsumerGroup<T> {
         last.and_then(|last| last.error).map_or(Ok(()), Err)
     }
 
-    /// `caller` is a member that subscribes with `regex`.
+    /// Starts a `MatchJob` if the topics of `regex` are due for a refresh. `caller` is a member that subscribes with `regex`.
     pub(super) fn match_regex_if_due(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -107,9 +109,10 @@ impl<T> ConsumerGroup<T> {
         }
     }
 
-    /// The wait begins with the first call that finds an unresolved regex, so a stream of new regexes cannot prolong it.
+    /// Whether to delay the target assignment because a regex has not been matched yet. `FIRST_MATCH_WAIT` counts from the first call that finds
+    /// such a regex, so a stream of new regexes cannot prolong the delay.
     pub(super) fn awaits_first_match(&mut self, now: Monotonic) -> bool {
-        // The first member has nothing to lose, so it gets the topics that it names at once, as in Kafka.
+        // Do not delay a group's first member, which has no partitions to lose. As in Kafka, it gets the topics that it lists by name immediately.
         let starts_with_names = self.member_count() == 1
             && (self.roster.members()).any(|(id, profile)| {
                 !profile.topics.is_empty() && self.roster.target(id).is_none()

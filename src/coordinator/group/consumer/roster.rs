@@ -1,6 +1,6 @@
-//! The entries of one consumer group, with the indexes that keep the work of a heartbeat independent of the group's size.
+//! The in-memory state of one consumer group, with lookup indexes that keep the cost of a heartbeat independent of the group's size.
 //!
-//! Changes, rollbacks and the load all go through `Roster::apply`. It accepts entries in any order, so any compacted log can be replayed.
+//! Changes, rollbacks and log replay all go through `Roster::apply`. It accepts entries in any order, so any compacted log can be replayed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -27,7 +27,7 @@ const TARGET_PARTITION_BYTES: usize = 20;
 /// The estimated memory use of a partition that a member holds, including its entry in `holders`.
 const HELD_PARTITION_BYTES: usize = 64;
 
-/// A member exists as long as it has a profile.
+/// The epochs, members and assignments of a consumer group. A member exists as long as it has an entry in `profiles`.
 #[derive(Debug, Default)]
 pub struct Roster {
     group_epoch: Option<GroupEpoch>,
@@ -38,14 +38,14 @@ pub struct Roster {
     regexes: BTreeMap<Arc<str>, ResolvedRegex>,
 
     statics: BTreeMap<InstanceId, MemberId>,
-    /// Members with equal lists share one allocation.
+    /// The distinct lists of subscribed topics, each with its number of members. Members with equal lists share one allocation.
     topic_lists: Counts<TopicNames>,
     regex_users: Counts<Arc<str>>,
     assignor_votes: Counts<Assignor>,
     classic_protocols: Counts<Arc<str>>,
     classic_count: usize,
-    /// How many members hold each partition. More than one only in the middle of a change or a load, or if a classic leader assigned a
-    /// partition twice.
+    /// How many members hold each partition. The count exceeds one only in the middle of a change or of log replay, or if the leader of an
+    /// upgraded classic group assigned a partition twice.
     holders: FxHashMap<TopicPartition, u32>,
     stable_by_epoch: Counts<MemberEpoch>,
     unstable_count: usize,
@@ -53,7 +53,7 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// Returns the entry that undoes this one.
+    /// Applies an entry, and returns the entry that undoes it.
     pub fn apply(&mut self, entry: Entry) -> Entry {
         match entry {
             Entry::GroupEpoch(new) => Entry::GroupEpoch(mem::replace(&mut self.group_epoch, new)),
@@ -200,7 +200,7 @@ impl Roster {
         }
     }
 
-    /// The entries that build this roster, in Kafka's order.
+    /// All entries of the group, in the order in which Kafka writes their records.
     pub fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (id, profile) in &self.profiles {
@@ -220,7 +220,7 @@ impl Roster {
         entries
     }
 
-    /// The tombstones that delete this roster, in Kafka's order.
+    /// The tombstones for all entries of the group, in the order in which Kafka writes them.
     pub fn tombstones(&self) -> Vec<Entry> {
         let entries = self.entries().into_iter().rev();
         let tombstones = entries.map(|entry| match entry {
@@ -300,7 +300,7 @@ impl Roster {
         }
     }
 
-    /// The enabled assignor that most members ask for. The earlier one wins a tie.
+    /// The assignor in `enabled` that the most members prefer. In a tie, the one that is listed first wins.
     pub fn assignor(&self, enabled: &[Assignor]) -> Assignor {
         let candidates = enabled.iter().copied().rev();
         let chosen = candidates.max_by_key(|assignor| self.assignor_votes.of(assignor));
@@ -313,7 +313,7 @@ impl Roster {
         self.profiles.len()
     }
 
-    /// Members that revoke partitions or wait for some.
+    /// The number of members that are revoking partitions, or waiting for other members to release partitions.
     pub fn unstable_count(&self) -> usize {
         self.unstable_count
     }
@@ -334,7 +334,7 @@ impl Roster {
         self.targets.get(id)
     }
 
-    /// A member that has not reconciled yet has epoch 0 and no partitions.
+    /// The member's current assignment. A member that has not been reconciled yet has epoch 0 and no partitions.
     pub fn current(&self, id: &MemberId) -> Current {
         self.currents.get(id).cloned().unwrap_or_default()
     }
@@ -343,7 +343,7 @@ impl Roster {
         self.statics.get(instance)
     }
 
-    /// The profile of the member that sent a request, unless the member is unknown or another one has its instance id.
+    /// Returns the profile of the member that sent a request. Fails if the member is unknown, or if another member holds its instance id.
     pub fn check(
         &self,
         id: &MemberId,
@@ -361,7 +361,7 @@ impl Roster {
         self.profile(id).ok_or(GroupError::UnknownMember)
     }
 
-    /// Whether a member other than the one with `own` holds the partition.
+    /// Whether another member holds the partition. `own` is the current assignment of the member that asks.
     pub fn is_held_by_other(&self, partition: &TopicPartition, own: &Current) -> bool {
         let count = self.holders.get(partition).copied().unwrap_or(0);
         count > u32::from(own.held_since(partition).is_some())
@@ -405,7 +405,7 @@ impl Roster {
         self.regex_count() > self.regexes.len()
     }
 
-    /// A regex that is not resolved yet may match any topic.
+    /// Whether the member may be subscribed to `topic`, by name or by regex. A regex that is not resolved yet counts as matching every topic.
     pub fn may_subscribe(&self, profile: &Profile, topic: &TopicName) -> bool {
         let matches = |regex: &Arc<str>| {
             self.resolved(regex)
@@ -414,7 +414,7 @@ impl Roster {
         profile.topics.binary_search(topic).is_ok() || profile.regex.as_ref().is_some_and(matches)
     }
 
-    /// `may_subscribe` for any member.
+    /// Whether `may_subscribe` is true for at least one member.
     pub fn is_subscribed(&self, topic: &TopicName) -> bool {
         let matched = self.regexes.values().map(|resolved| &resolved.topics);
         let mut lists = self.topic_lists.0.keys().chain(matched);
@@ -441,7 +441,7 @@ impl<K: Ord + Clone> Counts<K> {
         *self.0.entry(key.clone()).or_default() += 1;
     }
 
-    /// Returns the count that is left.
+    /// Removes one occurrence of `key`, and returns how many are left.
     fn remove(&mut self, key: &K) -> usize {
         let count = self.0.get_mut(key).expect("the key was counted");
         *count -= 1;
@@ -460,7 +460,7 @@ fn replace<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, value: Option<V
     }
 }
 
-/// A client may name a protocol twice.
+/// The names of a classic member's protocols (assignors). Duplicates are removed, because a client may list a protocol twice.
 fn classic_protocols_of(profile: &Profile) -> BTreeSet<&Arc<str>> {
     let classic = profile.classic.iter();
     classic

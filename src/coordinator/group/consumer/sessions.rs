@@ -10,9 +10,9 @@ use corelog_io::clock::Monotonic;
 /// A member is removed when either of its timers expires.
 #[derive(Clone, Copy, Debug)]
 pub enum Timeout {
-    /// Runs from the last heartbeat.
+    /// The session timeout, which restarts at each heartbeat.
     Session,
-    /// Runs while the member must revoke partitions, or while a classic member must send JoinGroup or SyncGroup.
+    /// The rebalance timeout. It runs while the member must revoke partitions, or while a classic member must send JoinGroup or SyncGroup.
     Rebalance,
 }
 
@@ -68,7 +68,7 @@ impl Sessions {
         }
     }
 
-    /// Must be called for each key that `Timers::pop` returns.
+    /// Whether the member's timer has really expired, and was not postponed. Must be called for each key that `Timers::pop` returns.
     pub fn has_expired(
         &mut self,
         timers: &mut Timers,
@@ -82,7 +82,7 @@ impl Sessions {
         })
     }
 
-    /// The time since the first call after `end_wait`.
+    /// How long the member has been waiting to finish reconciling. The first call starts the clock, and `end_wait` resets it.
     pub fn waited(&mut self, id: &MemberId, now: Monotonic) -> Duration {
         self.members.get_mut(id).map_or(Duration::ZERO, |session| {
             now.since(*session.waiting_since.get_or_insert(now))

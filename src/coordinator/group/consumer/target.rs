@@ -10,24 +10,24 @@ use crate::group::job::{Job, JobId};
 use crate::group::rules::ConsumerRules;
 use corelog_io::clock::Monotonic;
 
-/// Any change to the metadata makes a group compare its topics. A large group does so at most this often.
+/// After any metadata change, a group checks whether its subscribed topics have changed. A large group checks at most once in this interval.
 const LARGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub struct TargetSchedule {
     assigned_at: Option<Monotonic>,
-    /// The last target covered several group epochs.
+    /// The group epoch was bumped more than once between the last two target assignments.
     had_churn: bool,
-    /// The version of the topics that the target is known to fit.
+    /// The `Topics::version` for which the target assignment is known to be up to date.
     checked_version: Option<u64>,
     next_check: Monotonic,
     job: Option<JobId>,
-    /// The group has changed under `job` in a way that no group epoch shows.
+    /// The result of `job` must be discarded: the group has changed without an epoch bump since the job started.
     is_job_stale: bool,
 }
 
 impl TargetSchedule {
-    /// The earliest time for the next target.
+    /// The earliest time at which the next target assignment may be computed (`group.consumer.assignment.interval.ms`).
     pub fn due(&self, rules: &ConsumerRules) -> Monotonic {
         let assigned_at = self.assigned_at;
         assigned_at.map_or(Monotonic::ZERO, |at| at + rules.timing.assignment_interval)
@@ -42,7 +42,7 @@ impl TargetSchedule {
         self.is_job_stale = true;
     }
 
-    /// The group is empty, so its next member need not wait.
+    /// Called when the group becomes empty, so that its next member gets an assignment without waiting for the assignment interval.
     pub fn reset(&mut self) {
         self.invalidate();
         self.assigned_at = None;
@@ -50,7 +50,8 @@ impl TargetSchedule {
 }
 
 impl<T> ConsumerGroup<T> {
-    /// A small group has its new target on return. A large one gets it in `on_assigned`.
+    /// Computes a new target assignment if one is due. For a small group this happens during the call. A large group starts a job, whose
+    /// result arrives in `on_assigned`.
     pub(super) fn renew_target_if_due(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -104,7 +105,7 @@ impl<T> ConsumerGroup<T> {
         };
         let (mut epoch, mut group_epoch) = (result.epoch, self.roster.epoch());
         if epoch == self.roster.assignment_epoch() {
-            // Only the topics have changed, which takes a group epoch of its own.
+            // Only the subscribed topics have changed, so bump the group epoch now. If it was bumped while the job ran, the result is stale.
             if epoch != group_epoch {
                 return;
             }
@@ -117,7 +118,7 @@ impl<T> ConsumerGroup<T> {
                 topics_hash: result.topics_hash,
             })));
         }
-        // The assignment epoch comes last. If the log gets only some of the targets, the group computes them again.
+        // Write the members' targets first and the assignment epoch last. If only some records reach the log, the old epoch forces a recomputation.
         for target in targets {
             if self.roster.contains(&target.member) {
                 self.changes.split_if_large();

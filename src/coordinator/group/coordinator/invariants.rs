@@ -2,10 +2,10 @@
 
 use super::{Coordinator, Group, GroupId};
 
-/// Debug builds check the totals of a coordinator with at most this many groups.
+/// Debug builds check a coordinator's byte, member and write counts only while it has at most this many groups.
 const CHECKED_GROUPS_MAX: usize = 32;
 
-/// Debug builds check a group of at most this size, which is about 30 members or 300 offsets.
+/// Debug builds check a group's invariants only up to this memory use, which is about 30 members or 300 offsets.
 const CHECKED_GROUP_BYTES_MAX: usize = 48 * 1024;
 
 impl<T> Coordinator<T> {
@@ -26,7 +26,7 @@ impl<T> Coordinator<T> {
         );
     }
 
-    /// Also holds during the load.
+    /// Checks the invariants of one group, in debug builds. They also hold while the log is being replayed.
     pub(super) fn assert_group_invariants(&self, id: &GroupId) {
         if cfg!(debug_assertions)
             && let Some(group) = self.groups.get(id)

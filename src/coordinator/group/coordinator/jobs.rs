@@ -1,4 +1,4 @@
-//! Passes the results of jobs to their groups.
+//! Passes the results of background jobs (target assignments and regex matching) to their groups.
 
 use super::Coordinator;
 use crate::group::answer::GroupError;
@@ -39,7 +39,8 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// After `InvalidRegex`, the heartbeats of the regex's members get that error. Any other error means that the host gave up the match.
+    /// Reports the result of a `MatchJob`. On `InvalidRegex`, members that subscribe with the regex get that error in their heartbeat responses.
+    /// Any other error means that the job was abandoned.
     pub fn on_matched(
         &mut self,
         job: MatchJob,

@@ -5,8 +5,8 @@ use corelog_base::model::{ProducerId, TransactionOutcome};
 use corelog_io::planted::Planted;
 
 impl<T> Coordinator<T> {
-    /// Commits or drops the producer's pending offsets. The caller passes each marker once it is committed, in log order with the replayed
-    /// records or the committed writes. A marker without pending offsets changes nothing.
+    /// Applies a transaction marker: commits or drops the producer's pending offsets, if it has any. The caller passes each marker once it is
+    /// below the high watermark, in log order relative to its calls of `replay` and `on_committed`.
     pub fn on_marker(&mut self, producer: ProducerId, mut outcome: TransactionOutcome) {
         if Planted::AbortedOffsetsApplied.is_here() {
             outcome = TransactionOutcome::Commit;
@@ -21,8 +21,8 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Decides the pending offsets after a load that may have skipped a marker. Otherwise the producer's next marker would decide them, and
-    /// could commit aborted offsets. `outcome_of` returns `None` for a transaction that is still open.
+    /// Commits or drops the pending offsets after a log replay that may have skipped a transaction marker. Otherwise the producer's next marker
+    /// would apply to them, and could commit aborted offsets. `outcome_of` returns `None` for a transaction that is still open.
     pub fn settle_pending_offsets(
         &mut self,
         outcome_of: impl Fn(ProducerId) -> Option<TransactionOutcome>,

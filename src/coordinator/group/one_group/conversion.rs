@@ -1,4 +1,4 @@
-//! Changes a group's protocol. The offsets stay as they are.
+//! Converts a group between the classic protocol and the consumer protocol. Its committed offsets are not affected.
 //!
 //! One write holds the old protocol's tombstones and the new protocol's records. The new protocol takes over only when that write is
 //! committed. Meanwhile the old protocol is suspended, and requests about members wait.
@@ -17,7 +17,7 @@ use crate::group::write::{GroupRecord, WriteRefused};
 #[derive(Debug)]
 pub struct Conversion<T> {
     next: Protocol<T>,
-    /// Bounded by the requests in flight.
+    /// The membership requests that wait for the conversion. Their number is bounded by the requests that clients have in flight.
     parked: Vec<(GroupRequest, T)>,
     has_timed_out: bool,
 }
@@ -47,7 +47,8 @@ impl<T> Conversion<T> {
 }
 
 impl<T> Group<T> {
-    /// Begins the conversion that a request needs, if any.
+    /// Starts converting the group if the request joins it with the other protocol: a ConsumerGroupHeartbeat for a classic group, or a
+    /// JoinGroup for an empty consumer group.
     pub(super) fn convert_for(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -139,7 +140,7 @@ impl<T> Group<T> {
             && self.protocol.is_classic()
             && !conversion.parked.is_empty()
         {
-            // The first request is the join that began the upgrade.
+            // The first parked request is the join that started the upgrade. Only that request gets the non-retriable error.
             let (request, token) = conversion.parked.remove(0);
             let error = GroupError::UpgradeRefused("its records do not fit in one batch");
             context.answer(token, request.refused(error));
@@ -156,7 +157,7 @@ impl<T> Group<T> {
     }
 
     fn end_conversion(&mut self, context: &mut CallContext<'_, T>) -> Conversion<T> {
-        // A classic member's commit may have started its session again.
+        // Stop the timers again: an offset commit during the conversion may have restarted a classic member's session timer.
         self.protocol.suspend(context);
         *self
             .conversion

@@ -18,7 +18,7 @@ impl<T> Group<T> {
     pub(super) fn delete(&mut self, context: &mut CallContext<'_, T>, token: T) {
         let error = match &self.protocol {
             protocol if protocol.state() != GroupState::Empty => GroupError::NonEmptyGroup,
-            // A rollback could bring the last member back.
+            // Make the client retry: the removal of the last member may not be replicated yet, and a rollback would bring that member back.
             Protocol::Consumer(consumer) if !consumer.is_idle() => GroupError::CoordinatorLoading,
             Protocol::Consumer(_) | Protocol::Classic(_) | Protocol::Share(_) => {
                 return self.end(context, Some(token));
@@ -44,7 +44,7 @@ impl<T> Group<T> {
         context.write(&self.id, records, Awaited::GroupDeletion { token });
     }
 
-    /// The records that delete what the log has of the group, except for its offsets.
+    /// The tombstones for the group's membership records. Tombstones for its offsets are not included.
     pub(super) fn protocol_tombstones(&self) -> Vec<GroupRecord> {
         match &self.protocol {
             Protocol::Classic(_) => Vec::from_iter(self.is_logged.then(|| GroupRecord {
@@ -104,7 +104,7 @@ fn is_expired(
     if stored.expire_time != TimestampMs::NONE {
         return judging >= stored.expire_time;
     }
-    // The later of the two, because a tool may have set the offset since the group became empty.
+    // Count from the commit time if that is later than `unused_since`: a tool may have set the offset after the group became empty.
     let age_ms = judging
         .0
         .saturating_sub(unused_since.max(stored.commit_time).0);

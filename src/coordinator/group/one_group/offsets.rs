@@ -24,7 +24,7 @@ pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
 /// INVALID_COMMIT_OFFSET_SIZE.
 pub const PENDING_OFFSETS_PER_PARTITION_MAX: usize = 1_000;
 
-/// The longest metadata that a record can hold.
+/// The longest offset metadata string that a record can hold.
 const RECORD_STRING_BYTES_MAX: usize = i16::MAX as usize;
 
 impl<T> Group<T> {
@@ -34,7 +34,7 @@ impl<T> Group<T> {
             let held = self.offsets.bytes_of(&wanted.topic, wanted.partition);
             let metadata_bytes = wanted.metadata.len();
             growth += (GroupOffsets::SLOT_BYTES + metadata_bytes).saturating_sub(held);
-            // One pending offset for each partition is always accepted, so that full memory does not stop running applications.
+            // Do not count a partition's first pending transactional offset, so that reaching the memory limit does not stop running applications.
             if request.transaction.is_some()
                 && self
                     .offsets

@@ -1,7 +1,7 @@
 //! Handles the outcome of a group's write: committed, timed out or refused.
 //!
-//! Offset commits and deletions are applied in memory only after their write is committed. Membership changes in memory first, and is
-//! written to the log afterwards. The outcome of a classic group's write is ignored once a conversion has answered its members.
+//! Offset commits and deletions are applied in memory only after their write is committed. Membership changes are applied in memory first, and
+//! written to the log afterwards. The outcome of a classic group's write is ignored once a protocol conversion has answered the waiting members.
 
 use std::time::Duration;
 
@@ -175,7 +175,7 @@ impl<T> Group<T> {
             return;
         }
         if self.is_deleting || self.conversion.is_some() {
-            // A record after the tombstone would revive the group, but the tombstone may yet be refused.
+            // Postpone the rewrite, which would revive the classic group after its tombstone. Do not drop it: the tombstone may be refused.
             self.rewrite_later(context);
         } else if let Some(classic) = self.classic() {
             classic.write_metadata(context);
@@ -194,7 +194,7 @@ impl<T> Group<T> {
     }
 }
 
-/// Fails the request that waits in `awaited`. Pending JoinGroup and SyncGroup requests are held by the membership instead.
+/// Fails the request that waits in `awaited`. Pending JoinGroup and SyncGroup requests are not there: `Membership` holds them.
 fn fail_client<T>(context: &mut CallContext<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
     match awaited {
         Awaited::Commit {

@@ -1,4 +1,4 @@
-//! The records of consumer groups (KIP-848). Every key has the group id after its type. Values are flexible, in version 0.
+//! The records of consumer groups (KIP-848). Every key starts with the record type and the group id. Values are version 0, in the flexible encoding.
 //!
 //! ```text
 //! type  rest of the key   value
@@ -42,7 +42,7 @@ const REGEX: i16 = 16;
 
 const VALUE_VERSION: i16 = 0;
 
-/// No struct has more than one tagged field.
+/// The tag number of every tagged field here. No struct in these records has more than one tagged field.
 const TAG: u32 = 0;
 
 pub fn encode_entry(group: &GroupId, entry: &Entry) -> GroupRecord {
@@ -72,7 +72,7 @@ pub fn encode_entry(group: &GroupId, entry: &Entry) -> GroupRecord {
     }
 }
 
-/// `None` for a record of another type.
+/// Decodes a consumer group record. Returns `None` for a record of another type.
 pub fn decode_entry(
     key: &[u8],
     value: Option<&[u8]>,
@@ -146,7 +146,7 @@ fn read_tagged<V>(
     Ok(value)
 }
 
-/// Kafka leaves out a tagged field that has its default, 0.
+/// Writes `number` as a tagged field. Like Kafka, omits the field if it has the default value 0.
 fn write_tagged_number(writer: &mut FieldWriter, number: i64) {
     let bytes = number.to_be_bytes();
     writer.tagged_fields(&[(TAG, (number != 0).then_some(&bytes[..]))]);
@@ -295,7 +295,7 @@ fn write_names(writer: &mut FieldWriter, names: &[TopicName]) {
     }
 }
 
-/// Leaves out names that no topic can have.
+/// Reads an array of topic names. Skips invalid names.
 fn read_names(reader: &mut FieldReader<'_>) -> Result<TopicNames, BadRecord> {
     let mut names = Vec::new();
     for _ in 0..reader.count("topics", 1)? {
@@ -304,7 +304,7 @@ fn read_names(reader: &mut FieldReader<'_>) -> Result<TopicNames, BadRecord> {
     Ok(sorted(names))
 }
 
-/// `epochs` has one entry for each partition.
+/// Writes the partitions, grouped by topic. `epochs`, if given, has the assignment epoch of each partition.
 fn write_partitions(
     writer: &mut FieldWriter,
     partitions: &[TopicPartition],

@@ -27,7 +27,7 @@ pub struct GroupValue<'a> {
     pub generation: Generation,
     pub protocol: Option<&'a str>,
     pub leader: Option<&'a str>,
-    /// `NONE` in versions before 2.
+    /// When the group last changed its state. `NONE` in record versions before 2.
     pub state_time: TimestampMs,
     pub members: Vec<MemberValue<'a>>,
 }

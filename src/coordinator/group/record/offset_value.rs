@@ -34,7 +34,7 @@ const FLEXIBLE: i16 = 4;
 const TOPIC_ID_TAG: u32 = 0;
 
 impl<'a> OffsetValue<'a> {
-    /// The topic id, if `encode` has to leave it out.
+    /// The topic id, if `encode` cannot store it: a value with an expire time is written as version 1, which has no topic id field.
     pub fn omitted_topic_id(&self) -> Option<TopicId> {
         (self.expire_time != TimestampMs::NONE).then_some(self.topic_id)
     }

@@ -1,4 +1,4 @@
-//! Changes between the classic protocol and the consumer protocol.
+//! Tests of converting a group between the classic protocol and the consumer protocol.
 
 use bytes::Bytes;
 
@@ -40,7 +40,7 @@ fn synced_count(stage: &mut Stage, joined: &Joined) -> usize {
     assignment.unwrap().partitions.len()
 }
 
-/// One classic member and one of the consumer protocol, with two partitions each.
+/// Creates a group with one classic member and one member of the consumer protocol, which own two partitions each.
 fn mixed_group(stage: &mut Stage) -> (Joined, Consumer) {
     let (old, mut new) = (
         classic_group(stage, join_request(&[]), ALL_OF_T),

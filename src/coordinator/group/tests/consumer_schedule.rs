@@ -1,5 +1,5 @@
-//! Random schedules of a consumer group, with lost responses, refused writes, late jobs and restarts from compacted logs. No partition may
-//! have two owners, a load must restore the replicated group, and the group must converge.
+//! Randomized tests of a consumer group, with lost responses, refused writes, delayed assignment jobs and restarts from compacted logs. No
+//! partition may have two owners, a restart must restore the replicated state, and the group must converge.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ struct Client {
     consumer: Consumer,
     /// The request in flight, and when it was sent.
     asking: Option<(u32, Monotonic)>,
-    /// The client stops consuming when its session may have ended.
+    /// The time at which the client stops consuming, because its session may have timed out by then.
     lease: Monotonic,
 }
 
@@ -27,7 +27,7 @@ struct Schedule {
     stage: Stage,
     rng: StdRng,
     clients: Vec<Client>,
-    /// With so many partitions, targets are computed by jobs.
+    /// The topics have so many partitions that target assignments are computed by background jobs.
     is_large: bool,
 }
 
@@ -102,7 +102,7 @@ impl Schedule {
         }
     }
 
-    /// Keeps the last record of each key in a prefix of the log. The tombstones of a shorter prefix go too.
+    /// Simulates compaction: keeps only the last record of each key in a random prefix of the log, and drops the tombstones in a shorter prefix.
     fn compact(&mut self) {
         let end = self.rng.random_range(0..=self.stage.log.len());
         let tombstones_end = self.rng.random_range(0..=end);
@@ -188,7 +188,7 @@ impl Schedule {
         }
     }
 
-    /// Returns how many partitions have an owner.
+    /// Asserts that no partition has two owners, and returns how many partitions have an owner.
     fn check_owners(&self) -> usize {
         let consuming = self
             .clients

@@ -107,7 +107,7 @@ pub fn response_in(answer: Option<GroupAnswer>) -> Result<ConsumerHeartbeat, Gro
 }
 
 impl Stage {
-    /// The consumer does not see the response.
+    /// Sends the consumer's heartbeat and returns the response without applying it to `consumer`, as if the response were lost.
     pub fn send(&mut self, consumer: &Consumer) -> Result<ConsumerHeartbeat, GroupError> {
         response_in(Some(self.call(consumer.heartbeat())))
     }
@@ -134,7 +134,7 @@ impl Stage {
         true
     }
 
-    /// Heartbeats and jobs, without time passing, until the group is stable.
+    /// Runs heartbeats and background jobs until the group is stable. The clock does not advance.
     pub fn converge<const N: usize>(&mut self, mut consumers: [Consumer; N]) -> [Consumer; N] {
         for _ in 0..5 {
             consumers

@@ -1,4 +1,4 @@
-//! A consumer group's writes: responses wait for them, and a refusal rolls the group back.
+//! Tests of a consumer group's writes to `__consumer_offsets`: responses wait for the write, and a refused write rolls the group back.
 
 use super::consumer_stage::{Consumer, response_in};
 use super::stage::{Stage, group, seconds};

@@ -9,7 +9,7 @@ use crate::group::{
     MemberId,
 };
 
-/// `a` owns all of `t`, and `b` has joined.
+/// Returns two consumers: `a`, which owns all partitions of topic `t`, and `b`, which has just joined.
 fn second_joins(stage: &mut Stage) -> (Consumer, Consumer) {
     let ([a], mut b) = (stage.converge([Consumer::new("a")]), Consumer::new("b"));
     stage.beat(&mut b);
@@ -69,7 +69,7 @@ fn only_the_previous_epoch_with_assigned_partitions_is_not_fenced() {
     for fenced in [a.at_epoch(4), a.at_epoch(1), a.bare(), owns_all] {
         assert_eq!(stage.send(&fenced), Err(GroupError::FencedMemberEpoch));
     }
-    // The client misses a second new epoch.
+    // A third member bumps the epoch again. `a` has now missed the responses with epochs 3 and 4, and is still not fenced.
     stage
         .send(&Consumer::new("c").with(|request| request.topics = Some([].into())))
         .unwrap();

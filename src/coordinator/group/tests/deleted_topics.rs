@@ -13,7 +13,7 @@ fn commit_for(topic_id: TopicId, partition: i32, offset: i64) -> CommitRequest {
     request
 }
 
-/// Partitions 0 and 1 have an offset of the deleted topic.
+/// Commits offsets for partitions 0 and 1 of a topic, and then recreates the topic with a new id.
 fn recreated() -> Stage {
     let mut stage = Stage::new();
     for partition in [0, 1] {

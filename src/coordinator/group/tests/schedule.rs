@@ -28,7 +28,7 @@ use corelog_base::model::PartitionIndex;
 const CLIENTS: usize = 6;
 const PARTITIONS: i32 = 7;
 const REBALANCE_MS: i32 = 20_000;
-/// Covers a rebalance timeout, the initial delay and one step of the clock.
+/// The longest time that a request may wait for its response: a rebalance timeout, the initial rebalance delay and one step of the test clock.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 enum Phase {

@@ -1,4 +1,4 @@
-//! The test fixture: a coordinator whose clock, log and waiting clients the test controls.
+//! The test fixture: a group coordinator whose clock, log and waiting clients the test controls.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;

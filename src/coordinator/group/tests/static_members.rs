@@ -47,7 +47,7 @@ fn a_static_member_rejoins_without_a_rebalance() {
         (Generation(1), GroupState::Stable)
     );
     assert_ne!(new.member, old.member);
-    // An older client must not be named as leader, because it would compute a new assignment.
+    // A client without KIP-814 must not see its new member id as the leader, because it would then compute a new assignment.
     assert_eq!((&new.leader, new.members.len()), (&old.member, 0));
     let token = stage.ask(sync(&new, &[]));
     assert_eq!(&stage.synced(token).assignment[..], b"all");

@@ -65,7 +65,8 @@ fn an_offset_is_unstable_while_it_is_written_and_stable_once_the_write_is_refuse
     assert_eq!(stage.coordinator.bytes(), 0);
 }
 
-/// Compares every history of five steps with a model that takes the last record whose transaction has committed.
+/// Runs every sequence of five operations, and compares the fetched offset with a model in which the last record wins among plain records
+/// and records of committed transactions.
 #[test]
 fn the_later_record_wins_wherever_the_markers_are() {
     #[derive(Clone, Copy, PartialEq)]

@@ -1,5 +1,5 @@
-//! The periodic work of a transaction coordinator: timeouts, expiry and retries. Each check runs at a fixed interval while there is
-//! something to check, so a commit sets no timer of its own.
+//! The periodic work of a transaction coordinator: transaction timeouts, id expiry and write retries. Each check runs at a fixed interval while
+//! there is something to check, so that individual transactions need no timers.
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const BLOCKED_FOR_MAX: Duration = Duration::from_millis(750);
 /// The interval at which blocked requests are checked and refused writes are repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Ids that one tick checks for expiry. The next tick follows at once and continues.
+/// The maximum number of transactional ids that one tick checks for expiry. If more are left, the next tick is due immediately.
 const IDS_CHECKED_PER_TICK_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Deadlines {
     retries: Option<Monotonic>,
     timeouts: Option<Monotonic>,
     expiry: Option<Monotonic>,
-    /// The last id that an unfinished expiry check has seen.
+    /// The last transactional id that an unfinished expiry scan has checked. The scan continues after it.
     expiry_cursor: Option<TransactionalId>,
 }
 
@@ -35,7 +35,7 @@ impl<T> Coordinator<T> {
         all.into_iter().flatten().min()
     }
 
-    /// `judging` is the wall clock time by which ids expire.
+    /// Runs the checks that are due. `judging` is the wall clock time without forward jumps, against which transactional ids expire.
     pub fn tick(&mut self, time: Time, judging: TimestampMs) -> Effects<T> {
         let mut effects = Effects::default();
         let is_due = |deadline: &mut Monotonic| *deadline <= time.now;

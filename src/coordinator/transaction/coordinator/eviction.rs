@@ -6,14 +6,15 @@
 use super::{Coordinator, bytes_of};
 use corelog_base::model::{TimestampMs, TransactionalId};
 
-/// Eviction begins this fraction below the limit. The rest is for the coordinators that have no idle id, because all share the memory.
+/// Eviction starts when less than 1/`HEADROOM_PART` of the memory limit for ids is free. That headroom is for other coordinators, which share
+/// the memory but may have no idle id to evict.
 const HEADROOM_PART: usize = 16;
 
-/// A new id evicts up to this multiple of its own size, so that the ids shrink if their limit does.
+/// Each new transactional id evicts idle ids of up to this multiple of its own size, so that memory use falls after the limit was lowered.
 const EVICTED_PER_ADDED: usize = 2;
 
 impl<T> Coordinator<T> {
-    /// The wall clock time by which the next requests judge how long an id has been idle.
+    /// Sets the time against which the following requests measure how long an id has been idle: the wall clock time without forward jumps.
     pub fn set_judging_time(&mut self, judging: TimestampMs) {
         self.judging = judging;
     }
@@ -23,7 +24,7 @@ impl<T> Coordinator<T> {
         std::mem::take(&mut self.evicted_count)
     }
 
-    /// The ids to evict for a new id of `needed_bytes`. `None` if it does not fit even then.
+    /// Chooses the transactional ids to evict for a new id that needs `needed_bytes`. Returns `None` if the new id would not fit even then.
     pub(super) fn plan_eviction(&self, needed_bytes: usize) -> Option<Vec<TransactionalId>> {
         let limit_bytes = self.memory.bytes_max / 4 * 3;
         let (mut evicted, mut freed_bytes) = (Vec::new(), 0);

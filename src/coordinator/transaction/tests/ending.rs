@@ -1,4 +1,4 @@
-//! Commits and aborts in both flows.
+//! Tests of committing and aborting transactions, in the classic protocol and under `transaction.version` 2 (KIP-890).
 
 use super::stage::*;
 use crate::transaction::TransactionAnswer::Done;

@@ -1,4 +1,4 @@
-//! The limits of a coordinator.
+//! Tests of what the transaction coordinator does at each of its limits.
 
 use super::stage::*;
 use crate::transaction::TransactionError::{self, InvalidId, InvalidState, InvalidTimeout};
@@ -124,7 +124,7 @@ fn expiry_reaches_more_ids_than_one_tick_checks() {
 #[test]
 fn a_transaction_that_a_limit_kept_from_opening_can_be_aborted_but_a_committed_one_cannot() {
     let (mut stage, producer) = Stage::at_epoch(0, &[("transaction.max.partitions", "1")]);
-    // The first round starts from `Empty`, the second from a commit.
+    // The first iteration starts in state `Empty`, the second after a committed transaction.
     for _ in 0..2 {
         assert_eq!(stage.ask(end(producer, Abort, Classic)), Err(InvalidState));
         let too_many = TransactionRequest::Add {
@@ -161,7 +161,7 @@ fn at_the_limit_new_ids_evict_the_longest_idle_ones_for_good_and_never_an_open_o
     let (mut stage, open) = Stage::at_epoch(0, &[(TIMEOUT_CHECK_INTERVAL, "100000000")]);
     stage.ask(add(open, 0, Classic)).unwrap();
     stage.coordinator.set_memory(SMALL_MEMORY);
-    // Descending, so that the order of the names is not the order of their ages.
+    // Create the ids in descending order, so that the test can distinguish eviction by age from eviction by name.
     for number in (0..200).rev() {
         stage.ask(init_of(&format!("{number:03}"))).unwrap();
         stage.pass_ms(10_000);

@@ -1,4 +1,4 @@
-//! The record format.
+//! Tests of the record format of `__transaction_state`.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

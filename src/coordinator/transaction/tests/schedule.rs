@@ -1,5 +1,5 @@
-//! Two producers compete for one transactional id, while writes fail, time passes and coordinators are replaced. Model partitions check
-//! that each transaction has one outcome everywhere, that it is the acknowledged one, and that no transaction stays open.
+//! A randomized test: two producers compete for one transactional id, while writes fail, time passes and coordinators are replaced. It checks
+//! that each transaction has the acknowledged outcome in all its (simulated) partitions, and that no transaction stays open.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ struct World {
 }
 
 impl World {
-    /// SplitMix64.
+    /// Returns a random number below `bound`, from the SplitMix64 generator.
     fn below(&mut self, bound: u64) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -143,7 +143,7 @@ impl World {
             187..=196 => self.stage.pass_ms(300),
             197 => self.stage.pass_ms(TIMEOUT_MS as u64),
             _ => {
-                // The next leader may have records that were not committed.
+                // The next leader of `__transaction_state` may have some records that were above the high watermark.
                 let survivors = self.stage.appended.drain(..).take(amount);
                 self.stage.log.extend(survivors);
                 self.stage.reload();
@@ -153,7 +153,7 @@ impl World {
     }
 }
 
-/// Returns the number of commits.
+/// Runs one random schedule, and returns the number of committed transactions.
 fn run(seed: u64) -> usize {
     let client = |flow| Client {
         flow,

@@ -1,4 +1,4 @@
-//! The test fixture: a coordinator with a simulated host, which has a log, a clock and the responses so far.
+//! The test fixture: a transaction coordinator with a simulated log and clock, and the responses that it has sent so far.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -121,7 +121,7 @@ impl Stage {
         }
     }
 
-    /// The id `tx` has producer id 0 with this epoch. Later producer ids count from 1.
+    /// Creates a fixture in which the transactional id `tx` has producer id 0 and the given epoch. Later producer ids count from 1.
     pub fn at_epoch(epoch: i16, settings: &[(&str, &str)]) -> (Self, Producer) {
         let (mut stage, producer) = (Self::new(settings), producer(0, epoch));
         let request = init_request(id(), None);
@@ -135,7 +135,7 @@ impl Stage {
         (stage, producer)
     }
 
-    /// Producer 0 at epoch 0 has an open transaction in partition 0.
+    /// Creates a fixture in which producer 0, at epoch 0, has an open transaction in partition 0.
     pub fn ongoing(flow: TransactionFlow) -> (Self, Producer) {
         let (mut stage, producer) = Self::at_epoch(0, &[]);
         stage.ask(add(producer, 0, flow)).unwrap();
@@ -149,7 +149,7 @@ impl Stage {
         }
     }
 
-    /// Every request comes with an unused producer id.
+    /// Sends a request without committing its records. `Init` and `End` get an unused producer id, so the answer is never `NeedsProducerId`.
     pub fn send(&mut self, mut request: TransactionRequest) -> Token {
         if let TransactionRequest::Init(InitRequest { unused_id, .. })
         | TransactionRequest::End { unused_id, .. } = &mut request

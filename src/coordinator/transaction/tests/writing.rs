@@ -1,4 +1,4 @@
-//! Answers and markers wait for the log.
+//! Tests that responses and transaction markers wait until the write to `__transaction_state` is committed.
 
 use super::stage::*;
 use crate::WriteOutcome::{Committed, Refused, TimedOut};

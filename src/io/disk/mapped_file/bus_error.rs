@@ -16,11 +16,11 @@ struct Access {
 }
 
 thread_local! {
-    /// This variable needs neither lazy initialization nor a destructor, so the signal handler may read it.
+    /// The mapping that this thread is accessing inside `catch`. It has no lazy initialization and no destructor, so the signal handler may read it.
     static ACCESS: Cell<Option<Access>> = const { Cell::new(None) };
 }
 
-/// The handler before ours, or the error number of the installation.
+/// The SIGBUS handler that was installed before ours, or the errno if installing ours failed.
 static PREVIOUS: OnceLock<Result<libc::sigaction, i32>> = OnceLock::new();
 
 pub fn install() -> io::Result<()> {
@@ -39,7 +39,7 @@ pub fn install() -> io::Result<()> {
     previous.map(drop).map_err(io::Error::from_raw_os_error)
 }
 
-/// Runs `work`. If that causes a SIGBUS in `mapping`, `has_failed` is set, and `work` continues on anonymous memory in its place.
+/// Runs `work`. If that causes a SIGBUS in `mapping`, sets `has_failed` and replaces the mapping with anonymous memory, so that `work` can finish.
 ///
 /// # Safety
 ///
@@ -84,7 +84,7 @@ extern "C" fn on_bus_error(signal: c_int, info: *mut libc::siginfo_t, _context: 
                 return;
             }
         }
-        // A fault happens again after the return, and then reaches the previous handler.
+        // Pass on any other SIGBUS. For a fault, restore the previous handler: the faulting instruction runs again after we return.
         match PREVIOUS.get() {
             Some(Ok(previous)) if is_fault => {
                 libc::sigaction(signal, previous, ptr::null_mut());

@@ -11,7 +11,7 @@ use std::{io, ptr, slice};
 use super::bus_error;
 use corelog_base::model::limits::PAGE_BYTES;
 
-/// cachestat(2) has this number on all architectures. It exists since Linux 6.5.
+/// The system call number of cachestat(2), which is the same on all architectures. The call exists since Linux 6.5.
 const SYS_CACHESTAT: libc::c_long = 451;
 
 /// The kernel's `struct cachestat`, in pages.
@@ -29,7 +29,7 @@ pub struct Mapping {
     file: File,
     address: usize,
     len_bytes: usize,
-    /// False where the kernel lacks cachestat, or the file system does not count this file's dirty pages.
+    /// Whether cachestat(2) reports this file's dirty pages. False if the kernel lacks the call, or the file system does not count them.
     pub counts_dirty_pages: bool,
     has_failed: AtomicBool,
 }
@@ -53,7 +53,7 @@ impl Mapping {
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        // Without read-ahead, each page is a folio of its own. A write fault walks all blocks of its folio.
+        // Disable read-ahead, so that each page is a folio of its own. Large folios make write faults slow: a fault walks all blocks of its folio.
         // SAFETY: this only advises on the new mapping.
         unsafe { libc::madvise(address, len_bytes, libc::MADV_RANDOM) };
         let mut mapping = Self {
@@ -63,7 +63,7 @@ impl Mapping {
             counts_dirty_pages: false,
             has_failed: false.into(),
         };
-        // The kernel may write the page back between the two calls.
+        // Probe whether cachestat counts dirty pages: dirty one page, then query it. Try three times, as the kernel may write it back in between.
         for _ in 0..3 {
             mapping.touch(0..1)?;
             mapping.counts_dirty_pages |=
@@ -72,7 +72,7 @@ impl Mapping {
         Ok(mapping)
     }
 
-    /// Also returns true if the kernel cannot report the state of the pages.
+    /// Whether all pages of `range` are dirty in the page cache. Also returns true if the kernel cannot report their state.
     pub fn is_dirty(&self, range: Range<u64>) -> bool {
         let page_bytes = rustix::param::page_size() as u64;
         let page_count = range.end.div_ceil(page_bytes) - range.start / page_bytes;
@@ -100,7 +100,7 @@ impl Mapping {
             for at in (0..len_bytes).step_by(PAGE_BYTES) {
                 // SAFETY: the byte is mapped, and no store runs meanwhile.
                 let byte = unsafe { AtomicU8::from_ptr(start.add(at)) };
-                // The compiler would turn a constant `fetch_add(0)` into a load.
+                // Dirty the page by adding 0. Without `black_box`, the compiler would turn `fetch_add(0)` into a plain load.
                 byte.fetch_add(std::hint::black_box(0), Ordering::Relaxed);
             }
         })
@@ -110,7 +110,7 @@ impl Mapping {
         self.access(range, |start, len_bytes| {
             // SAFETY: the bytes are mapped. `MappedFile` is not `Sync`, so one thread stores, and the slice does not outlive this call.
             fill(unsafe { slice::from_raw_parts_mut(start, len_bytes) });
-            // A reader in another process sees the stores in their order.
+            // The fence keeps successive writes to the mapping in order, as seen by another process that reads the file.
             fence(Ordering::Release);
         })
     }

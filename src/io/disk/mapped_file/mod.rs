@@ -1,7 +1,8 @@
-//! A file that is written through a shared mapping. A completed store outlives the process, and the kernel writes it to disk much later.
+//! A file that is written through a shared memory mapping. A completed write (a "store") is in the page cache, so it survives a crash of the
+//! process. The kernel writes it to disk much later.
 //!
-//! A store into a page that the kernel has written back faults, and that fault waits for the file system. On a frozen or hung file system
-//! it would stop the executor. So callers check [`MappedFile::is_ready`] first, and [`MappedFile::prepare`] takes the faults on another thread.
+//! A store into a page that the kernel has written to disk causes a page fault, which waits for the file system. On a frozen or hung file system
+//! that would block the executor. So callers check [`MappedFile::is_ready`] first, and [`MappedFile::prepare`] takes the faults on another thread.
 
 mod bus_error;
 mod mapping;
@@ -28,19 +29,19 @@ const STORE: &str = "store into";
 pub struct MappedFile {
     path: PathBuf,
     handle: Handle,
-    /// For each page: whether it was prepared since the kernel last wrote a page back.
+    /// For each page: whether `prepare` has made it writable since `is_ready` last found that the kernel had written a page to disk.
     is_prepared: RefCell<Vec<bool>>,
 }
 
 enum Handle {
-    /// The thread is the file's own, because the executor's blocking threads may be busy with slow syncs.
+    /// The mapping, and a dedicated thread that takes its page faults. The executor's blocking threads may be busy with slow syncs.
     Real(Arc<Mapping>, WorkerPool),
     #[cfg(feature = "simulation")]
     Simulated(Arc<SimulatedMapping>),
 }
 
 impl MappedFile {
-    /// Replaces the file's content by `size_bytes` of zeros, and allocates their disk space. Blocks.
+    /// Creates and maps a file of `size_bytes` zeros, with its disk space allocated. Replaces any existing content. Does blocking I/O.
     pub fn create(path: &Path, size_bytes: u64) -> Result<Self, FileError> {
         let create = || {
             File::create(path)?.allocate(size_bytes)?;
@@ -59,7 +60,7 @@ impl MappedFile {
         })
     }
 
-    /// Whether a store into `range` can be expected not to fault. Before Linux 6.5 this cannot see the kernel's write-back.
+    /// Whether a write to `range` should cause no page fault. Before Linux 6.5, this cannot detect that the kernel has written pages to disk.
     pub fn is_ready(&self, range: Range<u64>) -> bool {
         let mut is_prepared = self.is_prepared.borrow_mut();
         if is_prepared[pages_of(&range)].contains(&false) {
@@ -71,13 +72,13 @@ impl MappedFile {
             Handle::Simulated(mapping) => mapping.is_dirty(),
         };
         if !is_dirty {
-            // A fault makes its neighbours dirty too, if they share a folio, but it leaves them write-protected.
+            // Prepare all pages again, as being dirty is not enough: a fault dirties the other pages of its folio but leaves them write-protected.
             is_prepared.fill(false);
         }
         is_dirty
     }
 
-    /// Makes the pages of `range` dirty and writable, without changing them. No store may run meanwhile.
+    /// Pre-faults the pages of `range`: makes them dirty and writable without changing their content. `store` must not be called meanwhile.
     pub async fn prepare(&self, range: Range<u64>) -> Result<(), FileError> {
         let pages = pages_of(&range);
         let prepared = match &self.handle {
@@ -95,8 +96,8 @@ impl MappedFile {
         Ok(())
     }
 
-    /// Has `fill` write all bytes of `range`. If the process is killed meanwhile, any part of them may be stored, but nothing of a later
-    /// store. After an I/O error, all stores fail.
+    /// Calls `fill` with the mapped bytes of `range`, all of which it must write. If the process is killed meanwhile, the file may have any part
+    /// of these bytes, but nothing from a later call. After an I/O error, all calls fail.
     pub fn store(&self, range: Range<u64>, fill: impl FnOnce(&mut [u8])) -> Result<(), FileError> {
         let stored = match &self.handle {
             Handle::Real(mapping, _) => mapping.store(range, fill),
@@ -106,7 +107,7 @@ impl MappedFile {
         stored.map_err(FileError::of(STORE, &self.path))
     }
 
-    /// Completes when the stores into `range` so far survive a power loss. The range must start on a page boundary.
+    /// Syncs `range` to disk, so that all earlier writes to it survive a power loss. The range must start on a page boundary.
     pub async fn sync(&self, range: Range<u64>) -> Result<(), FileError> {
         let synced: io::Result<()> = match &self.handle {
             Handle::Real(mapping, _) => {

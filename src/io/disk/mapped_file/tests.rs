@@ -32,7 +32,7 @@ fn pages_that_were_written_back_are_ready_again_once_they_are_prepared() {
             panic!("the file is real");
         };
         assert_eq!(file.is_ready(0..8192), !mapping.counts_dirty_pages);
-        // Another test's syncfs may write the pages back again.
+        // Retry, because a syncfs in a concurrent test may write the pages to disk, after which they are no longer ready.
         let mut attempts = 0..100;
         while !file.is_ready(0..8192) {
             attempts.next().expect("prepared pages are ready");

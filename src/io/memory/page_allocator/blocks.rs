@@ -1,4 +1,4 @@
-//! The buddy lists of one arena. A block splits into two halves, and two free halves merge again. A whole huge page leaves the arena.
+//! The buddy allocator of one arena. A block splits into two halves, and two free halves merge again. An entirely free huge page leaves the arena.
 
 use std::ptr;
 use std::sync::atomic::AtomicU8;
@@ -9,7 +9,7 @@ use corelog_base::model::limits::PAGE_BYTES;
 
 pub const ORDER_MAX: usize = (HUGE_PAGE_BYTES / PAGE_BYTES).trailing_zeros() as usize;
 
-/// The mark of a free block is this bit, plus the block's order.
+/// A free block's entry in `HugePage::marks` is this bit, combined with the block's order (log2 of its page count).
 const FREE: u8 = 0x40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ struct Links {
 }
 
 pub struct Blocks {
-    /// The most recently freed block of each order.
+    /// The head of the free list for each order (log2 of the page count). It is the most recently freed block of that size.
     free: [*mut Links; ORDER_MAX],
 }
 
@@ -69,7 +69,7 @@ impl Blocks {
         Some(self.split(block, order))
     }
 
-    /// Returns the start of `block`, which the caller owns, and keeps the rest as free blocks.
+    /// Splits `block`, which the caller owns. Returns its first 2^`order` pages, and adds the rest to the free lists.
     pub fn split(&mut self, block: Block, order: usize) -> Block {
         for half in (order..block.order).rev() {
             self.link(Block {
@@ -80,7 +80,7 @@ impl Blocks {
         Block { order, ..block }
     }
 
-    /// Returns the block's huge page if all of it is free now.
+    /// Frees a block and merges it with its free buddies. Returns the block's huge page if all of that page is now free.
     pub fn give_back(&mut self, mut block: Block) -> Option<Block> {
         while block.order < ORDER_MAX {
             let buddy = Block {

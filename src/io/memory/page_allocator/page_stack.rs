@@ -6,7 +6,7 @@
 //! top  | count of changes   | number of the top page, or 0 if empty |
 //! ```
 //!
-//! The count makes that thread retry, even if the page is on top again with another link.
+//! The count prevents the ABA problem: a thread that has read a stale link retries, even if the same page is on top again.
 
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -16,7 +16,7 @@ use super::region::HUGE_PAGE_BYTES;
 
 pub struct PageStack {
     top: AtomicU64,
-    /// It rises before a push and falls after a pop, so it is never negative.
+    /// The total size of the pages on the stack. It is increased before a push and decreased after a pop, so it never underflows.
     size_bytes: AtomicUsize,
 }
 
@@ -51,7 +51,7 @@ impl PageStack {
         Some(page(top))
     }
 
-    /// Returns the number that was on top, unless `next` returns `None`.
+    /// Atomically replaces the top page number with `next(top)`, and returns the old number. Does nothing if `next` returns `None`.
     fn replace_top(&self, next: impl Fn(u32) -> Option<u32>) -> Option<u32> {
         let mut seen = self.top.load(Acquire);
         loop {

@@ -13,17 +13,17 @@ use corelog_base::model::limits::PAGE_BYTES;
 pub const REGION_BYTES: usize = 64 << 20;
 pub const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// A multiple of every architecture's page size.
+/// The size of a region's header. It is a multiple of every architecture's page size.
 const HEADER_BYTES: usize = 64 << 10;
 
-/// All zeros is its initial state.
+/// The bookkeeping for one huge page. Zeroed memory is a valid initial state.
 #[repr(C)]
 pub struct HugePage {
-    /// While the page is on a stack: the number of the page below it, or 0.
+    /// While the huge page is on a `PageStack`: the number of the page below it, or 0.
     pub below: AtomicU32,
     /// While the page is in use: the arena whose lock guards `marks`.
     pub arena: AtomicUsize,
-    /// For each 4 KiB: the state of the block that starts there.
+    /// For each 4 KiB page: whether a free block starts there, and that block's order.
     pub marks: [AtomicU8; HUGE_PAGE_BYTES / PAGE_BYTES],
 }
 
@@ -74,7 +74,8 @@ pub fn map() -> Option<usize> {
     Some(start)
 }
 
-/// Makes a block resident. `MADV_POPULATE_WRITE` would hold the lock of the whole address space while the kernel clears the memory.
+/// Makes a block resident by writing to each page. `MADV_POPULATE_WRITE` is not used, because it would hold the lock of the whole address space
+/// while the kernel zeroes the memory.
 ///
 /// # Safety
 /// The block must be in a region, and the caller must own it.

@@ -144,7 +144,7 @@ impl Content {
             let in_page = (at % PAGE) as usize;
             let part = (PAGE_BYTES - in_page).min(bytes.len() - done);
             let written = &bytes[done..done + part];
-            // Preallocation writes many pages of zeros.
+            // Store a page of zeros as a hole to save memory, because preallocation writes many of them.
             if written == ZERO_PAGE {
                 self.pages.remove(&(at / PAGE));
             } else {

@@ -1,4 +1,5 @@
-//! The pages of a mapped file that are newer than the disk's, and the versions of them that a power loss may leave.
+//! Simulates the unsynced pages of a memory-mapped file. The kernel may have written any earlier version of a page to disk, so earlier states of
+//! the file are remembered, and a power loss picks among them.
 
 use std::ops::Range;
 
@@ -9,11 +10,11 @@ use super::content::{Change, Content};
 use super::{Disk, FileBody, Inode};
 use corelog_base::model::limits::PAGE_BYTES;
 
-/// At the limit, a new state replaces a random one.
+/// The most earlier states that are remembered for one file. At the limit, a new state replaces a random one.
 const REMEMBERED_STATES_MAX: usize = 8;
 
 impl Disk {
-    /// A store through a mapping, into allocated space.
+    /// Simulates a write through a memory mapping, into space that is already allocated.
     pub fn store(&mut self, inode: Inode, position: u64, bytes: &[u8]) {
         if let Ok(file) = self.file_mut(inode) {
             file.earlier_states.get_or_insert_default();
@@ -22,7 +23,7 @@ impl Disk {
         }
     }
 
-    /// The kernel may write any page back in its present state.
+    /// Remembers the file's current content as a state that a power loss may leave, because the kernel may write any page to disk now.
     pub fn remember_pages(&mut self, inode: Inode, rng: &mut StdRng) {
         if let Ok(file) = self.file_mut(inode) {
             let states = file.earlier_states.get_or_insert_default();
@@ -33,7 +34,7 @@ impl Disk {
         }
     }
 
-    /// No power loss leaves an older version of these pages.
+    /// Simulates an msync of `range`: afterwards, no power loss can restore an older version of these pages.
     pub fn sync_pages(&mut self, inode: Inode, range: Range<u64>) {
         let Ok(file) = self.file_mut(inode) else {
             return;
@@ -47,14 +48,15 @@ impl Disk {
 }
 
 impl FileBody {
-    /// Call this after the file's other changes are synced.
+    /// Makes the writes through a memory mapping durable. Call this after the file's other changes are synced.
     pub(super) fn sync_stores(&mut self) {
         if self.earlier_states.take().is_some() {
             self.durable = self.now.clone();
         }
     }
 
-    /// Keeps the pages of one moment, as after a write-back of the whole file. Some of them are then replaced by those of any other moment.
+    /// Simulates a power loss for writes through a memory mapping. The file gets its content from one moment (the latest, with probability
+    /// `kept_share`), and then some pages may be replaced by their content from other moments.
     pub(super) fn lose_stores(&mut self, kept_share: f64, rng: &mut StdRng) {
         let Some(mut states) = self.earlier_states.take() else {
             return;

@@ -67,12 +67,13 @@ struct FileBody {
     unsynced: Vec<Unsynced>,
     /// The number of the next change.
     change_count: u64,
-    /// Present while a mapping has stores that are not synced: some of the states that the file has had since.
+    /// Some of the earlier contents of the file, which a power loss may restore. `None` unless a memory mapping has unsynced writes.
     earlier_states: Option<Vec<Content>>,
 }
 
 impl FileBody {
-    /// A write dirties whole pages, so the next sync also covers abandoned writes to those pages. A truncation discards those past the end.
+    /// Updates the abandoned writes (those whose sync failed) for a new change. A write dirties whole pages, so the next sync also covers
+    /// abandoned writes to those pages. A truncation discards the abandoned writes beyond the new end.
     fn redirty_abandoned(&mut self, change: &Change, number: u64) {
         if let Change::Resize { size_bytes } = change {
             self.unsynced
@@ -117,7 +118,7 @@ pub(crate) struct Stat {
 
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    /// Where the order matters, iterate with [`Self::inodes`].
+    /// All files and directories. The map's order is arbitrary, so where the order matters, iterate with [`Self::inodes`].
     nodes: FxHashMap<Inode, Node>,
     /// Every directory that was created, including removed ones.
     directories: Vec<Inode>,
@@ -127,7 +128,7 @@ pub(super) struct Disk {
     unsynced_names: Vec<NameChange>,
     capacity_bytes: u64,
     pub device: u64,
-    /// The path of its root directory. `None` for a node's root disk, and for a disk that is not mounted.
+    /// The path at which the disk is mounted. `None` for a node's root disk, and for a disk that is not mounted.
     pub mount_point: Option<PathBuf>,
 }
 
@@ -174,7 +175,7 @@ impl Disk {
         self.nodes.values().map(Node::allocated_bytes).sum()
     }
 
-    /// In the order of creation.
+    /// All inodes, in the order of their creation.
     fn inodes(&self) -> Vec<Inode> {
         let mut inodes: Vec<Inode> = self.nodes.keys().copied().collect();
         inodes.sort_unstable();
@@ -229,7 +230,7 @@ impl Disk {
         if self.names(directory)?.contains_key(&name) {
             return Err(os_error(libc::EEXIST));
         }
-        // A directory needs a block at once.
+        // Unlike an empty file, a new directory needs a disk block immediately, so creating one fails on a full disk.
         if matches!(body, Body::Directory { .. }) && self.used_bytes() >= self.capacity_bytes {
             return Err(os_error(libc::ENOSPC));
         }

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// Defines an enum whose variants have a number on the wire and a name in Kafka's tools. The order of the variants is part of the record
-/// layout, so a new variant goes last.
+/// Defines an enum whose variants have a number on the wire and a name in Kafka's tools. The order of the variants is part of the metadata
+/// log's file format, so a new variant goes last.
 macro_rules! coded_enum {
     ($name:ident { $($variant:ident = $code:literal,)* }) => {
         #[derive(
@@ -80,7 +80,7 @@ pub struct Acl {
     pub resource_type: ResourceType,
     pub pattern_type: PatternType,
     pub name: String,
-    /// `TYPE:NAME`. `User:*` matches every user.
+    /// The principal, as `TYPE:NAME`. `User:*` matches every user.
     pub principal: String,
     /// An IP address, a CIDR range or `*`.
     pub host: String,

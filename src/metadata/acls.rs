@@ -10,7 +10,7 @@ use super::acl::{Acl, AclFilter, PatternFilter, PatternType, ResourceType};
 /// The patterns of one resource type and pattern type, by name.
 type Patterns = BTreeMap<Arc<str>, Arc<PatternAcls>>;
 
-/// A set of ACLs. A copy shares the ACLs of every pattern until that pattern changes.
+/// A set of ACLs. A clone shares the ACLs of each resource pattern with the original until that pattern changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acls {
     patterns: BTreeMap<(ResourceType, PatternType), Arc<Patterns>>,
@@ -127,7 +127,7 @@ impl Acls {
         }
     }
 
-    /// Leaves no empty pattern behind, because `allow.everyone.if.no.acl.found` depends on whether a pattern exists.
+    /// Removes `acl`, and its resource pattern if that has no other ACL: `allow.everyone.if.no.acl.found` depends on whether a pattern exists.
     pub(super) fn remove(&mut self, acl: &Acl) {
         if !self.contains(acl) {
             return;

@@ -58,7 +58,7 @@ impl QuotaEntity {
     }
 }
 
-/// The bits of an `f64`, so that records and images can be compared for equality.
+/// A quota's value, stored as the bits of an `f64`, so that metadata records and images can be compared for equality.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct QuotaValue(u64);
 
@@ -72,7 +72,7 @@ impl QuotaValue {
     }
 }
 
-/// Every entity in the table has at least one value.
+/// All configured quotas, by entity and config key. Every entity in the map has at least one value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientQuotas(BTreeMap<Arc<QuotaEntity>, Arc<BTreeMap<String, QuotaValue>>>);
 
@@ -104,7 +104,7 @@ impl ClientQuotas {
         values.map(|(key, value)| (key.as_str(), value.get()))
     }
 
-    /// `None` removes the value.
+    /// Sets the quota `key` of `entity`. A `value` of `None` removes the quota.
     pub(super) fn set(&mut self, entity: &QuotaEntity, key: &str, value: Option<QuotaValue>) {
         let values = Arc::make_mut(self.0.entry(Arc::new(entity.clone())).or_default());
         match value {

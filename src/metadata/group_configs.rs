@@ -21,7 +21,7 @@ impl From<GroupSettingsRecord> for MetadataRecord {
     }
 }
 
-/// Every group in the table has at least one config.
+/// The configs of all groups, by group id. Every group in the map has at least one config.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupConfigs(BTreeMap<Arc<str>, Overrides>);

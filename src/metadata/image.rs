@@ -49,8 +49,8 @@ pub struct ImageVersion(pub u64);
 ///
 /// The invariants, which hold for any records that apply:
 /// - A topic has partitions, and its name and its id lead to the same version of it.
-/// - The replica counts are those of the topics.
-/// - Only existing partitions have remote pointers.
+/// - `replica_counts` matches the replica lists of the topics.
+/// - Only existing partitions have a `RemotePointer` (their state in tiered storage).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
@@ -212,7 +212,7 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// `None` until the cluster first uses a remote store at a level that has identities.
+    /// The claims that tie this cluster to its remote store. `None` until the cluster first uses a store at `ClusterLevel::StoreIdentity` or above.
     #[doc(hidden)]
     pub fn store_identity(&self) -> Option<&StoreIdentity> {
         self.store_identity.as_deref()
@@ -231,7 +231,7 @@ impl MetadataImage {
         &self.security.scram_credentials
     }
 
-    /// Stays true after the last credential is deleted.
+    /// Whether the cluster has ever stored a SCRAM credential. Stays true after the last credential is deleted.
     pub fn has_had_scram_credential(&self) -> bool {
         self.security.has_had_scram_credential
     }
@@ -289,7 +289,7 @@ impl MetadataImage {
         }
     }
 
-    /// The records that rebuild this image. A snapshot consists of these records.
+    /// The records that rebuild this image. A snapshot of the metadata log consists of these records.
     pub fn to_records(&self) -> Vec<MetadataRecord> {
         let mut records = vec![MetadataRecord::ClusterFormed {
             cluster_id: self.cluster_id.to_bits(),

@@ -1,4 +1,4 @@
-//! The cluster level, which says what the nodes may write and send to each other.
+//! The cluster level (like Kafka's `metadata.version`), which says what the nodes may write and send to each other.
 
 use std::fmt;
 
@@ -14,7 +14,8 @@ pub enum ClusterLevel {
     Reassignment = 2,
     /// Adds ACLs, SCRAM credentials, client quotas and transactions.
     Security = 3,
-    /// Adds what protects a partition from one faulty disk: verified elections, disk health and the compaction progress of all replicas.
+    /// Adds what protects a partition from one faulty disk: the election rules of `verification.rs`, disk health, and the compaction progress of
+    /// all replicas.
     DiskFaults = 4,
     /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
     Tiering = 5,
@@ -23,7 +24,7 @@ pub enum ClusterLevel {
 }
 
 impl ClusterLevel {
-    /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
+    /// The cluster level's feature name in ApiVersions and UpdateFeatures. Kafka has no such feature, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
     /// The levels of release 0.2.0. [`Self::all`] also has the later ones.
@@ -41,7 +42,7 @@ impl ClusterLevel {
     #[doc(hidden)]
     pub const SHARE_GROUPS: Self = Self::StoreIdentity;
 
-    /// Oldest first.
+    /// All cluster levels, oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
         Self::ALL.into_iter().chain([Self::StoreIdentity])
     }
@@ -60,7 +61,7 @@ impl ClusterLevel {
         self >= needed || Planted::RecordBeforeLevel.is_here()
     }
 
-    /// The newest record layout that every node of a cluster at this level can read.
+    /// The newest version of the metadata record format that every node of a cluster at this level can read.
     pub const fn layout_version(self) -> u8 {
         match self {
             Self::Replication => 3,
@@ -86,12 +87,12 @@ impl fmt::Display for ClusterLevel {
     }
 }
 
-/// The levels that a node announces. They are numbers, because a node of a later release names levels that this release does not know.
+/// The cluster levels that a node supports, as it announces them. They are plain numbers, because a later release has levels unknown to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelSupport {
     pub oldest: u16,
     pub newest: u16,
-    /// The cluster level does not rise above this level automatically.
+    /// The node's `cluster.level.pin`: the cluster level does not rise above this level automatically.
     pub pin: u16,
 }
 
@@ -103,7 +104,7 @@ impl LevelSupport {
         pin: u16::MAX,
     };
 
-    /// `pin` is the value of `cluster.level.pin`.
+    /// The cluster levels that this release supports. `pin` is the value of `cluster.level.pin`.
     pub const fn of_this_release(pin: Option<u16>) -> Self {
         Self {
             oldest: ClusterLevel::OLDEST.number(),

@@ -4,7 +4,7 @@ use super::level::ClusterLevel;
 use super::partition::{LogEnd, Partition};
 use corelog_base::model::{LeaderEpoch, Offset};
 
-/// Has its default value below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
+/// How far a partition is compacted and deleted. Keeps its default below [`ClusterLevel::DiskFaults`]. The rkyv layout is part of the file format.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -26,7 +26,7 @@ impl LogBounds {
         self.deleted_end
     }
 
-    /// Whether the metadata lacks the log start offset `start`, which the leader of `epoch` has.
+    /// Whether the log start offset `start`, which the leader of `epoch` has, still has to be recorded in the metadata as `deleted_end`.
     pub fn lacks_start(&self, start: Offset, epoch: LeaderEpoch) -> bool {
         start > Offset::ZERO
             && self.deleted_end.is_none_or(|known| {
@@ -34,7 +34,8 @@ impl LogBounds {
             })
     }
 
-    /// The offsets from `end` on may be written again, or only one replica has tracked them.
+    /// Lowers the compacted end to at most `end`. Needed when the offsets from `end` on may be written again after an election, or when a
+    /// partition with one replica gains a second.
     pub(super) fn limit_compacted_end(&mut self, end: Offset) {
         self.compacted_end = self.compacted_end.min(end);
     }

@@ -5,7 +5,7 @@
 //!
 //! - For its partition, an offline replica counts as a replica on a fenced broker: see [`Nodes::for_partition`].
 //! - A replica that goes offline may have lost unsynced records, so it becomes a last-known replica, even if no other replica can lead.
-//! - A report outlasts a restart of its broker, because the directory may still be offline. The next report replaces it.
+//! - A report stays in the metadata when its broker restarts, because the directory may still be offline. The next report replaces it.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -19,13 +19,13 @@ use corelog_base::config::healing::cordons;
 use corelog_base::config::{CORDONED_LOG_DIRS, is_cordoned};
 use corelog_base::model::{NodeId, TopicPartition};
 
-/// The archived layout is part of the file format: see `MetadataRecord`.
+/// A broker's report on its log directories. The archived (rkyv) layout is part of the file format: see `MetadataRecord`.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct LogDirReport {
     pub node: NodeId,
     /// A report without directories removes the broker's earlier report.
     pub directories: Vec<ReportedLogDir>,
-    /// Sorted.
+    /// The partitions whose replica on this broker is in an offline log directory, sorted.
     pub offline_replicas: Vec<TopicPartition>,
 }
 
@@ -47,7 +47,8 @@ impl LogDirReport {
         }
     }
 
-    /// Whether `nodes` lacks this report and can take it.
+    /// Whether this report must be written to the metadata: it differs from the stored report, its broker is registered, and the cluster level
+    /// supports such reports.
     pub fn is_due(&self, nodes: &Nodes) -> bool {
         let known = nodes.log_dirs(self.node);
         known.map_or(!self.directories.is_empty(), |known| known != self)
@@ -55,7 +56,7 @@ impl LogDirReport {
             && nodes.level() >= ClusterLevel::StoreIdentity
     }
 
-    /// The record that stores this report, if it is due.
+    /// The metadata record that stores this report. `None` unless `is_due` is true.
     pub fn grant(&self, nodes: &Nodes) -> Option<MetadataRecord> {
         let record = || NodeRecord::LogDirsReported(Box::new(self.clone())).into();
         self.is_due(nodes).then(record)
@@ -73,7 +74,7 @@ impl Nodes {
         (self.log_dirs(node)).is_some_and(|report| report.has_offline_replica(id))
     }
 
-    /// The nodes by which the changes of one partition are decided: a broker whose replica of it is offline appears fenced.
+    /// The view of the nodes that elections and ISR changes of partition `id` use: a broker whose replica of `id` is offline appears fenced.
     #[doc(hidden)]
     pub fn for_partition(&self, id: TopicPartition) -> Cow<'_, Self> {
         let mut nodes = Cow::Borrowed(self);
@@ -105,7 +106,7 @@ impl MetadataImage {
         directories.all(|dir| is_dir_cordoned(dir) || dir.is_offline && has_online)
     }
 
-    /// The partitions that change because the offline replicas of `node` were those of `before`, and are now those of this image.
+    /// Returns the new state of each partition whose replica on `node` has gone offline or come back online between `before` and this image.
     pub(super) fn changes_after_report(
         &self,
         node: NodeId,

@@ -37,12 +37,12 @@ pub enum NodeRecord {
         epoch: BrokerEpoch,
         is_fenced: bool,
     },
-    /// Since layout version 6.
+    /// Sets or clears a broker's fault. Since layout version 6.
     FaultChanged {
         node: NodeId,
         fault: Option<BrokerFault>,
     },
-    /// Replaces the broker's earlier report. Since layout version 8.
+    /// Replaces the broker's earlier report on its log directories. Since layout version 8.
     #[doc(hidden)]
     LogDirsReported(Box<LogDirReport>),
 }
@@ -141,7 +141,7 @@ impl Nodes {
         self.log_dirs.values().map(Arc::as_ref)
     }
 
-    /// Only for a copy that is not part of an image.
+    /// Marks `node` as fenced. Call this only on a temporary clone of `Nodes`, never on the value inside a metadata image.
     pub(super) fn show_as_fenced(&mut self, node: NodeId) {
         if let Some(broker) = self.brokers.get_mut(&node) {
             broker.is_fenced = true;

@@ -23,16 +23,16 @@ use corelog_io::planted::Planted;
 
 mod invariants;
 
-/// The invariants, of which all builds check the first four:
-/// - An unverified leader is alone in the ISR.
-/// - The removing replicas follow the target replicas, of which there is at least one.
+/// The metadata of one partition. Its invariants follow. Release builds check only the first four:
+/// - An unverified leader (see `verification.rs`) is alone in the ISR.
+/// - `replicas` lists the target replicas first, of which there is at least one, and then the `removing` replicas.
 /// - A reassignment is in progress exactly if it adds or removes a replica.
 /// - The original replicas stay until the reassignment completes.
 /// - No broker has two replicas, and each replica is in at most one of `isr`, `elr` and `last_known`. They list only replicas.
 /// - The leader and its successor are in the ISR. No other member of the ISR is unverified.
 /// - A new leader has a new leader epoch.
 ///
-/// A record can set any state. So a change must keep the invariants only if they held before it.
+/// A metadata record can set any state, even one that breaks the invariants. So a change must keep them only if they held before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// The preferred leader comes first. During a reassignment: the target replicas, followed by `removing`.
@@ -94,9 +94,9 @@ pub struct LogEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     Nothing,
-    /// Records that were not synced or could not be written. The replica stays in the election as a last-known replica.
+    /// The replica may have lost records that were not synced or could not be written. It can still be elected, as a last-known replica.
     Something,
-    /// The replica's disk or directory, or synced records. The replica does not even stay a last-known replica, because as leader it would
+    /// The replica has lost its disk, its directory or synced records. It does not even stay a last-known replica, because as leader it would
     /// truncate replicas that have more records.
     Everything,
 }
@@ -223,7 +223,7 @@ impl Partition {
     }
 
     /// Elects a leader for a partition that has none or an unverified one, if that loses no committed record that any replica still has.
-    /// Among equally suitable replicas, one that is not being removed wins, and then the one with the lowest `burden`.
+    /// Among equally suitable replicas, one that is not being removed wins, and then the one whose broker has the lowest load by `burden`.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
         if self.leader.is_some() && !self.has_unverified_leader() {
             return;
@@ -267,8 +267,8 @@ impl Partition {
         }
     }
 
-    /// Whether all replicas report an empty log from their original disks. This happens when the brokers exit before creating the
-    /// partition's directories, which leaves all replicas out. An empty log on a new disk proves nothing.
+    /// Whether all replicas report an empty log from their original disks. This happens when the brokers exit before creating the partition's
+    /// directories, which removes all replicas from the ISR, the ELR and the last-known replicas. An empty log on a new disk proves nothing.
     fn was_never_written(&self, nodes: &Nodes) -> bool {
         self.replicas.iter().all(|&node| {
             self.reported_log_end(node)
@@ -279,7 +279,7 @@ impl Partition {
         })
     }
 
-    /// The replica with the longest reported log among those that `counts` accepts. The first replica wins a tie.
+    /// The replica with the longest reported log among those for which `counts` returns true. The first in the replica list wins a tie.
     fn longest_log(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let replicas = self.replicas.iter().copied().filter(|it| counts(*it));
         replicas.rev().max_by_key(|it| self.reported_log_end(*it))
@@ -320,8 +320,8 @@ impl Partition {
         Some(next)
     }
 
-    /// The partition after the replica on `node` has dropped out. A new leader epoch starts, unless the partition has no leader both before
-    /// and after.
+    /// The partition after the replica on `node` has withdrawn: it is demoted according to `loss`. A new leader epoch starts, unless the
+    /// partition has no leader both before and after.
     pub(super) fn after_withdrawal(&self, node: NodeId, loss: Loss, nodes: &Nodes) -> Self {
         self.changed(|it| {
             it.drop_out(node, loss);

@@ -8,7 +8,7 @@ use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartiti
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionRequest {
     pub partition: TopicPartition,
-    /// The requesting broker, followed by its broker epoch and the leader epoch that it knows. A request with a stale epoch is ignored.
+    /// The requesting broker. The next two fields are its broker epoch and the leader epoch that it knows. A request with a stale epoch is ignored.
     pub from: NodeId,
     pub broker_epoch: BrokerEpoch,
     pub leader_epoch: LeaderEpoch,
@@ -22,10 +22,11 @@ pub enum RequestedChange {
     ChangeIsr(IsrChange),
     /// From the leader: raise the log start offset. Records below it are deleted.
     RaiseStart(Offset),
-    /// From the leader, which has stopped accepting batches: a leadership transfer to this replica. The leader epoch ends even if the
-    /// successor has left the ISR.
+    /// From the leader, which has stopped accepting batches: transfer leadership to this replica. A new leader epoch starts in any case, with
+    /// the same leader if that replica has left the ISR.
     HandOver(NodeId),
-    /// From the leader: the successor named by an election has a full disk. The leader and its epoch stay the same.
+    /// From the leader: cancel the leadership transfer that an election has requested, because the successor's disk is full. The leader and its
+    /// epoch stay the same.
     DeclineSuccessor,
     /// From the leader: the target replicas are in sync, so remove the others.
     CompleteReassignment {
@@ -38,8 +39,8 @@ pub enum RequestedChange {
     /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From an
     /// unverified leader: stop waiting for a second replica.
     ElectUnclean,
-    /// From a replica that is corrupt or cannot be written. Starts a new leader epoch, so that the leader forgets what the replica has
-    /// acknowledged.
+    /// From a replica that is corrupt or cannot be written: demote it according to the `Loss`. Starts a new leader epoch, so that the leader
+    /// forgets what the replica has acknowledged.
     Withdraw(Loss),
     /// From a replica that has lost its log. The replica leaves the ISR, the ELR and the last-known replicas, even if no other replica can lead.
     Forfeit,
@@ -72,14 +73,15 @@ impl PartitionRequest {
             .broker(from)
             .filter(|it| it.epoch == self.broker_epoch && before.replicas.contains(&from))?;
         if broker.is_fenced {
-            // A fenced broker may only report a loss found by its recovery. The loss holds in any leader epoch.
+            // A fenced broker may only report records that its log recovery found to be lost. That report is valid in any leader epoch.
             let RequestedChange::Withdraw(loss) = self.wish else {
                 return None;
             };
             return before.counts_on(from, loss).then(|| {
                 before.changed(|state| {
                     state.drop_out(from, loss);
-                    // An election may have waited for this replica, and no unfencing follows if only the replica is offline.
+                    // Elect now, because an election may have been waiting for this replica. If only the replica is offline and its broker is not
+                    // really fenced, no unfencing will trigger the election later.
                     state.elect(nodes, |_| 0);
                 })
             });
@@ -119,7 +121,7 @@ impl PartitionRequest {
                 it.elect(nodes, |_| 0);
             }),
             RequestedChange::ElectUnclean if is_vacant => {
-                // A new replica that has copied nothing would discard the whole partition. Only an operator may elect it.
+                // Electing a newly added replica that has copied nothing would discard all records of the partition. Only an operator may do that.
                 let is_new_and_empty = |node| {
                     !before.original_replicas().contains(&node)
                         && before

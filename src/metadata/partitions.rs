@@ -7,7 +7,7 @@ use std::{fmt, slice};
 
 use super::partition::Partition;
 
-/// A change to one partition copies this many partitions, and one pointer for each chunk.
+/// Partitions are stored in copy-on-write arrays ("chunks") of this length. Changing a partition copies its chunk and one pointer per chunk.
 const CHUNK_PARTITIONS: usize = 64;
 
 type Chunk = Arc<Vec<Partition>>;
@@ -51,7 +51,7 @@ impl Partitions {
         Arc::make_mut(chunk).get_mut(index % CHUNK_PARTITIONS)
     }
 
-    /// The partitions that are not in a chunk shared with `other`, each with its index. They include all that differ from `other`.
+    /// The partitions that may differ from those in `other`, each with its index. Skips the chunks (arrays of partitions) that both lists share.
     pub(super) fn unshared_with<'a>(
         &'a self,
         other: Option<&'a Self>,

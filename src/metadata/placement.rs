@@ -1,4 +1,4 @@
-//! Chooses the brokers for the replicas of new partitions. The controller places topics with it, and `corelog-perf size` predicts with it.
+//! Chooses the brokers for the replicas of new partitions. The controller uses it to place topics, and `corelog-perf size` to predict the placement.
 //!
 //! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
 //! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
@@ -22,7 +22,7 @@ pub struct BrokerLoads {
 #[derive(Clone, Copy)]
 struct Load {
     node: NodeId,
-    /// Identifies the rack by the index of its first broker in `brokers`.
+    /// The broker's rack, identified by the index in `BrokerLoads::brokers` of the first broker in that rack.
     rack: usize,
     is_fenced: bool,
     is_faulty: bool,
@@ -31,7 +31,7 @@ struct Load {
 }
 
 impl BrokerLoads {
-    /// `brokers` are registered in `image`, and sorted by node id.
+    /// Reads the current loads of `brokers` from `image`. The brokers must be registered in `image`, and sorted by node id.
     pub fn of(image: &MetadataImage, brokers: &[&Registration]) -> Self {
         let counts = image.replica_counts();
         let loads = brokers.iter().map(|broker| Load {
@@ -71,7 +71,7 @@ impl BrokerLoads {
         self.brokers.len()
     }
 
-    /// `None` if `node` is not one of these brokers.
+    /// Whether `node` is fenced. `None` if it is not one of the brokers that may get new replicas.
     pub fn is_fenced(&self, node: NodeId) -> Option<bool> {
         Some(self.brokers[self.position(node)?].is_fenced)
     }
@@ -114,7 +114,7 @@ impl BrokerLoads {
         (0..count).map(place_one).collect()
     }
 
-    /// Picks a sound, unfenced broker for one more replica of a partition that has `replicas`.
+    /// Picks an unfenced broker without a fault for one more replica of a partition that has `replicas`.
     pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
         let racks: Vec<_> = self
             .brokers
@@ -131,7 +131,7 @@ impl BrokerLoads {
         Some(least.node)
     }
 
-    /// Adds one partition to the loads.
+    /// Adds a partition with these replicas to the brokers' leader and replica counts.
     pub fn count(&mut self, replicas: impl Iterator<Item = NodeId>) {
         let mut first = None;
         for (index, replica) in replicas.enumerate() {

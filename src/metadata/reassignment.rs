@@ -49,12 +49,12 @@ impl Partition {
         }
     }
 
-    /// A reassignment changes this number only when it completes.
+    /// The number of replicas. During a reassignment, the original number: it changes only when the reassignment completes.
     pub fn replication_factor(&self) -> usize {
         self.original_replicas().len()
     }
 
-    /// Identifies the replica on `node`. `None` if the partition has no replica there.
+    /// The partition epoch at which `node` got its replica, which tells it apart from an earlier replica on that broker. `None` if it has none.
     pub fn assignment_epoch(&self, node: NodeId) -> Option<AssignmentEpoch> {
         let added = self.history.added.iter().find(|(added, _)| *added == node);
         let epoch = added.map_or(AssignmentEpoch::INITIAL, |(_, at)| AssignmentEpoch(*at));
@@ -76,7 +76,7 @@ impl Partition {
         self.history.has_shrunk
     }
 
-    /// False from the moment that a second replica is added until its leader has reported its log start offset.
+    /// Whether `log_start` is known. False from the moment that a second replica is added until the leader has reported its log start offset.
     pub fn has_log_start(&self) -> bool {
         self.log_start >= Offset::ZERO
     }
@@ -158,8 +158,8 @@ impl Partition {
         }
     }
 
-    /// Whether the replica on `node` may have the longest log, if the leader has just lost records and is not fenced yet. Only the
-    /// leader's own request removes such a replica.
+    /// Whether the replica on `node` could turn out to have the longest log, in case the leader has just lost records and is not fenced yet.
+    /// Such a replica is removed only at the leader's own request.
     fn may_outlast_leader(&self, node: NodeId, nodes: &Nodes) -> bool {
         self.counts_on(node, Loss::Everything)
             || self.is_witness(node) && nodes.broker(node).is_some()
@@ -209,7 +209,7 @@ impl Partition {
         (self.removing, self.history.original) = (removing, original);
     }
 
-    /// The caller must increase the partition epoch in the same change.
+    /// Adds a replica on `node`, outside the ISR. The caller must increase the partition epoch in the same change.
     fn add_replica(&mut self, node: NodeId) {
         if !self.is_replicated() {
             // A sole replica deletes records without telling the controller, so the stored log start offset may be stale.
@@ -231,7 +231,7 @@ impl Partition {
         self.history.added.retain(|(added, _)| *added != node);
         self.history.last_removal = Some(self.leader_epoch);
         if let [only] = self.replicas[..] {
-            // A single replica is always in the ISR. The new leader epoch ends a leadership transfer, which nothing would complete any more.
+            // The only remaining replica is always in the ISR. Start a new leader epoch to end any leadership transfer, which could never complete.
             self.admit(only);
             self.log_start = self.log_start.max(Offset::ZERO);
             self.set_leader(nodes.serves(only).then_some(only));

@@ -18,8 +18,8 @@ use corelog_io::archive;
 
 /// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
 ///
-/// The archived layout is the file format. Existing variants never change, and a test pins their bytes. A new variant goes last, boxes its
-/// fields, and names the layout of an unreleased [`ClusterLevel`] in `layout_version`.
+/// The archived (rkyv) layout is the file format. Existing variants never change, and a test pins their bytes. A new variant goes last and
+/// boxes its fields. `layout_version` must map it to the layout version of an unreleased [`ClusterLevel`].
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum MetadataRecord {
     /// The first record in a cluster's metadata log.
@@ -67,7 +67,7 @@ pub enum MetadataRecord {
         index: i32,
         copies: Box<ReplicationRecord>,
     },
-    /// Since layout version 3.
+    /// Changes the cluster's members or broker registrations. Since layout version 3.
     Node(Box<NodeRecord>),
     /// Sets the fields that only a reassigned partition uses. `PartitionChanged` resets these fields. Since layout version 4.
     AssignmentSet {
@@ -75,7 +75,7 @@ pub enum MetadataRecord {
         index: i32,
         assignment: Box<AssignmentRecord>,
     },
-    /// Since layout version 5.
+    /// Changes an ACL, a SCRAM credential or a client quota. Since layout version 5.
     Security(Box<SecurityRecord>),
     /// Sets which replicas of a partition are unverified. `PartitionChanged` resets this. Since layout version 6.
     VerificationSet {
@@ -89,13 +89,13 @@ pub enum MetadataRecord {
         index: i32,
         bounds: Box<LogBounds>,
     },
-    /// Since layout version 7.
+    /// Changes the metadata of tiered storage. Since layout version 7.
     #[doc(hidden)]
     Remote(Box<RemoteRecord>),
-    /// Since layout version 7.
+    /// Replaces all configs of one group. Since layout version 7.
     #[doc(hidden)]
     GroupSettingsReplaced(Box<GroupSettingsRecord>),
-    /// Since layout version 8.
+    /// Sets the claims that tie the cluster to its remote store. Since layout version 8.
     #[doc(hidden)]
     StoreIdentitySet(Box<StoreIdentity>),
 }
@@ -133,7 +133,8 @@ pub struct AssignmentRecord {
 }
 
 impl MetadataRecord {
-    /// The oldest layout that has this record. [`ClusterLevel::layout_version`] says which layouts a cluster may write.
+    /// The oldest layout version (version of the record format) that has this record. [`ClusterLevel::layout_version`] says which
+    /// a cluster may write.
     pub fn layout_version(&self) -> u8 {
         match self {
             Self::ClusterFormed { .. }
@@ -238,7 +239,7 @@ impl MetadataRecord {
 /// The newest version of the archived layout of `MetadataRecord`. Each version adds record types, and existing types keep their bytes.
 pub const RECORD_LAYOUT_VERSION: u8 = ClusterLevel::NEWEST.layout_version();
 
-/// The oldest layout that holds all of `records`. It is stored with the records, so an older release reads every batch that it understands.
+/// The oldest layout version that has all of `records`. It is stored with the batch, so an older release can read every batch without newer records.
 pub fn layout_version_of(records: &[MetadataRecord]) -> u8 {
     let versions = records.iter().map(MetadataRecord::layout_version);
     versions.max().unwrap_or(1)
@@ -254,7 +255,7 @@ pub enum RecordError {
     Archive(rancor::Error),
 }
 
-/// The archived form of a batch of records.
+/// Serializes a batch of metadata records with rkyv.
 pub fn encode_records(records: &[MetadataRecord]) -> AlignedVec {
     archive::encode(&records.to_vec())
 }

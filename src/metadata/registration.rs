@@ -15,8 +15,8 @@ pub struct Registration {
     pub epoch: BrokerEpoch,
     /// Identifies the process that registered.
     pub incarnation: u128,
-    /// The last broker epoch in which the broker was unfenced with this directory, or 0 if there was none. The broker saves its epoch in
-    /// the directory before it is unfenced, so a directory with a lower saved epoch is an outdated copy.
+    /// The last broker epoch in which the broker was unfenced with this data directory, or 0 if there was none. The broker saves its epoch in
+    /// the directory before it is unfenced, so a directory with a lower saved epoch is outdated, for example restored from a backup.
     pub served_epoch: BrokerEpoch,
     pub rack: Option<String>,
     /// The name and the advertised address of each client listener.
@@ -27,7 +27,7 @@ pub struct Registration {
     pub is_fenced: bool,
 }
 
-/// How the broker's previous incarnation ended, which determines what its logs may lack (KIP-966). Later variants may have lost more.
+/// How the broker's previous process ended, which determines what its logs may lack (KIP-966). The variants are ordered by how much may be lost.
 #[derive(
     Clone,
     Copy,

@@ -1,4 +1,5 @@
-//! The metadata of tiered storage: one pointer for each partition, and the objects that remain to be deleted.
+//! The metadata of tiered storage: for each partition a *pointer* to the manifest that lists its objects in the remote store, and the
+//! objects that remain to be deleted. A *commit* is the metadata change that moves the pointer to a new manifest.
 //!
 //! Every object in the store is written for one commit, and has that commit's sequence number in its name. Two rules make deletion safe
 //! without clocks:
@@ -19,7 +20,7 @@ use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, TimestampMs, TopicId, TopicPartition,
 };
 
-/// A commit copies one bucket, and one reference for each of the others.
+/// The pointers are stored in this many copy-on-write buckets. Changing a pointer copies its bucket, and one reference for each other bucket.
 const BUCKET_COUNT: usize = 256;
 
 const FIRST_SEQUENCE: u64 = 1;
@@ -40,20 +41,20 @@ const FIRST_SEQUENCE: u64 = 1;
 )]
 #[doc(hidden)]
 pub struct ManifestId {
-    /// The number of the commit.
+    /// The sequence number of the commit that makes this manifest the partition's current one.
     pub sequence: u64,
-    /// The leader epoch of the writer.
+    /// The leader epoch of the leader that wrote the manifest.
     pub epoch: LeaderEpoch,
-    /// Random, so that no two attempts share a name.
+    /// Random, so that no two attempts to write a manifest use the same object name.
     pub nonce: u64,
 }
 
-/// The committed state of one partition's remote log. The archived layout is part of the file format.
+/// The state of one partition's remote log, as committed to the metadata log. The archived layout is part of the file format.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct RemotePointer {
     pub manifest: ManifestId,
-    /// The log start offset at the commit. The store has every record from here to `end`.
+    /// The log start offset when this pointer was committed. The remote store has every record from here to `end`.
     pub start: Offset,
     /// The first offset that is not in the store.
     pub end: Offset,
@@ -71,7 +72,7 @@ impl RemotePointer {
     }
 }
 
-/// Since layout version 7.
+/// A metadata record about tiered storage. Since layout version 7.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum RemoteRecord {
@@ -79,9 +80,10 @@ pub enum RemoteRecord {
         partition: TopicPartition,
         pointer: RemotePointer,
     },
-    /// Removes the topic's pointers, and remembers to delete its objects below this sequence number. Later commits start at that number.
+    /// Discards the topic's remote logs: removes its partitions' pointers, and schedules the deletion of its objects below this sequence number.
+    /// Later manifests start at that number.
     Discarded { topic: TopicId, below_sequence: u64 },
-    /// The topic's objects below this sequence number are deleted. A later `Discarded` stays remembered.
+    /// The topic's objects below this sequence number have been deleted. A deletion that a later `Discarded` has scheduled stays pending.
     DeletionFinished { topic: TopicId, below_sequence: u64 },
 }
 
@@ -117,7 +119,7 @@ impl RemoteRecord {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemoteRequest {
-    /// From the leader, whose leader epoch is in the manifest's id.
+    /// From the partition's leader: make `pointer` the state of the remote log. The leader epoch is in the manifest's id.
     Commit {
         partition: TopicPartition,
         from: NodeId,
@@ -131,7 +133,7 @@ pub enum RemoteRequest {
 }
 
 impl RemoteRequest {
-    /// `None` if the request is stale.
+    /// The metadata record that carries out this request. `None` if the request is stale.
     pub fn grant(&self, image: &MetadataImage) -> Option<RemoteRecord> {
         match *self {
             Self::Commit {
@@ -167,17 +169,17 @@ impl Topic {
 
 #[doc(hidden)]
 impl MetadataImage {
-    /// `None` until the partition's first commit, and after tiered storage is switched off.
+    /// The state of the partition's remote log. `None` until its first manifest is committed, and after tiered storage is switched off.
     pub fn remote_pointer(&self, id: TopicPartition) -> Option<&RemotePointer> {
         self.remote().buckets[bucket_of(id)].get(&id)
     }
 
-    /// If tiered storage has ever been switched off for the topic: the first sequence number after the last time.
+    /// The sequence number at which the topic's manifests continue since tiered storage was last switched off for it. `None` if it never was.
     pub fn last_remote_discard(&self, topic: TopicId) -> Option<u64> {
         self.remote().first_sequences.get(&topic).copied()
     }
 
-    /// The only sequence number that the partition's next commit may have.
+    /// The only sequence number that the partition's next manifest may have.
     pub fn next_remote_sequence(&self, id: TopicPartition) -> u64 {
         match self.remote_pointer(id) {
             Some(pointer) => pointer.manifest.sequence + 1,
@@ -185,8 +187,8 @@ impl MetadataImage {
         }
     }
 
-    /// Whether `manifest`, written by `writer`, can be the partition's next commit. If it could in an earlier image and cannot now, it
-    /// never can again.
+    /// Whether `manifest`, written by `writer`, can be committed as the partition's next manifest. Once the answer has changed from true to
+    /// false, it is false in all later images.
     pub fn may_commit_remote(
         &self,
         id: TopicPartition,
@@ -201,7 +203,7 @@ impl MetadataImage {
         })
     }
 
-    /// The topics whose objects remain to be deleted, each with the sequence number below which they are.
+    /// The topics with objects still to be deleted from the remote store, each with a sequence number: the objects below it must be deleted.
     pub fn remote_deletions(&self) -> impl Iterator<Item = (TopicId, u64)> {
         let deletions = self.remote().deletions.iter();
         deletions.map(|(topic, below_sequence)| (*topic, *below_sequence))
@@ -226,7 +228,7 @@ impl MetadataImage {
             .any(|bucket| !bucket.is_empty())
     }
 
-    /// Changes with every commit.
+    /// A checksum over all partitions' current manifests. It changes whenever a manifest is committed.
     pub fn remote_digest(&self) -> u64 {
         let pointers = self
             .remote()
@@ -238,7 +240,7 @@ impl MetadataImage {
         })
     }
 
-    /// The partitions whose pointer differs from the one in `earlier`, including those that have lost theirs.
+    /// The partitions whose `RemotePointer` differs from the one in `earlier`, including those that no longer have one.
     pub fn remote_changes_since(&self, earlier: &Self) -> Vec<TopicPartition> {
         let (old, new) = (&earlier.remote().buckets, &self.remote().buckets);
         let mut changed = Vec::new();
@@ -259,13 +261,13 @@ type Bucket = Arc<BTreeMap<TopicPartition, RemotePointer>>;
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct RemoteTable {
     buckets: Arc<[Bucket; BUCKET_COUNT]>,
-    /// The sequence number of the first commit after a discard, for each existing topic whose remote logs were discarded.
+    /// For each existing topic whose remote logs were discarded: the sequence number at which its manifests continue.
     first_sequences: Arc<BTreeMap<TopicId, u64>>,
     deletions: Arc<BTreeMap<TopicId, u64>>,
 }
 
 impl RemoteTable {
-    /// `topic` is the record's topic, if it exists.
+    /// Applies `record`. `topic` is the record's topic, if it still exists.
     pub fn apply(&mut self, record: &RemoteRecord, topic: Option<&Topic>) {
         match *record {
             RemoteRecord::PointerSet { partition, pointer } => {
@@ -292,7 +294,7 @@ impl RemoteTable {
         }
     }
 
-    /// Removes the topic's pointers. Keeps its entry in `deletions`, if it has one.
+    /// Removes the `RemotePointer` of each of the topic's partitions. Keeps the topic's entry in `deletions`, if it has one.
     pub fn remove_topic(&mut self, topic: &Topic) {
         for (id, _) in topic.partitions_from(0) {
             if self.buckets[bucket_of(id)].contains_key(&id) {
@@ -304,7 +306,7 @@ impl RemoteTable {
         }
     }
 
-    /// The partitions that have a pointer.
+    /// The partitions that have a `RemotePointer`.
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         let used = self.buckets.iter().filter(|bucket| !bucket.is_empty());
         used.flat_map(|bucket| bucket.keys().copied())
@@ -338,7 +340,7 @@ impl RemoteTable {
     }
 }
 
-/// The low bits of a topic id are random, so they need no hashing.
+/// The bucket that holds the partition's pointer. The low bits of a topic id are random, so they need no hashing.
 fn bucket_of(id: TopicPartition) -> usize {
     (id.topic.0.as_u128() as usize).wrapping_add(id.partition.0 as usize) % BUCKET_COUNT
 }

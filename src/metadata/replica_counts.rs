@@ -7,7 +7,7 @@ use super::delta::TopicChange;
 use super::topic::Topic;
 use corelog_base::model::NodeId;
 
-/// No map has an entry of 0, so equal images have equal counts.
+/// The replica counts of all brokers. A count of 0 is removed from its map, so equal images have equal maps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaCounts {
     partition_count: usize,

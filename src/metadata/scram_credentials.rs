@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
-/// Every user in the table has at least one credential.
+/// All SCRAM credentials, by user and mechanism. Every user in the map has at least one credential.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScramCredentials(BTreeMap<Arc<str>, Arc<BTreeMap<ScramMechanism, ScramCredential>>>);
 
@@ -35,7 +35,7 @@ impl ScramCredentials {
         credentials.map(|(mechanism, credential)| (*mechanism, credential))
     }
 
-    /// `None` removes the credential.
+    /// Sets the user's credential for `mechanism`. A `credential` of `None` removes it.
     pub(super) fn set(
         &mut self,
         user: &str,

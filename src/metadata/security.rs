@@ -23,7 +23,7 @@ pub enum SecurityRecord {
         user: String,
         mechanism: ScramMechanism,
     },
-    /// In a snapshot without credentials, records that the cluster has had a credential before.
+    /// Records that the cluster has had a SCRAM credential. Written in a metadata snapshot that contains no credentials.
     ScramCredentialsUsed,
     /// A `value` of `None` removes the quota.
     ClientQuotaSet {
@@ -39,7 +39,7 @@ impl From<SecurityRecord> for MetadataRecord {
     }
 }
 
-/// A table keeps its address until a record changes it, so a reader that holds the `Arc` detects a change by comparing pointers.
+/// Each table stays in the same `Arc` until a record changes it, so a reader that holds the `Arc` detects a change by comparing pointers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SecurityTables {
     pub acls: Arc<Acls>,

@@ -1,6 +1,7 @@
-//! Ties a cluster to its remote store with a chain of claims. Each claim is recorded here before it is written to the store.
+//! Ties a cluster to its remote store with a chain of *claims*. A claim is a generation and a random number, which a broker records in the
+//! metadata and then writes to the store as an object.
 //!
-//! A store without the latest claims is another store. A claim in the store that the metadata lacks comes from another copy of the cluster.
+//! A store without the latest claims is not this cluster's store. A claim in the store that the metadata lacks comes from a clone of the cluster.
 //! `src/tiering/identity/README.md` has the protocol. The archived layouts are part of the file format.
 
 use super::image::MetadataImage;
@@ -8,41 +9,41 @@ use super::level::ClusterLevel;
 use super::record::MetadataRecord;
 use corelog_base::model::NodeId;
 
-/// Older claims are forgotten, and their objects count as garbage.
+/// The most earlier claims that the metadata keeps. Older claims are forgotten, and their objects in the remote store count as garbage.
 const CLAIMS_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Claim {
     pub generation: u64,
-    /// Random, so that two copies of a cluster never make the same claim.
+    /// Random, so that a cluster and a clone of it never make the same claim.
     pub nonce: u64,
 }
 
-/// An object in the store's identity folder.
+/// An object in the remote store's folder `<cluster id>/identity/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Marker {
     Claim(Claim),
-    /// One incarnation of a broker sees this store, which has no claim yet.
+    /// Written by one broker process to a store that has no claim yet. The store with the votes of a majority of the brokers gets the first claim.
     Vote {
         node: NodeId,
         incarnation: u128,
     },
 }
 
-/// Where a broker ran at the latest claim.
+/// A broker's addresses and data directory at the time of the latest claim. They tell the original broker from a clone.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct BrokerSite {
     pub node: NodeId,
     /// The advertised addresses.
     pub addresses: String,
-    /// Differs in a file-level copy of the data directory. `None` until the broker itself has made a claim.
+    /// Identifies the data directory, and differs in a file-level copy of it. `None` until the broker itself has made a claim.
     pub directory_stamp: Option<u64>,
 }
 
-/// Rule: the cluster's store always has `base`.
+/// The cluster's claims on its remote store. Invariant: the cluster's store always contains the marker `base`.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StoreIdentity {
-    /// The broker that recorded it may not have written it to the store.
+    /// The newest claim. The broker that recorded it in the metadata may not have written it to the remote store.
     pub latest: Claim,
     /// The newest marker that a broker has seen in the store.
     pub base: Marker,
@@ -54,13 +55,13 @@ pub struct StoreIdentity {
 }
 
 impl StoreIdentity {
-    /// The `earlier` of the next identity.
+    /// The claims to keep as `earlier` when a new claim replaces `latest`.
     pub fn history(&self) -> Vec<Claim> {
         let forgotten_count = (self.earlier.len() + 1).saturating_sub(CLAIMS_MAX);
         [&self.earlier[forgotten_count..], &[self.latest]].concat()
     }
 
-    /// From now on, a copy of the store from before `latest` is another store.
+    /// Whether a broker has seen the claim `latest` in the remote store. From then on, a copy of the store without it counts as another store.
     pub fn is_settled(&self) -> bool {
         self.base == Marker::Claim(self.latest)
     }
@@ -77,7 +78,7 @@ impl StoreIdentity {
         self.sites.iter().find(|site| site.node == node)
     }
 
-    /// `None` unless this identity settles or directly follows the one in `image`.
+    /// The metadata record that stores this identity. `None` unless it settles the latest claim in `image`, or adds the claim that directly follows.
     pub fn grant(&self, image: &MetadataImage) -> Option<MetadataRecord> {
         let is_next = image
             .store_identity()

@@ -12,7 +12,7 @@ use corelog_base::model::{TopicId, TopicName};
 
 const BUCKET_COUNT: usize = 128;
 
-/// A run of names that grows beyond this length is split in two.
+/// The sorted topic names are stored in copy-on-write arrays ("runs"). A run that grows beyond this length is split in two.
 const RUN_NAMES_MAX: usize = 256;
 
 type Bucket = Arc<FxHashMap<TopicId, Arc<Topic>>>;
@@ -21,7 +21,7 @@ type Run = Arc<Vec<(TopicName, TopicId)>>;
 #[derive(Clone)]
 pub(super) struct TopicTable {
     buckets: Arc<[Bucket; BUCKET_COUNT]>,
-    /// All names in sorted order, divided into runs. No run is empty.
+    /// All topic names in sorted order, divided into consecutive copy-on-write arrays ("runs"). No run is empty.
     runs: Arc<Vec<Run>>,
 }
 
@@ -51,7 +51,7 @@ impl TopicTable {
         self.bucket_mut(id).get_mut(&id).map(Arc::make_mut)
     }
 
-    /// Neither the id nor the name may be in use.
+    /// Adds a topic. Neither its id nor its name may be in use.
     pub fn insert(&mut self, topic: Topic) {
         let (number, position) = self.locate(topic.name.as_str());
         let runs = Arc::make_mut(&mut self.runs);
@@ -78,7 +78,7 @@ impl TopicTable {
         Some(topic)
     }
 
-    /// The topics that `earlier` does not share with this table: first the deleted topics, then the others, each sorted by name.
+    /// The topics that have changed since `earlier`: first the deleted topics, then the others, each group sorted by name.
     pub fn changes_since(&self, earlier: &Self) -> Vec<TopicChange> {
         let mut changes = Vec::new();
         let buckets = earlier.buckets.iter().zip(self.buckets.iter());
@@ -106,7 +106,7 @@ impl TopicTable {
         changes
     }
 
-    /// The run, and the position in that run, at which `name` is or would be inserted.
+    /// Where `name` is or would be inserted in the sorted names: the index into `runs`, and the position in that run.
     fn locate(&self, name: &str) -> (usize, usize) {
         let number = self
             .runs
@@ -121,7 +121,7 @@ impl TopicTable {
     }
 }
 
-/// The low bits of a topic id are random, so they need no hashing.
+/// The bucket that holds the topic. The low bits of a topic id are random, so they need no hashing.
 fn bucket_of(id: TopicId) -> usize {
     id.0.as_u128() as usize % BUCKET_COUNT
 }
@@ -136,7 +136,7 @@ impl Default for TopicTable {
     }
 }
 
-/// Ignores the runs, whose boundaries depend on the order of the changes.
+/// Compares only the topics. Ignores `runs`, because how the sorted names are divided depends on the order of past changes.
 impl PartialEq for TopicTable {
     fn eq(&self, other: &Self) -> bool {
         self.buckets == other.buckets

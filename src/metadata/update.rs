@@ -16,7 +16,7 @@ impl MetadataVersion {
     }
 }
 
-/// A durable image, and its differences from the image of the previous version.
+/// A metadata image that is durable in the metadata log, and its differences from the image of the previous update.
 #[derive(Clone, Debug)]
 pub struct MetadataUpdate {
     pub version: MetadataVersion,

@@ -1,7 +1,8 @@
 //! The election rules that keep one faulty disk from truncating intact replicas.
 //!
-//! After an unclean stop, recovery cannot tell damage from an interrupted write, and a boot id does not prove that a volume kept its writes.
-//! An eligible replica whose broker restarts after such a stop is therefore *unverified*, until it joins the ISR or wins a comparison.
+//! After an unclean stop, recovery cannot tell damage from an interrupted write, and an unchanged kernel boot id does not prove that a volume
+//! kept its writes. An eligible replica whose broker restarts after such a stop is therefore *unverified*, until it joins the ISR or wins a
+//! comparison of log ends.
 //!
 //! - A verified replica is elected at once, and replaces an unverified leader.
 //! - An unverified leader is alone in the ISR. It only serves reads below its high watermark, and no replica follows it, so no log changes.
@@ -11,8 +12,8 @@
 //! - An unclean election ends the wait, and elects the longest reported log.
 //! - A leader never becomes verified or unverified within a leader epoch.
 //!
-//! A replica that is out may have a later epoch than the leader and still lack committed records. So while the partition has an unverified
-//! leader, such a replica reports a greater log end than the leader's only if its log contains the leader's whole log.
+//! A replica that is out (not in sync, eligible or last known) may have a later epoch than the leader and still lack committed records. So
+//! while the leader is unverified, such a replica reports a greater log end than the leader's only if its log contains the leader's whole log.
 
 use super::level::ClusterLevel;
 use super::nodes::Nodes;
@@ -21,14 +22,15 @@ use super::registration::Ending;
 use corelog_base::model::{LeaderEpoch, NodeId};
 use corelog_io::planted::Planted;
 
-/// Stays empty below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
+/// A partition's state for these election rules. Stays empty below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Verification {
-    /// Eligible replicas, and perhaps the leader.
+    /// The replicas that may have lost records in an unclean stop. Each is in the ELR, or is the leader.
     unverified: Vec<NodeId>,
-    /// Replicas that are out. Empty while the ISR has several members.
+    /// The replicas that the high watermark last stopped waiting for. An unverified leader compares logs with one of them if no eligible or
+    /// last-known replica exists. Empty while the ISR has several members.
     witnesses: Vec<NodeId>,
     /// The leader epoch that the last unclean election started. `None` once all replicas are in sync again.
     unclean_epoch: Option<LeaderEpoch>,
@@ -45,7 +47,7 @@ impl Partition {
         self.leader.is_some_and(|leader| self.is_unverified(leader))
     }
 
-    /// The replicas of which an unverified leader needs any one. Empty if the partition has no such leader.
+    /// The replicas of which one must report its log end before an unverified leader accepts writes. Empty if the partition has no such leader.
     pub fn awaited_replicas(&self) -> Vec<NodeId> {
         if !self.has_unverified_leader() {
             return Vec::new();
@@ -59,7 +61,8 @@ impl Partition {
         awaited
     }
 
-    /// A replica whose log ends in an earlier epoch may hold committed records that the leader lacks.
+    /// The leader epoch that the last unclean election started, until all replicas are in sync again. A replica whose log ends in an earlier
+    /// epoch may hold committed records that the leader lacks.
     pub fn unclean_election_epoch(&self) -> Option<LeaderEpoch> {
         self.verification.unclean_epoch
     }
@@ -84,7 +87,7 @@ impl Partition {
         unverified.extend((!is_verified).then_some(node));
     }
 
-    /// Moves all eligible and last-known replicas to out.
+    /// Empties the ELR and the last-known replicas, so that the high watermark stops waiting for them. They become the `witnesses`.
     pub(super) fn release_replicas_outside_isr(&mut self, nodes: &Nodes) {
         let mut released = std::mem::take(&mut self.elr);
         released.append(&mut self.last_known);
@@ -97,12 +100,12 @@ impl Partition {
         self.verification.witnesses.contains(&node)
     }
 
-    /// Whether the only last-known replica needs a witness before it accepts writes.
+    /// Whether there is exactly one last-known replica, and it must compare its log with one of the `witnesses` before it accepts writes.
     pub(super) fn needs_witness(&self) -> bool {
         self.last_known.len() == 1 && !self.verification.witnesses.is_empty()
     }
 
-    /// Starts a leader epoch. An unverified leader that is replaced stays eligible.
+    /// Makes `leader` the leader, in a new leader epoch. An unverified leader that is replaced stays eligible.
     pub(super) fn replace_leader(&mut self, leader: NodeId) {
         if let Some(replaced) = self.leader.filter(|replaced| *replaced != leader) {
             self.drop_out(replaced, Loss::Nothing);
@@ -110,8 +113,8 @@ impl Partition {
         self.set_leader(Some(leader));
     }
 
-    /// Ends the wait of an unverified leader, if an awaited replica has reported or none is left. `has_epoch_begun`: the current change has
-    /// already started a leader epoch.
+    /// Ends the wait of an unverified leader. Elects the longest log once the leader and an awaited replica have reported their log ends, or
+    /// verifies the leader if no replica is left to wait for. `has_epoch_begun` says that the current change has already started a leader epoch.
     pub(super) fn compare_logs(&mut self, has_epoch_begun: bool) {
         let Some(leader) = self.leader.filter(|leader| self.is_unverified(*leader)) else {
             return;
@@ -128,7 +131,8 @@ impl Partition {
         }
     }
 
-    /// The partition after its unverified leader has stopped waiting. `None` if the partition has no such leader.
+    /// The partition after its unverified leader has given up waiting for a second replica, which is an unclean election. `None`
+    /// without such a leader.
     pub fn after_ending_wait(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.leader.filter(|leader| self.is_unverified(*leader))?;
         let can_compare = self.reported_log_end(leader).is_some();
@@ -141,7 +145,7 @@ impl Partition {
         )
     }
 
-    /// Call this after the leader has been set.
+    /// Records that an unclean election has started the current leader epoch. Call this after the leader has been set.
     pub(super) fn note_unclean_election(&mut self, nodes: &Nodes) {
         self.verification.witnesses.clear();
         if nodes.level().allows(ClusterLevel::DiskFaults) {
@@ -149,13 +153,13 @@ impl Partition {
         }
     }
 
-    /// Elects the longest reported log among the replicas that `counts` accepts, and verifies the equally long logs. In a tie an eligible
-    /// replica wins, and then the first replica.
+    /// Elects the replica with the longest reported log among those for which `counts` returns true, and marks all of them with that log end as
+    /// verified. In a tie an eligible replica wins, and then the first replica.
     fn elect_longest(&mut self, counts: impl Fn(NodeId) -> bool) {
         let mut compared = self.replicas.clone();
         compared.retain(|node| counts(*node));
         let rank = |node: &NodeId| (self.reported_log_end(*node), self.is_eligible(*node));
-        // A record may have named a leader that is not a replica.
+        // `compared` can be empty, because a metadata record may have set a leader that is not one of the replicas.
         let Some(winner) = compared.iter().copied().rev().max_by_key(rank) else {
             return;
         };
@@ -171,7 +175,7 @@ impl Partition {
         self.replace_leader(winner);
     }
 
-    /// Drops what no longer applies after a change.
+    /// Removes the unverified replicas, the witnesses and the unclean election epoch that a change of the partition has made obsolete.
     pub(super) fn prune_verification(&mut self) {
         let mut kept = std::mem::take(&mut self.verification);
         kept.unverified

@@ -1,4 +1,5 @@
-//! Tracks the durable end of a log. `flush.messages` decides whether an ack waits for the write or for the sync.
+//! Tracks the durable end of a log: the offset up to which its records may be acknowledged. `flush.messages` decides whether an ack waits
+//! for the write or for the sync.
 
 use corelog_base::model::Offset;
 
@@ -14,7 +15,7 @@ use corelog_base::model::Offset;
 #[derive(Debug)]
 pub struct DurableEnd {
     flush_messages: u64,
-    /// The records below this offset count only when they are synced.
+    /// The records below this offset count as durable only when they are synced, whatever `flush.messages` is.
     sync_required_end: Offset,
     durable_offset: Offset,
 }

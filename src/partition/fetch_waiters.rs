@@ -14,7 +14,7 @@ pub trait WaitsForBytes {
     /// Whether the fetch has stopped waiting.
     fn is_over(&self) -> bool;
 
-    /// The result of a fetch has changed in a way that does not end a long poll. Only a fetch session needs to know.
+    /// Notifies the waiter that a fetch would now get a different response, although no bytes were added. Only a fetch session needs to know.
     fn note_change(&mut self) {}
 }
 
@@ -70,7 +70,7 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
             .filter(|_| !Planted::LongPollSleepsOn.is_here())
     }
 
-    /// Tells every waiter of a change that brings no bytes.
+    /// Notifies every waiter that the partition has changed without gaining bytes. Ends no long poll.
     pub fn note_change(&mut self) {
         for waiter in &mut self.waiting {
             waiter.poll.note_change();

@@ -7,9 +7,9 @@ use corelog_io::planted::Planted;
 pub struct Follower {
     leader: NodeId,
     epoch: LeaderEpoch,
-    /// `None` until the leader has verified that this log is a prefix of the leader's log. Any truncation happens before that.
+    /// The leader's high watermark. `None` until the leader has verified that this log is a prefix of its own. Any truncation happens before that.
     leader_high_watermark: Option<Offset>,
-    /// The number of the subscription on which the leader is sending. `None` while the follower gets no new records.
+    /// The number of the replication subscription on which the leader streams batches to this follower. `None` while it gets no new records.
     subscription: Option<u64>,
 }
 
@@ -49,7 +49,7 @@ impl Follower {
         self.subscription = Some(subscription);
     }
 
-    /// Returns whether the leader was sending on `subscription`. An older subscription may end after a newer one has begun.
+    /// Records the end of a replication subscription, and returns whether it was the current one. An older one may end after a newer one has begun.
     pub(super) fn on_unsubscribed(&mut self, subscription: u64) -> bool {
         self.subscription
             .take_if(|current| *current == subscription)

@@ -9,13 +9,13 @@ use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::{IsrChange, Nodes};
 
-/// The high watermark also waits for a follower in state `Out` that lags by at most this long. Otherwise a busy leader could stay ahead of
-/// the follower forever.
+/// A follower in state `Out` that lags by at most this long is *near*, and the high watermark waits for it too. Otherwise a busy leader could
+/// stay ahead of the follower forever, and the follower could never join the ISR.
 const NEAR: Duration = Duration::from_millis(50);
 
-/// The invariants:
-/// - Each follower is listed once, and has answered only leader checks that have begun.
-/// - Only a subscribed follower is near, so a follower that is out and gone never holds the high watermark back.
+/// The leader's view of its followers. The invariants:
+/// - Each follower is listed once, and its `answered_round` is never above `probe_round`.
+/// - Only a subscribed follower is near (see `NEAR`), so a disconnected follower in state `Out` never holds the high watermark back.
 /// - A proposed ISR change belongs to the current partition epoch.
 #[derive(Debug, Default)]
 pub struct Followers {
@@ -49,8 +49,8 @@ enum IsrStatus {
     Out,
 }
 
-/// Orders a follower's subscriptions. A message on a connection that the follower has abandoned can arrive after a message on its next
-/// connection.
+/// Orders a follower's replication subscriptions, so that the leader can ignore stale messages. A message on a connection that the follower
+/// has abandoned can arrive after a message on its next connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId {
     /// The follower's broker epoch.
@@ -62,20 +62,21 @@ pub struct SubscriptionId {
 struct FollowerProgress {
     node: NodeId,
     status: IsrStatus,
-    /// The latest subscription seen. Messages from earlier subscriptions are ignored.
+    /// The follower's latest replication subscription that the leader has seen. Messages from earlier subscriptions are ignored.
     subscription: Option<SubscriptionId>,
     is_subscribed: bool,
     /// The follower's connection is open, but has delivered nothing for a while.
     is_silent: bool,
-    /// The latest probe round that the follower answered. It still followed this leader after that round began.
+    /// The latest leader check that the follower answered. It still followed this leader after that check began.
     answered_round: ProbeRound,
-    /// The follower's durable end. `None` until the follower has reported it.
+    /// The offset up to which the follower's log is durable. `None` until the follower has reported it.
     durable: Option<Offset>,
-    /// How far the follower has compacted its log, as reported in the latest subscription. The follower may lose its log between two.
+    /// How far the follower has compacted its log. Reset with each replication subscription, because the follower may lose its log between two.
     compacted_end: Offset,
     /// The follower has every record that the leader had at this time.
     caught_up_at: Monotonic,
-    /// The leader's durable end at a later time, and that time. `caught_up_at` advances when the follower reaches this offset.
+    /// The follower's next catch-up goal: the leader's durable end, and the time at which it was sampled. When the follower reaches that offset,
+    /// `caught_up_at` advances to that time.
     goal: (Offset, Monotonic),
     is_near: bool,
 }
@@ -98,7 +99,7 @@ impl Followers {
         (self.partition_epoch, self.min_in_sync_count) =
             (state.partition_epoch, leadership.min_in_sync_count);
         if state.has_unverified_leader() {
-            // Nothing is committed until a second replica is back.
+            // An unverified leader may have lost records, so it commits nothing until a second replica is back.
             self.min_in_sync_count = self.min_in_sync_count.max(2);
         }
         let members = || state.replicas.iter().chain(&state.isr);
@@ -137,7 +138,7 @@ impl Followers {
         1 + self.in_sync().count()
     }
 
-    /// The number of in-sync replicas that are subscribed, plus the leader.
+    /// The number of in-sync followers that have a replication subscription with this leader, plus 1 for the leader.
     pub fn subscribed_count(&self) -> usize {
         1 + self.in_sync().filter(|it| it.is_subscribed).count()
     }
@@ -274,7 +275,7 @@ impl Followers {
         self.assert_invariants();
     }
 
-    /// Whether every possible successor has answered `round`. If so, none of them had become leader when `round` began.
+    /// Whether every replica that could succeed this leader has answered the leader check `round`. If so, none was leader when the check began.
     pub fn have_answered(&self, round: ProbeRound) -> bool {
         self.possible_successors()
             .all(|follower| follower.answered_round >= round)
@@ -385,8 +386,8 @@ impl Followers {
         self.all.iter().filter(|it| it.status == IsrStatus::InSync)
     }
 
-    /// Records `id` as the follower's latest subscription, and returns the follower. `None` if a later subscription has been seen, or if
-    /// `node` is not a follower.
+    /// Records `id` as the latest replication subscription of the follower on `node`, and returns that follower. `None` if a later subscription
+    /// has been seen, or if `node` is not a follower.
     fn follower_for_subscription(
         &mut self,
         node: NodeId,

@@ -1,7 +1,7 @@
 //! Tracks the high watermark as an exact byte position in the log.
 //!
-//! The written and synced positions cannot be used for this, because a write often ends inside a batch. A reader would be promised bytes
-//! that it may not see yet.
+//! The log's written and synced byte positions cannot be used for this, because a write often ends inside a batch. A fetch would then count
+//! bytes that it may not read yet.
 
 use std::collections::VecDeque;
 
@@ -55,7 +55,7 @@ impl HighWatermark {
         bytes_between(before, self.end)
     }
 
-    /// Like `advance`, for a batch boundary that may not be tracked, such as one that recovery has found.
+    /// Like `advance`, for a batch boundary that may be missing from `uncommitted`, such as one that log recovery has found.
     pub(super) fn advance_to(&mut self, mark: LogMark) -> u64 {
         let before = self.end;
         self.advance(mark.offset);

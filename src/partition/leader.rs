@@ -30,15 +30,15 @@ pub struct LeadershipTransfer {
     pub since: Monotonic,
 }
 
-/// `A` is the token of a pending ack, returned when its batch can be acknowledged.
+/// The state of a leader for one leader epoch. `A` is the caller's token for a pending ack, returned when its batch can be acknowledged.
 ///
 /// The invariants:
-/// - A verified leader's log has all records that the leader has inherited.
-/// - No ack waits for an offset that has been reached. The exception: when inherited records commit, their acks may complete later.
+/// - Unless the leader is unverified, its log reaches `inherited_end`.
+/// - No ack waits for an offset that has been reached. The exception: when records below `inherited_end` commit, their acks may complete later.
 pub struct Leader<A> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
-    /// A previous leader may have committed records up to this offset.
+    /// The end of the records inherited from earlier leaders, which may have committed records up to this offset.
     inherited_end: Offset,
     followers: Followers,
     leadership_transfer: Option<LeadershipTransfer>,
@@ -67,7 +67,7 @@ impl<A, W> Default for Progress<A, W> {
     }
 }
 
-/// The inherited end of an unverified leader, whose log may lack any number of committed records.
+/// The `inherited_end` of an unverified leader (one that may have lost records in a crash), whose log may lack any number of committed records.
 pub(super) const UNKNOWN_END: Offset = Offset(i64::MAX);
 
 impl<A> Leader<A> {
@@ -128,7 +128,7 @@ impl<A> Leader<A> {
         self.is_transfer_paused = is_paused;
     }
 
-    /// Whether new batches wait for the successor.
+    /// Whether the leader holds back new batches instead of appending them, because of a leadership transfer or controlled shutdown.
     pub fn holds_batches(&self) -> bool {
         self.leadership_transfer.is_some_and(|leadership_transfer| {
             leadership_transfer.to.is_none() || !self.is_transfer_paused

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use corelog_base::model::Offset;
 
-/// The queue is ordered by offset, like the appends. Its length is bounded by the requests in flight, which are limited per connection and
-/// per shard.
+/// The pending acks, ordered by offset like the appends. The queue's length is bounded by the requests in flight, which are limited per
+/// connection and per shard.
 #[derive(Debug)]
 pub struct PendingAcks<T> {
     waiting: VecDeque<(Offset, T)>,

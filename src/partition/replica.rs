@@ -23,15 +23,15 @@ mod invariants;
 mod known_commits;
 mod transactions;
 
-/// How long a new leader waits for its followers to report. After that time, the controller has fenced any silent follower.
+/// How long a new leader waits for its followers to report their log ends. After that time, the controller has fenced any silent follower.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// `A` is the token of a pending ack. `W` is the token of a waiting fetch, returned when there is enough data to read or the role ends.
+/// `A` is the caller's token for a pending ack. `W` is its token for a waiting fetch, returned when there is enough data or the role ends.
 ///
 /// The invariants, besides those of the log and the leader:
 /// - `high watermark <= durable end <= the log's durable offset <= log end`. All builds check this.
 /// - The high watermark can reach the log end, because `HighWatermark` is notified of every append.
-/// - `read_committed` fetches have counted only committed bytes.
+/// - Only bytes below the high watermark count towards the `min_bytes` of a waiting `read_committed` fetch.
 /// - No fetch waits on a replica without a role.
 pub struct Replica<A, W> {
     log: Log,
@@ -42,13 +42,13 @@ pub struct Replica<A, W> {
     waiters: FetchWaiters<W>,
     /// The `read_committed` fetches, which wait for the last stable offset.
     stable_waiters: FetchWaiters<W>,
-    /// The bytes up to this mark have been counted for `stable_waiters`.
+    /// The log position up to which bytes have been counted towards the `min_bytes` of `stable_waiters`.
     counted_stable_end: LogMark,
     /// The end of the last transactional batch or marker that was appended since the log was opened.
     transactional_end: Offset,
-    /// `transaction.flush.enable`
+    /// `transaction.flush.enable`: transactional batches and markers count as durable only when they are synced.
     syncs_transactions: bool,
-    /// The replica has led with a settled high watermark, and has followed no leader since. No other leader can have committed more.
+    /// The replica has led with a `settled_high_watermark`, and has followed no leader since. So no other leader can have committed more.
     was_settled: bool,
 }
 
@@ -74,7 +74,7 @@ pub enum Outcome {
         log_append_time: Option<TimestampMs>,
         confirm_at: Offset,
     },
-    /// The log has no room for the batch yet. Nothing has changed.
+    /// The log cannot accept the batch yet, and `Admission` says what to wait for. Nothing has changed.
     NotNow(Admission),
     /// The replica is not the leader. Nothing has changed.
     NotLeader,
@@ -156,7 +156,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             log,
             producers,
         };
-        // No fetch waits yet. This brings the last stable offset up to date.
+        // No fetch is waiting yet. The call only initializes the last stable offset.
         replica.wake_fetches(0);
         replica
     }
@@ -211,7 +211,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         waiting
     }
 
-    /// Removes and returns all pending acks and waiting fetches. The role stays.
+    /// Removes and returns all pending acks and waiting fetches. Unlike `resign`, the replica stays a leader or follower.
     pub fn give_up(&mut self) -> Progress<A, W> {
         Progress {
             acks: self.leader_mut().map(Leader::give_up).unwrap_or_default(),
@@ -241,7 +241,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.assert_invariants();
     }
 
-    /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
+    /// Notifies the fetch sessions that watch the partition, so that they read it again. Wakes no waiting fetch.
     pub fn report_to_sessions(&mut self) {
         self.waiters.note_change();
         self.stable_waiters.note_change();
@@ -287,7 +287,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn settled_high_watermark(&self) -> Option<Offset> {
         Some(self.high_watermark()).filter(|it| {
             self.leader().is_ok_and(|leader| {
-                // A follower's withdrawal starts a new epoch, in which too few replicas may be left to reach the inherited end.
+                // Second case: the same leader continues in a new epoch after a follower withdrew, with too few replicas left to commit more.
                 *it >= leader.inherited_end()
                     || self.was_settled && leader.followers().are_too_few()
             })
@@ -295,8 +295,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Whether the response to a fetch at `offset` may carry the high watermark. A new leader's high watermark may be lower than its
-    /// predecessor's until it reaches the inherited log end, so fetches wait until then. If that cannot happen soon, the leader serves the
-    /// records that it knows to be committed, but never reports their end as the end of the log.
+    /// predecessor's until it reaches the log end at the election, so fetches wait until then. If that cannot happen soon, the leader serves
+    /// the records that it knows to be committed, but never reports their end as the end of the log.
     pub fn can_answer_fetch(&self, offset: Offset, now: Monotonic) -> bool {
         self.leader().is_ok_and(|leader| {
             self.settled_high_watermark().is_some()
@@ -373,7 +373,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.wake_fetches(grown_bytes)
     }
 
-    /// Records the end of a follower's subscription. Returns the waiting fetches, for which no more records will arrive.
+    /// Records the end of this follower's replication subscription. Returns the waiting fetches, for which no more records will arrive.
     #[must_use]
     pub fn on_unsubscribed(&mut self, subscription: u64) -> Vec<W> {
         if let Role::Follower(follower) = &mut self.role
@@ -384,7 +384,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Vec::new()
     }
 
-    /// Appends batches received from the leader. Returns them as the error if the log has no room yet.
+    /// Appends a run of batches received from the leader. Returns the run as the error if the log cannot accept it yet.
     #[doc(hidden)]
     pub fn append_replicated(
         &mut self,
@@ -440,7 +440,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         None
     }
 
-    /// Appends a checked batch, unless its producer's state refuses it or the log has no room yet.
+    /// Appends a validated batch, unless the producer state refuses it or the log cannot accept it yet.
     pub fn append(
         &mut self,
         batch: &CheckedBatch,
@@ -451,7 +451,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.append_continuing(batch, kind, false, now, now_ns)
     }
 
-    /// Like `append`. With `continues`, an unknown producer may begin with any sequence even in a log that was never written.
+    /// Like `append`. If `continues` is set, an unknown producer may begin with any sequence, even in a new log (that of a recreated topic).
     #[doc(hidden)]
     pub fn append_continuing(
         &mut self,
@@ -562,7 +562,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// How much consumers may read, starting at the batch that contains `offset`.
+    /// How many bytes consumers may read, starting at the batch that contains `offset`.
     pub fn ahead(&self, offset: Offset, isolation: IsolationLevel) -> Ahead {
         self.log.ahead(offset, self.visible_end(isolation))
     }

@@ -17,7 +17,7 @@ use corelog_storage::transactions::transaction_state::{
 pub struct TransactionGuard {
     pub leader_epoch: LeaderEpoch,
     pub flow: TransactionFlow,
-    /// The log end offset when the verification began. `None` if there was none, because the transaction was open already.
+    /// The log end offset when the coordinator's verification began. `None` if no verification was needed, because the transaction was open already.
     pub verified_at: Option<Offset>,
 }
 
@@ -27,8 +27,8 @@ impl TransactionGuard {
         let marker_offset = state.producer(id).map(|producer| match self.flow {
             TransactionFlow::Classic => producer.marker_offset,
             TransactionFlow::V2 if Planted::ClassicMarkerIgnored.is_here() => Offset::UNKNOWN,
-            // A V2 marker either ends an earlier transaction, or has a higher epoch and fences the batch. But a client may also end the
-            // transaction with a classic EndTxn.
+            // Under transaction version 2, only classic markers matter. A V2 marker either ends an earlier transaction, or has a higher epoch and
+            // fences the batch. But a client may also end the transaction with a classic EndTxn.
             TransactionFlow::V2 => producer.classic_marker_offset,
         });
         self.verified_at.is_some() && marker_offset >= self.verified_at
@@ -55,7 +55,7 @@ impl TransactionalAppend {
     }
 }
 
-/// Refuses an epoch that a marker or a transactional batch has fenced.
+/// Refuses a producer epoch that is older than the epoch of the producer's latest marker or transactional batch.
 pub fn check_epoch(
     state: &TransactionState,
     id: ProducerId,
@@ -94,8 +94,8 @@ pub fn check_batch(
     Ok(())
 }
 
-/// The marker to append for an operator. It never raises the coordinator epoch: the partition would refuse the real coordinator's markers,
-/// and the producer's next transaction would hang.
+/// The marker to append when an operator forces a transaction to end. Its coordinator epoch is capped at the one that the partition knows.
+/// With a higher one, the partition would refuse the real coordinator's markers, and the producer's next transaction would hang.
 pub fn forced_marker(state: &TransactionState, asked: Marker) -> Marker {
     let first = CoordinatorEpoch(LeaderEpoch::FIRST.0);
     let producer = state.producer(asked.producer_id);

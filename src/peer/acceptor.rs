@@ -33,7 +33,7 @@ const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Acceptor {
     local: Rc<LocalEnd>,
     refusals: RefusalCounts,
-    /// At the limit a connection that has not sent the cluster id is evicted (see `eviction`). If there is none, the new connection is closed.
+    /// The most open connections. At the limit, a connection that has not sent the cluster id is closed (see `eviction`), or else the new one is.
     connections_max: usize,
     connections: RefCell<BTreeMap<u64, Open>>,
     /// The addresses from which nodes of the cluster have connected, at most `connections_max`. The oldest is forgotten first.
@@ -76,13 +76,14 @@ impl Acceptor {
         self.cluster_shard_count.set(count);
     }
 
-    /// Every shard of the cluster may follow every local shard and send it transaction requests, and may reconnect before its previous
-    /// connection is seen to be closed. `connections_max` more per shard are for brokers whose registration has not arrived here yet.
+    /// The most connections that other brokers' shards may have to the local shards. Each pair of shards may have 4: one for replication and one
+    /// for transaction requests, and a reconnect of each before the old connection is seen to be closed. `connections_max` more per local shard
+    /// are for brokers whose registration has not arrived here yet.
     fn streams_max(&self) -> usize {
         self.shards.borrow().len() * (4 * self.cluster_shard_count.get() + self.connections_max)
     }
 
-    /// Runs as long as the executor does.
+    /// Accepts connections on `listener` for as long as the executor runs.
     pub async fn run(self: Rc<Self>, listener: Listener) {
         for number in 0.. {
             let Ok(accepted) = listener.accept().await else {
@@ -102,7 +103,8 @@ impl Acceptor {
                         is_of_cluster: false,
                     },
                 );
-                // Closing the socket would not end a handshake that waits for its next step. It would keep its descriptor and its place in line.
+                // An eviction cancels the whole task. Only closing the socket would not end a TLS handshake that is queued for its next step, which
+                // would keep its file descriptor and its place in the queue.
                 let serving = self.clone().serve(connection, from, number);
                 executor::spawn_local(future::or(eviction, serving)).detach();
             }
@@ -173,7 +175,8 @@ impl Acceptor {
             }
             Ok(hello) => {
                 if let Some(open) = self.connections.borrow_mut().get_mut(&number) {
-                    // Only a connection of the cluster may send pieces, so an eviction never leaves unfinished bytes counted.
+                    // A connection that has sent the cluster id is never evicted. Only such a connection may send a message in pieces, so an
+                    // eviction never leaves bytes counted in `unfinished_bytes`.
                     open.is_of_cluster = hello.from.cluster.is_some();
                 }
                 let sender = Sender {
@@ -190,7 +193,7 @@ impl Acceptor {
             Err(end) => end,
         };
         if let StreamEnd::Refused(refusal) = end {
-            // Peers learn of a broker from its registration, which precedes the start of its shards. They connect again.
+            // This refusal is expected during startup: peers learn of a broker from its registration, before its shards start. They retry.
             if matches!(refusal, Refusal::Shard(_)) && self.shards.borrow().is_empty() {
                 self.refusals.note_expected(source, &refusal);
             } else {
@@ -230,12 +233,12 @@ impl Acceptor {
         let mut receipt_at = clock.monotonic();
         loop {
             let (kind, body) = read_frame(reader, expected).await?;
-            // This node may have joined a cluster meanwhile.
+            // Check the peer's hello again, because this node may have joined a cluster since the connection was opened.
             hello.judge(&self.local.identity(), sender.source)?;
             if kind == FrameKind::Piece {
                 self.keep(unfinished, &body)?;
             } else if kind == FrameKind::Fields {
-                // No message between controllers has a tag yet.
+                // Validate the tagged fields and discard them: no message between controllers has any yet.
                 TaggedFields::decode(body)?;
             } else {
                 let mut whole = self.release(unfinished);

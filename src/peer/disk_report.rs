@@ -7,7 +7,7 @@ use corelog_base::model::TopicPartition;
 /// A report lists at most this many replicas, and gives one upper bound for all others.
 const LISTED_REPLICAS_MAX: usize = 256;
 
-/// The archived layout is the wire format.
+/// One broker's disk usage and its largest replicas. The archived (rkyv) layout is the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct DiskReport {
     /// The size of the log directory's file system.

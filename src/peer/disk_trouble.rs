@@ -2,7 +2,7 @@
 
 use corelog_metadata::{BrokerFault, ImageVersion};
 
-/// The archived layout is the wire format.
+/// The state of a node's slow, hung or offline disk. The archived (rkyv) layout is the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct DiskTrouble {
     /// The node's data directory.
@@ -13,6 +13,6 @@ pub struct DiskTrouble {
     pub stall_ms: u64,
     /// The broker has given up its lease, and asks to be fenced.
     pub has_stepped_aside: bool,
-    /// The newest image that the node has, in its log or only in memory.
+    /// The version of the newest metadata image that the node has, in its metadata log or only in memory.
     pub known_version: ImageVersion,
 }

@@ -1,10 +1,10 @@
-//! Chooses the connection that a full peer listener closes, so that strangers displace each other before they displace a node.
+//! Chooses which connection the peer listener closes at its connection limit, so that unknown peers are closed before nodes of the cluster.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// A connection that has not named the cluster yet.
+/// A connection that may be closed, because it has not sent the cluster id yet.
 pub(super) struct Candidate {
     /// Connections are numbered in the order of their arrival.
     pub number: u64,
@@ -14,7 +14,8 @@ pub(super) struct Candidate {
     pub has_sent_bytes: bool,
 }
 
-/// Prefers, in this order: an unknown source, the source with the most candidates, a silent connection, the oldest connection.
+/// Returns the number of the connection to close. Prefers, in this order: an address from which no node has connected before, the address
+/// with the most candidates, a connection that has sent nothing, the oldest connection.
 pub(super) fn choose(candidates: &[Candidate]) -> Option<u64> {
     let mut count_by_source = BTreeMap::<IpAddr, usize>::new();
     for candidate in candidates {
@@ -35,7 +36,7 @@ pub(super) fn choose(candidates: &[Candidate]) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// Each connection is a host and whether it has sent bytes, oldest first. Host 1 is known.
+    /// Runs `choose` on connections given as (host, has sent bytes), oldest first. Only host 1 is a known source.
     fn chosen(connections: &[(u8, bool)]) -> Option<u64> {
         let candidates = (0..)
             .zip(connections)

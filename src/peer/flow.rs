@@ -152,7 +152,7 @@ impl Inflow {
         Ok(())
     }
 
-    /// Receives `size_bytes` directly into the chunk.
+    /// Receives `size_bytes` from the socket directly into `chunk`, an aligned buffer for batches.
     pub async fn fill_chunk(
         &mut self,
         chunk: &mut OpenChunk,

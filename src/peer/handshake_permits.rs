@@ -14,34 +14,34 @@ use corelog_base::config::HostPort;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor::timeout;
 
-/// The handshakes that all other brokers together have in flight to one listener. Each broker has an equal share, and at least one.
+/// The most TLS handshakes that all other brokers together may have in flight to one peer listener. Each gets an equal share, and at least one.
 const HANDSHAKES_PER_LISTENER: u32 = 32;
 
-/// The largest share of one broker.
+/// The most TLS handshakes that one broker may have in flight to one peer listener.
 const HANDSHAKES_PER_BROKER_MAX: u32 = 8;
 
-/// After this wait the attempt to connect fails, so that its requests do not wait in line for a node that is unreachable.
+/// The longest wait for a permit. Then the attempt to connect fails, so that requests do not queue up for a node that is unreachable.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A handshake that takes this long is close to its deadline of 3 s, so the listener has more than it can complete.
+/// A handshake that takes this long is close to its deadline of 3 s, which shows that the listener is overloaded with handshakes.
 const SLOW_HANDSHAKE: Duration = Duration::from_millis(1500);
 
 /// Shared by all shards. Permits are granted in the order of the calls.
 #[derive(Debug, Default)]
 pub(super) struct HandshakePermits {
     other_broker_count: AtomicU32,
-    /// An entry is in use while a permit for its listener is held or awaited.
+    /// The semaphore for each remote peer listener. An entry lives only while one of its permits is held or awaited.
     by_listener: Mutex<BTreeMap<HostPort, Weak<Listener>>>,
 }
 
 #[derive(Debug)]
 struct Listener {
     semaphore: Arc<Semaphore>,
-    /// A handshake counts at least this many times. A slow handshake doubles the weight, and any other lowers it by 1.
+    /// The fewest semaphore permits that one handshake takes. A slow handshake doubles this weight, and any other lowers it by 1.
     weight: AtomicU32,
 }
 
-/// Held for one handshake.
+/// The permission for one TLS handshake. Dropping it adapts the listener's `weight` to how long the handshake took.
 pub(super) struct HandshakePermit {
     listener: Arc<Listener>,
     clock: Clock,
@@ -51,7 +51,7 @@ pub(super) struct HandshakePermit {
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        // If two shards do this at once, one update is lost, which only delays the adaptation.
+        // If two shards update `weight` at once, one update is lost, which only delays the adaptation.
         let weight = if self.clock.monotonic().since(self.granted_at) >= SLOW_HANDSHAKE {
             HANDSHAKES_PER_LISTENER.min(2 * self.permits.num_permits() as u32)
         } else {
@@ -70,10 +70,10 @@ impl HandshakePermits {
         self.other_broker_count.store(others, Ordering::Relaxed);
     }
 
-    /// `None` after `WAIT_MAX`.
+    /// Waits for permission to start a TLS handshake with the listener at `address`. Returns `None` after `WAIT_MAX`.
     pub async fn acquire(&self, address: &HostPort) -> Option<HandshakePermit> {
         let listener = self.listener_at(address);
-        // A handshake counts once for each broker, because every broker may be doing the same.
+        // Take one semaphore permit for each other broker, because all of them may be connecting to the same listener at the same time.
         let weight = self.other_broker_count.load(Ordering::Relaxed).clamp(
             HANDSHAKES_PER_LISTENER / HANDSHAKES_PER_BROKER_MAX,
             HANDSHAKES_PER_LISTENER,
@@ -140,7 +140,7 @@ mod tests {
                 HostPort::parse("a:9093").unwrap(),
             );
             let _in_use = permits.listener_at(&address);
-            // Holds its permits for `WAIT_MAX`, so they are slow.
+            // Counts the permits that can be held at once. The last `acquire` waits `WAIT_MAX`, so the held ones count as slow handshakes.
             let share = async || {
                 let mut held = Vec::new();
                 while let Some(permit) = permits.acquire(&address).await {

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The first 16 bytes announce the sender's cluster levels, little-endian. Release e9d3564 omits them and ignores them, because rkyv reads
-//! a value from the end of its buffer. Without them, a hello starts with a host name or an `Option` tag, never with the byte 0xff.
+//! a value from the end of its buffer. `mark` begins with the byte 0xff. A hello without the 16 bytes never does: it starts with a host name
+//! or an `Option` tag.
 
 use std::net::IpAddr;
 
@@ -23,7 +24,7 @@ const HOST_BYTES_MAX: usize = 255;
 
 const ANNOUNCEMENT_MARK: [u8; 4] = *b"\xffLVL";
 
-/// A multiple of the alignment of the archived `Hello`.
+/// The size of the prefix that announces the cluster levels. It is a multiple of the alignment of the archived `Hello` that follows.
 const ANNOUNCEMENT_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -47,7 +48,7 @@ pub enum Target {
 /// Identifies one running process of a node.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Identity {
-    /// `None`: the node's data directory is empty.
+    /// The id of the node's cluster. `None` if the node's data directory is empty.
     pub cluster: Option<ClusterId>,
     pub node: NodeId,
     pub directory: DirectoryId,
@@ -66,7 +67,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The process that is registered as this broker.
+    /// The identity of the process that is registered as broker `node` in `image`.
     pub fn of_broker(node: NodeId, image: &MetadataImage) -> Option<Self> {
         let (member, broker) = (image.nodes().member(node)?, image.nodes().broker(node)?);
         Some(Self {
@@ -92,8 +93,8 @@ impl Identity {
         }
     }
 
-    /// Whether the data directory is outdated: it has served in a later broker epoch than the one that it stores. The node may then have
-    /// lost Raft votes and entries too.
+    /// Whether this node's data directory is outdated, for example restored from a backup: the registration shows that it has served in a later
+    /// broker epoch than the one that it stores. The node may then have lost Raft votes and entries too.
     #[doc(hidden)]
     pub fn has_outdated_directory(&self, broker: &Registration) -> bool {
         broker.directory == self.directory

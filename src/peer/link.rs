@@ -41,7 +41,7 @@ const HANDSHAKE_RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Link {
     address: HostPort,
     local: Rc<LocalEnd>,
-    /// All links resolve one host name at a time, so that a slow resolver leaves a blocking thread free for the metadata log.
+    /// Shared by all links, so that one DNS lookup runs at a time and a slow resolver leaves a blocking thread free for the metadata log.
     lookups: Rc<FifoLock>,
     /// The peer's addresses, cached until `FAILURES_PER_LOOKUP` attempts have failed, so that a slow resolver does not delay reconnects.
     resolved: RefCell<Vec<SocketAddr>>,
@@ -77,7 +77,7 @@ impl Link {
         }
     }
 
-    /// Runs until the future is dropped.
+    /// Connects to the peer and sends the queued messages, until the future is dropped.
     pub async fn run(self: Rc<Self>) {
         let (mut was_connected, mut failure_count) = (false, 0);
         // A dying process may still accept a connection, so after a disconnect the link probes the peer several times.
@@ -193,7 +193,8 @@ impl Link {
     }
 }
 
-/// Reads the peer's receipts. Without receipts, a connection across a broken network would look healthy for as long as TCP retransmits.
+/// Reads the `Receipt` frames that the peer sends periodically. Without them, a connection across a broken network would look healthy for as
+/// long as TCP retransmits.
 async fn read_receipts(mut reader: Reader) -> Result<Infallible, StreamEnd> {
     loop {
         read_frame(&mut reader, &[FrameKind::Receipt]).await?;

@@ -12,13 +12,13 @@ use corelog_metadata::{ClusterLevel, ImageVersion};
 pub enum PeerMessage {
     Heartbeat(Heartbeat),
     HeartbeatAnswer(HeartbeatAnswer, Option<HeartbeatAck>),
-    /// To an empty node: an image in which it is a member. To a broker whose disk hangs: the image to show its clients.
+    /// A metadata snapshot. A node without a cluster gets one in which it is a member. A broker whose disk hangs gets one to show its clients.
     Welcome(Snapshot),
-    /// Rejects the process with this incarnation id. Another process may be listening at its address.
+    /// Rejects the process with this incarnation id. The id is needed because another process may be listening at the same address by now.
     Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
-    /// From the active controller to a broker, while self-healing has work to do.
+    /// Asks a broker for a `DiskReport`. The active controller sends it while self-healing has work to do.
     DiskQuestion,
     DiskReport(DiskReport),
     DiskTrouble(DiskTrouble),
@@ -65,7 +65,7 @@ pub struct HeartbeatAck {
     pub session_timeout_ms: u64,
     /// Set only by the Raft leader: its last log entry, whether committed or not.
     pub last_entry: Option<ImageVersion>,
-    /// Sent to the Raft leader: the time since each node's last heartbeat arrived.
+    /// For each node, how long ago the acknowledging member received its last heartbeat. Filled in only in an ack to the Raft leader.
     pub silences_ms: Vec<(NodeId, u64)>,
 }
 
@@ -107,7 +107,7 @@ pub struct MemberProgress {
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Proposal {
     pub based_on: ImageVersion,
-    /// An empty change withdraws the node's last proposal.
+    /// The encoded change. An empty change withdraws the node's last proposal.
     pub change: Vec<u8>,
 }
 
@@ -117,7 +117,7 @@ pub struct Entry {
     pub index: u64,
     pub term: u64,
     pub changes_members: bool,
-    /// Empty in the first entry of a term.
+    /// The encoded metadata change. Empty in the first entry of a Raft term.
     pub change: Vec<u8>,
 }
 

@@ -19,14 +19,14 @@ use corelog_io::fifo_lock::FifoLock;
 use corelog_io::mesh::ForeignSender;
 use corelog_io::net::BoundListener;
 
-/// A link that has been unused for this long is closed.
+/// A link (the outgoing connection to one node) that has been unused for this long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
 
 pub struct PeerNetwork {
     local: Rc<LocalEnd>,
     acceptor: Rc<Acceptor>,
     lookups: Rc<FifoLock>,
-    /// The most links. At the limit, messages to further addresses are dropped.
+    /// The most links (outgoing connections). At the limit, messages to further addresses are dropped.
     links_max: usize,
     links: BTreeMap<HostPort, RunningLink>,
 }
@@ -38,7 +38,7 @@ struct RunningLink {
 }
 
 impl PeerNetwork {
-    /// Tasks of this executor call `on_event`. It is never called from inside a method of `PeerNetwork`.
+    /// Starts the peer network on this executor. Its tasks call `on_event`, which is never called from inside a method of `PeerNetwork`.
     pub fn start(
         identity: Identity,
         listener: Option<BoundListener>,
@@ -76,7 +76,7 @@ impl PeerNetwork {
         self.acceptor.set_cluster_shard_count(count);
     }
 
-    /// The registered brokers. The more there are, the fewer TLS handshakes this node has in flight to each.
+    /// Sets the number of registered brokers. The more there are, the fewer TLS handshakes this node may have in flight to each.
     #[doc(hidden)]
     pub fn set_broker_count(&self, count: usize) {
         self.local.transport.set_broker_count(count);

@@ -51,7 +51,7 @@ pub enum Refusal {
     Connections,
     #[error("the data directory of node {0} is an outdated copy")]
     OlderCopy(NodeId),
-    /// Sent only over TLS, so never to a release that lacks it.
+    /// This variant is sent only over TLS, so it never reaches an older release that does not know it.
     #[error("the connecting side's certificate is not in peer.principals of the listening node")]
     NotANode,
 }
@@ -77,7 +77,7 @@ impl Refusal {
     }
 
     pub fn body(why: impl ToString) -> Self {
-        // The text is sent back in a verdict frame, whose size is limited.
+        // Truncate the text, because it is sent back to the peer in a `Verdict` frame, whose size is limited.
         Self::Body(why.to_string().chars().take(200).collect())
     }
 }
@@ -93,7 +93,7 @@ struct Counts {
 }
 
 impl RefusalCounts {
-    /// Counts a refusal that is no fault.
+    /// Counts a refusal that is expected because the shards have not started yet, and logs it only at debug level.
     pub(crate) fn note_expected(&self, from: IpAddr, refusal: &Refusal) {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *counts.by_reason.entry(refusal.reason()).or_default() += 1;

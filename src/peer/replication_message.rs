@@ -15,12 +15,12 @@ use corelog_metadata::{ClusterLevel, LogEnd};
 /// The most items in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
 
-/// Identifies the subscription of an item. The receiver ignores an item whose subscription has ended.
+/// Identifies the replication subscription that an item of a message belongs to. The receiver ignores an item whose subscription has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Ticket {
     pub partition: TopicPartition,
     pub leader_epoch: LeaderEpoch,
-    /// Increases with each subscription of the follower's shard, over all its connections, until the process exits.
+    /// Increases with each subscription that the follower's shard makes, over all its connections, until the process exits.
     pub number: u64,
 }
 
@@ -28,23 +28,24 @@ pub struct Ticket {
 pub struct Report {
     /// The leader stops sending while this many bytes of batches are unacknowledged.
     pub window_bytes: u32,
-    /// Since the last report, the shard has served a client or has received batches that a producer was waiting for.
+    /// Since the last report, the follower's shard has served a client or has received batches that a producer was waiting for.
     pub has_clients: bool,
-    /// How many messages that ask for a receipt have arrived since the last report.
+    /// The number of receipts: how many catch-up messages and probes the follower has read from the socket since its last report.
     pub receipt_count: u32,
     pub items: Vec<(Ticket, FromFollower)>,
 }
 
-/// The state of the follower's shard, which every report carries.
+/// The state of the follower's shard, which every `Report` to the leader carries.
 ///
-/// From `ClusterLevel::Tiering` on it travels in tagged fields. Below that level, each field that is not 0 is one more item at the end of
-/// the report: a `Cancel` for a partition that no topic has, with the value as the ticket's number. A leader of an earlier release that does
-/// not know an item finds nothing to cancel.
+/// From `ClusterLevel::Tiering` on it travels in tagged fields. Below that level, each field that is not 0 is encoded as one more item at the
+/// end of the report: a `Cancel` for a partition that does not exist, with the field's value in `Ticket::number`. A leader of an earlier release
+/// that does not know the field finds nothing to cancel, and so ignores it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FollowerStatus {
     /// Consumers read from follower replicas of this shard, so the shard wants each new high watermark at once.
     pub has_consumers: bool,
-    /// The disk guard level of the follower. Its item comes last in a report, because earlier releases look for it only there.
+    /// How full the follower's disk is: 0 if it accepts all writes, 1 if it refuses produce requests, 2 if it also refuses writes to internal
+    /// topics. When encoded as an item, it comes last in the report, because earlier releases look for it only there.
     pub guard_level: u64,
 }
 
@@ -65,7 +66,8 @@ impl Report {
         fields
     }
 
-    /// Accepts both forms, because the follower may see a new cluster level before or after its leader.
+    /// Takes the follower's status from the tagged fields or from the report's last items. Accepts both forms, because the follower may see a new
+    /// cluster level before or after its leader.
     #[doc(hidden)]
     pub fn detach_status(&mut self, fields: &TaggedFields) -> FollowerStatus {
         let of_items = self.pop_status();
@@ -115,15 +117,15 @@ fn status_partition(index: PartitionIndex) -> TopicPartition {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum FromFollower {
-    /// Replaces any earlier subscription to the partition.
+    /// Asks the leader to stream the partition's batches from this position. Replaces any earlier subscription to the partition.
     Subscribe(Position),
     /// A damaged follower asks for a repair. It deletes these offsets once the leader has read them successfully in its own log.
     AskRefill(Span),
     /// The follower's log is durable up to this offset.
     Acknowledge(Offset),
     Cancel,
-    /// The log is compacted up to here. Holds until the subscription ends. Needs `ClusterLevel::DiskFaults`.
-    /// A tagged field adds the evicted end of the log.
+    /// The follower's log is compacted up to this offset. Valid until the subscription ends. Needs `ClusterLevel::DiskFaults`.
+    /// A tagged field adds the offset below which the follower has evicted its local segments (tiered storage).
     Compacted(Offset),
 }
 
@@ -147,8 +149,8 @@ pub enum FromLeader {
     /// The subscription is accepted, and `size_bytes` of batches follow the message. The size is 0 if only the high watermark is new.
     Batches {
         size_bytes: u32,
-        /// The size of the run that these bytes belong to. A connection sends one run at a time in parts. Whole runs of other partitions may
-        /// come between the parts.
+        /// The total size of the run of batches that these bytes are a part of. A connection sends only one run at a time in several parts. Whole
+        /// runs of other partitions may come between the parts.
         run_bytes: u32,
         /// The batches are catch-up data, and must yield to clients that use the same network and disk.
         makes_way: bool,
@@ -178,18 +180,18 @@ pub enum Cut {
     Diverged(LogEnd),
     /// The follower's log ends before the leader's log starts. The follower discards its log and restarts at this offset.
     StartOver(Offset),
-    /// Repair: the leader can restore the follower's records from this offset on.
+    /// For a repair: the leader can restore the follower's records from this offset on, so the follower truncates to it.
     Refill(Offset),
-    /// Like `StartOver`, but the remote store has the records below this offset, so the follower resets from there. Needs
+    /// Like `StartOver`, but the remote store has the records below this offset, so the follower rebuilds its log state from the store. Needs
     /// `ClusterLevel::Tiering`.
     #[doc(hidden)]
     Evicted(Offset),
-    /// Like `Evicted`, but neither the store nor a running replica has the records. The follower sets its segments aside, and continues at
-    /// this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
+    /// Like `Evicted`, but neither the remote store nor a running replica has the records. The follower moves its segments aside instead of
+    /// deleting them, and continues at this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
     #[doc(hidden)]
     Unavailable(Offset),
-    /// The follower should have the records that it has evicted. It leaves the ISR and asks for a repair of its whole log. Only for a
-    /// follower that has reported its evicted end.
+    /// The follower must copy again the records that it has evicted from its disk under tiered storage. It leaves the ISR and asks for a repair
+    /// of its whole log. Sent only to a follower that has reported how far it has evicted.
     #[doc(hidden)]
     Recopy,
 }

@@ -1,5 +1,5 @@
 //! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
-//! level 6 those of share groups. The enums extend the released ones of `transaction_message`, and have their layout.
+//! level 6 those of share groups. The enums add variants to the released enums of `transaction_message`, and keep their wire layout.
 
 use super::refusal::Refusal;
 use super::transaction_message::{
@@ -18,7 +18,7 @@ pub const GROUP_ID_BYTES_MAX: usize = 1024;
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Requests {
     pub from_shard: u16,
-    /// Increases with each connection of the calling shard, until the process exits.
+    /// The number of this connection. It increases with each connection that the calling shard opens, until the process exits.
     pub connection: u64,
     pub items: Vec<(RequestNumber, Request)>,
 }
@@ -33,7 +33,7 @@ pub enum Request {
     WriteMarkers(WriteMarkers),
     /// From a partition's leader to a share group's coordinator.
     ShareState(Box<ShareState>),
-    /// To the partition's leader, for a share group's lag.
+    /// Asks a partition's leader for its high watermark, to compute a share group's lag.
     HighWatermark(TopicPartition),
 }
 
@@ -51,7 +51,7 @@ pub enum Response {
     /// One result for each partition, in the request's order.
     WriteMarkers(Vec<MarkerResult>),
     ShareState(Box<StateResponse>),
-    /// `None` if the shard does not lead the partition.
+    /// The partition's high watermark. `None` if the shard does not lead the partition.
     HighWatermark(Option<Box<Offset>>),
 }
 
@@ -123,7 +123,7 @@ impl Response {
     }
 }
 
-/// An upper bound for a `T` with its number and padding, but without its lists.
+/// An upper bound for the encoded size of one item of type `T`, with its `RequestNumber` and padding, but without the contents of its lists.
 const fn item_bytes<T: rkyv::Archive>() -> usize {
     size_of::<rkyv::Archived<(RequestNumber, T)>>() + PADDING_BYTES_MAX
 }

@@ -14,17 +14,17 @@
 use super::refusal::Refusal;
 use corelog_base::model::Offset;
 
-/// A number is never reused for another meaning.
+/// The tags of the optional fields. A tag's number is never reused for another meaning.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tag {
-    /// On a follower's report.
+    /// `FollowerStatus::has_consumers`, in a follower's report to its leader.
     HasConsumers = 0,
-    /// On a follower's report.
+    /// `FollowerStatus::guard_level` (how full the disk is), in a follower's report to its leader.
     GuardLevel = 1,
 }
 
-/// On a follower's report. It is not in `Tag`, because that released enum cannot grow.
+/// The tag of `push_evicted_ends`, in a follower's report. It is not in `Tag`, because that enum is released API and cannot get new variants.
 const EVICTED_ENDS_TAG: u16 = 2;
 
 #[doc(hidden)]
@@ -44,7 +44,7 @@ impl TaggedFields {
         &self.0
     }
 
-    /// 0 is the default, and is not sent.
+    /// Adds a numeric field, without its leading zero bytes. The default value 0 is not sent.
     pub fn push_number(&mut self, tag: Tag, number: u64) {
         let length = (u64::BITS - number.leading_zeros()).div_ceil(8) as u16;
         if length > 0 {
@@ -54,13 +54,14 @@ impl TaggedFields {
         }
     }
 
-    /// 0 if the field is absent. Bytes after the eighth are left to later releases.
+    /// Reads a numeric field. Returns 0 if the field is absent. Bytes after the eighth are ignored, so that later releases can use them.
     pub fn number(&self, tag: Tag) -> u64 {
         let bytes = self.value(tag as u16).iter().take(size_of::<u64>()).rev();
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 
-    /// One i64 for each `Compacted` item of a report, in their order: the offset below which the follower has evicted the records.
+    /// Adds one i64 for each `Compacted` item of a follower's report, in the items' order: the offset below which the follower has evicted that
+    /// partition's local segments (tiered storage).
     pub fn push_evicted_ends(&mut self, ends: &[Offset]) {
         let length =
             u16::try_from(size_of_val(ends)).expect("a report has a limited number of items");

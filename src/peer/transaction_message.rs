@@ -6,8 +6,8 @@
 //! owner -> caller   | frame header | Responses (rkyv) |
 //! ```
 //!
-//! The owner starts the requests in order and answers each when it is done. A message without items is a heartbeat. The rkyv layout of these
-//! types is the wire format. Shards use the enums of `shard_call`, which add variants to the ones here.
+//! The owner (the shard that has the partition) starts the requests in order and answers each when it is done. A message without items is a
+//! heartbeat. The rkyv layout of these types is the wire format. Shards use the enums of `shard_call`, which add variants to the ones here.
 
 use super::frame::PIECE_BYTES;
 use super::refusal::Refusal;
@@ -44,7 +44,7 @@ pub struct RequestNumber(pub u64);
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Requests {
     pub from_shard: u16,
-    /// Increases with each connection of the calling shard, until the process exits.
+    /// The number of this connection. It increases with each connection that the calling shard opens, until the process exits.
     pub connection: u64,
     pub items: Vec<(RequestNumber, Request)>,
 }

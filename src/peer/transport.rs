@@ -15,7 +15,7 @@ use corelog_io::tls::{
     CertificateFacts, FailureCause, HandshakePriority, ServerTls, TlsError, TlsFailure,
 };
 
-/// The default is plaintext. Clones share the certificates.
+/// How connections between nodes are secured: with mutual TLS, or by default not at all. Clones share the certificates.
 #[derive(Clone, Debug, Default)]
 pub struct PeerTransport(Option<Arc<MutualTls>>);
 
@@ -27,7 +27,7 @@ struct MutualTls {
 }
 
 impl PeerTransport {
-    /// Blocks while it reads the key store and the trust store.
+    /// Sets up mutual TLS. Does blocking I/O to read the key store and the trust store.
     pub fn with_tls(config: PeerTlsConfig) -> Result<Self, TlsError> {
         let stores = ServerTls::load_for_nodes("peer", config.settings.clone())?;
         Ok(Self(Some(Arc::new(MutualTls {
@@ -47,7 +47,7 @@ impl PeerTransport {
         }
     }
 
-    /// Waits until a shard may connect to `listener`. The shard holds the permit until its hello is answered. Plaintext needs no permit.
+    /// Waits for a permit to start a TLS handshake with `listener`. The shard holds it until its hello is answered. Plaintext needs no permit.
     pub(super) async fn permit_for(
         &self,
         listener: &HostPort,
@@ -156,7 +156,7 @@ fn is_node(
     other: &CertificateFacts,
     name: Option<&str>,
 ) -> bool {
-    // Some issuers give every certificate an empty subject.
+    // An empty subject never identifies a node, because some issuers give every certificate an empty subject.
     if other.subject.is_empty() {
         return false;
     }
@@ -172,7 +172,7 @@ fn is_node(
                 .any(|user| Some(user.as_str()) == name)
 }
 
-/// `*` matches any text without a comma, so it stays inside one attribute.
+/// Whether `text` matches `pattern`. `*` matches any text without a comma, so it stays inside one attribute of a certificate's subject.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else {
         return pattern == text;

@@ -10,10 +10,11 @@ use super::plain::PlainUsers;
 use super::scram;
 use corelog_base::model::{Principal, ScramCredential, ScramMechanism, TimestampMs};
 
-/// How long after a reload of the key set has begun a login still waits for it. Then the token is refused, and the reload continues.
+/// A login with an unknown signing key waits for the reload of the issuer's key set (JWKS) until this long after the reload has begun. Then
+/// the token is refused, and the reload continues.
 const RELOAD_WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The same limit for a caller whose thread is blocked meanwhile.
+/// Like `RELOAD_WAIT_MAX`, for `check_token`, which blocks its thread while it waits.
 const RELOAD_BLOCKING_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Finds the stored credential of a user.
@@ -63,7 +64,7 @@ impl Authenticator {
         let Err(mut failure) = self.plain_users.check(user, password) else {
             return Ok(Principal::user(user));
         };
-        // A failed check hashes once for each mechanism, whether or not the user exists.
+        // Hash once for each mechanism, even if the user does not exist, so that the time of a failed check does not reveal which users exist.
         for mechanism in self.scram_mechanisms() {
             let stored = lookup(user, mechanism);
             let is_known = stored.is_some();
@@ -90,7 +91,7 @@ impl Authenticator {
         }
     }
 
-    /// Uses the keys that are loaded. An unknown key starts a reload in the background.
+    /// Validates a bearer token against the signing keys that are loaded now, without waiting. An unknown key starts a reload in the background.
     pub(super) fn check_token_at_once(
         &self,
         token: &str,
@@ -104,7 +105,8 @@ impl Authenticator {
         Ok(validated?)
     }
 
-    /// A login that failed with [`TokenError::UnknownKey`] should wait while this is true, and then be checked once more. Does not block.
+    /// Whether the issuer's signing keys are being reloaded. Does not block. A login that failed with [`TokenError::UnknownKey`] should wait while
+    /// this is true, and then be checked once more.
     #[doc(hidden)]
     pub fn is_reloading_keys(&self) -> bool {
         (self.tokens.as_ref()).is_some_and(|(source, _)| source.is_reloading(RELOAD_WAIT_MAX))

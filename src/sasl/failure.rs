@@ -1,6 +1,6 @@
 //! Why a login is refused. These texts are for the broker's log: a client must not learn whether a user exists.
 
-/// No variant holds a secret. An unknown user's name is left out, because it may be a password typed in the wrong place.
+/// Why a login failed. No variant holds a secret. An unknown user's name is left out, because it may be a password typed in the wrong place.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoginFailure {
     #[error("malformed message: {0}")]

@@ -10,7 +10,7 @@ use std::fmt;
 
 const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
-/// One entry. `Debug` leaves out the options, which hold passwords.
+/// One login module of a JAAS configuration. `Debug` leaves out the options, which hold passwords.
 #[derive(Clone, PartialEq, Eq)]
 pub struct LoginModule {
     pub class: String,
@@ -42,7 +42,7 @@ impl fmt::Debug for LoginModule {
     }
 }
 
-/// Gives a position and never quotes the text, which holds passwords.
+/// A syntax error in a JAAS configuration. It gives a position and never quotes the text, which holds passwords.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid JAAS syntax at line {line}, column {column}: expected {expected}")]
 pub struct JaasError {
@@ -74,7 +74,7 @@ pub fn parse_section(text: &str, section: &str) -> Result<Vec<LoginModule>, Jaas
             if name != section {
                 continue;
             }
-            // Java would substitute a system property. Taken literally, the placeholder would become the password.
+            // Reject `${...}`, for which Java would substitute a system property. Taken literally, the placeholder would become the password.
             if module.options().any(|(_, value)| value.contains("${")) {
                 return Err(start.expected("a login module without ${...} placeholders"));
             }
@@ -124,7 +124,7 @@ impl Parser<'_> {
         Ok(word.to_owned())
     }
 
-    /// Escapes are those of Java's `StreamTokenizer`.
+    /// Parses a quoted string, with the escapes of Java's `StreamTokenizer`.
     fn quoted(&mut self, quote: char) -> Result<String, JaasError> {
         let mut value = String::new();
         let mut characters = self.rest[1..].chars();

@@ -24,7 +24,7 @@ pub(super) struct ClaimRules {
     pub clock_skew_ms: i64,
 }
 
-/// Keys and key locations in a header (`jwk`, `jku`, `x5u`) are never used.
+/// A token's header. Keys and key locations in it (`jwk`, `jku`, `x5u`) are never used.
 #[derive(Deserialize)]
 struct Header {
     alg: String,
@@ -32,7 +32,7 @@ struct Header {
     crit: Option<IgnoredAny>,
 }
 
-/// The claims are parsed only after the signature has been verified.
+/// Validates a token's signature and claims, and returns its identity. The claims are parsed only after the signature has been verified.
 pub(super) fn validate(
     token: &str,
     keys: &KeySet,
@@ -101,7 +101,7 @@ impl ClaimRules {
         let subject = (claims[&self.subject_claim].as_str())
             .filter(|subject| !subject.trim().is_empty())
             .ok_or(TokenError::NoSubject)?;
-        // A token that is valid only thanks to the skew gets a session for the rest of the skew.
+        // The session ends when the token expires. If the token is valid only thanks to the allowed clock skew, it ends with that allowance.
         let end_ms = if expiry_ms > now.0 {
             expiry_ms
         } else {

@@ -1,12 +1,12 @@
-//! Decides when the key set is loaded next: after the refresh interval, after a failure, or for a token with an unknown key.
+//! Decides when the token issuer's key set (JWKS) is loaded next: after the refresh interval, after a failure, or for a token with an unknown key.
 
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// Tokens with an unknown key cause at most one reload in this time, so clients cannot flood the issuer through the broker. An earlier
-/// request is postponed.
+/// Tokens with an unknown key cause at most one reload in this time, so clients cannot flood the issuer through the broker. A reload that is
+/// requested sooner is postponed.
 const REQUEST_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 pub(super) struct KeySchedule {

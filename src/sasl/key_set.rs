@@ -18,7 +18,7 @@ pub enum KeySetError {
     NoUsableKey,
 }
 
-/// Holds public keys only. A symmetric key in a published set would let every reader sign tokens.
+/// A token issuer's signing keys. Holds public keys only, because a symmetric key in a published set would let every reader sign tokens.
 #[derive(Default)]
 pub(super) struct KeySet(Vec<Key>);
 
@@ -29,7 +29,7 @@ struct Key {
 }
 
 impl KeySet {
-    /// Skips keys of other types and uses.
+    /// Parses a JWKS document. Skips keys that have an unsupported type or are not for signatures.
     pub fn parse(json: &[u8]) -> Result<Self, KeySetError> {
         let set = checked_json::value(json).map_err(|_| KeySetError::Malformed)?;
         let entries = set["keys"].as_array().ok_or(KeySetError::Malformed)?;
@@ -56,7 +56,7 @@ impl Key {
         let base64 = |name: &str| text(name).map(|value| value.trim_end_matches('='));
         let number = |name: &str| {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(base64(name)?).ok()?;
-            // Java's BigInteger adds a zero byte for the sign.
+            // Strip leading zero bytes: Java's BigInteger adds one for the sign.
             Some(Vec::from_iter(bytes.into_iter().skip_while(|b| *b == 0)))
         };
         let point = || DecodingKey::from_ec_components(base64("x")?, base64("y")?).ok();

@@ -14,7 +14,7 @@ use corelog_io::periodic_thread::PeriodicThread;
 /// A larger key set is refused.
 const KEY_SET_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The first load delays the broker's start. After this time the broker starts without keys.
+/// How long the broker's start waits for the first load of the issuer's key set. After this time the broker starts without keys.
 const FIRST_LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A load that takes longer counts as failed.
@@ -28,7 +28,7 @@ pub(super) struct KeySource {
 struct Shared {
     download: Download,
     clock: Clock,
-    /// Never held during a load.
+    /// This lock is never held while the key set is being loaded.
     state: Mutex<State>,
     load_ended: Condvar,
 }
@@ -39,8 +39,8 @@ struct State {
 }
 
 impl KeySource {
-    /// Blocks for the first load. A file must be readable now. An issuer that is down must not keep a broker from starting, so the
-    /// broker logs the cause, refuses tokens and retries.
+    /// Loads the key set for the first time, which blocks, and starts the reload thread. Fails if the key set is a file that is unreadable. An
+    /// issuer that is down must not keep a broker from starting, so in that case the broker logs the cause, refuses tokens and retries.
     pub fn start(download: Download, settings: &OauthSettings) -> io::Result<Self> {
         let backoff = settings.retry_backoff..=settings.retry_backoff_max;
         let shared = Arc::new(Shared {
@@ -73,7 +73,7 @@ impl KeySource {
         self.shared.state().keys.clone()
     }
 
-    /// A token names an unknown key, so the issuer may have rotated its keys. Does not block.
+    /// Requests a reload of the key set, without blocking. Called when a token names an unknown key, because the issuer may have rotated its keys.
     pub fn request_reload(&self) {
         let now = self.shared.clock.monotonic();
         self.shared.state().schedule.request(now);

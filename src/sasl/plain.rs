@@ -34,7 +34,7 @@ pub(super) fn parse(message: &[u8]) -> Result<(&str, &str), LoginFailure> {
     Ok((user, password))
 }
 
-/// Keeps digests, so that the time of a comparison depends neither on a password's content nor on its length.
+/// The PLAIN users. Keeps SHA-256 digests of the passwords, so that a comparison's time depends neither on a password's content nor on its length.
 #[derive(Default)]
 pub(super) struct PlainUsers(BTreeMap<String, Digest>);
 

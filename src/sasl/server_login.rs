@@ -17,11 +17,11 @@ enum State {
 
 /// The result of one client message.
 pub enum Step {
-    /// Send the message and pass the answer to the login.
+    /// The login continues: send these bytes to the client, and pass its answer to this `ServerLogin`.
     Challenge(ServerLogin, Vec<u8>),
-    /// Send the message, which may be empty.
+    /// The login has succeeded: send these bytes, which may be empty, to the client.
     LoggedIn(Identity, Vec<u8>),
-    /// Send the message and let the client acknowledge it. Then report the failure, as RFC 7628 requires.
+    /// The token is refused: send this text and let the client acknowledge it. Then report the failure, as RFC 7628 requires.
     TokenRefused(LoginFailure, &'static str),
     Failed(LoginFailure),
 }
@@ -34,8 +34,8 @@ impl ServerLogin {
         Self(State::New(mechanism))
     }
 
-    /// Blocks if [`Authenticator::is_slow`] says so. `decoy_seed` determines the salts that unknown SCRAM users are shown: it must be the
-    /// same on all brokers, and unknown to clients that cannot log in.
+    /// Processes the client's next message. Blocks if [`Authenticator::is_slow`] says so. `decoy_seed` determines the fake salts that unknown
+    /// SCRAM users are shown: it must be the same on all brokers, and unknown to clients that cannot log in.
     pub fn step(
         self,
         message: &[u8],

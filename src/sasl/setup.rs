@@ -17,7 +17,7 @@ use corelog_io::{fs, tls};
 
 const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
-/// Corelog implements the Kafka classes listed below. Any other class could apply different rules for who may log in.
+/// Only the Kafka classes in `BUILT_IN_CLASSES` are accepted, which Corelog implements. Another class could have other rules for who may log in.
 const KAFKA_PACKAGE: &str = "org.apache.kafka.common.security.";
 const BUILT_IN_CLASSES: [&str; 6] = [
     "plain.internals.PlainServerCallbackHandler",
@@ -28,7 +28,7 @@ const BUILT_IN_CLASSES: [&str; 6] = [
     "oauthbearer.DefaultJwtValidator",
 ];
 
-/// The reason names the config and contains no secret.
+/// An invalid SASL configuration of a listener. `reason` names the config and contains no secret.
 #[derive(Debug, thiserror::Error)]
 #[error("SASL on listener {listener}: {reason}")]
 pub struct SetupError {
@@ -37,7 +37,7 @@ pub struct SetupError {
 }
 
 impl Authenticator {
-    /// Blocks while it reads the JAAS file and loads the token issuer's keys.
+    /// Builds the listener's authenticator. Does blocking I/O to read the JAAS file and load the token issuer's keys.
     pub fn for_listener(config: &BrokerConfig, listener: &str) -> Result<Self, SetupError> {
         let settings = config.sasl_settings(listener);
         let settings = settings.map_err(|error| error.to_string());
@@ -61,7 +61,7 @@ impl Authenticator {
     }
 }
 
-/// Each enabled mechanism once, with its configs.
+/// Validates the enabled mechanisms, and returns each of them once, with its configs.
 fn checked_mechanisms(
     settings: &SaslSettings,
 ) -> Result<Vec<(Mechanism, &MechanismSettings)>, String> {
@@ -118,7 +118,8 @@ fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, Strin
     Ok(built)
 }
 
-/// The mechanism's modules from the first source that has any. Kafka has the same order, but ignores the last source.
+/// Returns the mechanism's JAAS login modules from the first of these sources that has any: the `sasl.jaas.config` with the listener's and the
+/// mechanism's prefix, the JAAS file, the plain `sasl.jaas.config`. Kafka has the same order, but ignores the last source.
 fn login_modules(
     settings: &SaslSettings,
     own: &MechanismSettings,
@@ -138,7 +139,7 @@ fn login_modules(
         let prefix = own.name.to_ascii_lowercase();
         let name = format!("listener.name.{listener}.{prefix}.sasl.jaas.config");
         let module = parse(&name, text)?;
-        // SCRAM reads no options, and Kafka accepts any module for it.
+        // Do not check the module's class for SCRAM, which reads no options. Kafka accepts any module for it too.
         if module.simple_name() != class && mechanism.scram().is_none() {
             return Err(format!("{name}: {mechanism} needs Kafka's {class}"));
         }

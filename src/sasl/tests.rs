@@ -276,7 +276,7 @@ fn a_damaged_proof_password_or_token_never_logs_in_and_no_parser_panics() {
             ServerLogin::new(scram),
             &damaged(&first, &mut rng)
         ));
-        // These hash the password, so they run less often.
+        // Test the final SCRAM message only in every 20th round, because it needs the slow password hash.
         if let (0, Step::Challenge(login, challenge)) =
             (round % 20, server.step(ServerLogin::new(scram), &first))
         {

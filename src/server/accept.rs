@@ -32,7 +32,7 @@ const ACCEPT_PAUSE_MS: u64 = 100;
 /// The interval at which the shard checks its connections for timeouts.
 const SWEEP_MS: u64 = 250;
 
-/// While requests wait for memory, long polls are ended this often. Their consumers fetch again at once.
+/// While requests wait for memory, waiting fetches (long polls) that hold some are answered early, this often. Their consumers fetch again at once.
 const LONG_POLL_END_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The minimum interval between two log lines of the same kind about rejected or closed connections.
@@ -43,9 +43,9 @@ const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 const OVER_QUOTA_HOLD_MAX: Duration = Duration::from_secs(1);
 const OVER_QUOTA_HELD_MAX: usize = 64;
 
-/// For this long after the broker learns that it was fenced for a hung disk, it closes connections that have waited for `UNANSWERED_MAX`.
-/// Their requests may wait for the disk or for the memory that it holds, and the clients would look for the new leaders only after their
-/// own timeouts. Later waits are for partitions with a single replica, which a retry cannot help.
+/// For this long after the broker learns that it was fenced for a hung disk, it closes connections that have had no response for
+/// `UNANSWERED_MAX`. Their requests may be waiting for the disk, or for memory that pending writes hold, and the clients would look for the new
+/// leaders only after their own timeouts. Requests that wait later are for partitions with a single replica, which a retry cannot help.
 const REDIRECT_TIME: Duration = Duration::from_secs(3);
 const UNANSWERED_MAX: Duration = Duration::from_secs(1);
 
@@ -63,7 +63,7 @@ struct State {
     quota: ShardQuota,
     replies: ShardReplies,
     pool: RecvPool,
-    /// Descriptors for connections, shared by all shards.
+    /// The file descriptors reserved for client connections, shared by all shards.
     descriptors: DescriptorShare,
     rules: ConnectionRules,
     pending_logins: Rc<PendingLogins>,
@@ -167,8 +167,8 @@ impl State {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    // A connection that broke before it was accepted has left the backlog. Any other error would recur on the next call, so
-                    // the loop pauses.
+                    // Pause after an error, because it would recur on the next call. The exception is a connection that broke before it was
+                    // accepted, which is no longer in the listen backlog.
                     if !error.is_disconnect() {
                         if let Some(suppressed) = self.accept_failures.try_log(self.now()) {
                             tracing::warn!(%error, unlogged_before = suppressed, "cannot accept a connection");
@@ -275,7 +275,7 @@ impl State {
         }
     }
 
-    /// Keeps idle fetches from holding the memory that other requests wait for.
+    /// Ends waiting fetches (long polls) early while the shard's request memory is used up, so that they do not block other requests.
     async fn free_request_memory(self: Rc<Self>) {
         loop {
             self.quota.starved().await;

@@ -39,7 +39,7 @@ impl Admission {
         }
     }
 
-    /// Reserves the quota for one request and its response. The request's `bytes` move out of the permit `received`.
+    /// Reserves memory quota for one request and its response. The request's `bytes` are moved from the permit `received` to the new permit.
     pub fn take(&self, received: &mut Permit, bytes: usize, reply: ReplySize) -> Admitted {
         Admitted {
             permit: received.split_request(bytes),
@@ -48,7 +48,7 @@ impl Admission {
     }
 }
 
-/// The quota that an in-flight request holds until its response is sent.
+/// The memory quota that an in-flight request holds until its response is sent.
 pub struct Admitted {
     pub permit: Permit,
     pub reply: HeldReply,
@@ -71,7 +71,7 @@ mod tests {
     use corelog_io::mesh::pending_ends;
     use corelog_shard::command::Message;
 
-    /// Each connection has received one buffer of small requests, all addressed to a busy shard.
+    /// Each connection has received one buffer of small requests, all addressed to a busy shard. The mesh is the set of queues between shards.
     #[test]
     fn buffered_requests_are_admitted_one_by_one_and_a_mesh_queue_never_exceeds_its_limit() {
         const CONNECTIONS: usize = 300;

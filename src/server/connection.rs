@@ -81,7 +81,7 @@ pub async fn serve(
     let mark = connection.low_water_mark();
     let (mut reader, mut writer) = connection.split();
     if let Some(login) = &mut login {
-        // Boxed, so that connections without SASL do not carry its state.
+        // Box the login's future, so that its state does not enlarge the tasks of connections without SASL.
         let running = login.run(&context, (&mut reader, &mut writer), login_closer);
         match Box::pin(running).await {
             Ok(Some(principal)) => context.principal = principal,
@@ -108,7 +108,7 @@ pub async fn serve(
         &pace,
         &entry.presence,
     );
-    // If sending ends first, no request can be answered any more. Receiving could then wait forever for quota, so it is dropped.
+    // If the sending task ends first, drop the receiving one: no request can be answered any more, so it could wait forever for memory quota.
     let first = future::or(async { First::Received(receiving.await) }, async {
         First::Sent((&mut replies).await)
     });
@@ -119,7 +119,8 @@ pub async fn serve(
                 executor::sleep(QUOTA_CLOSE_DELAY).await;
             }
             order.close();
-            // A request such as JoinGroup can wait a long time for other clients, which is pointless once its own client has gone.
+            // Limit the wait for the remaining responses. A request such as JoinGroup can wait a long time for other clients, which is pointless
+            // once its own client has gone.
             let limit = Duration::from_millis(REPLIES_AFTER_END_MS);
             (received, executor::timeout(limit, replies).await)
         }
@@ -147,7 +148,7 @@ async fn receive(
     let router = context.shard.router();
     let mut unfinished = Unfinished::default();
     loop {
-        // A connection that a client quota has muted reads nothing, so it holds no request memory.
+        // Wait out any client quota throttling before the next read, so that a muted connection holds no request memory.
         let unmuted = context.throttle.unmuted(&context.shard, &context.principal);
         presence
             .pause_request_timeout(context.shard.clock(), unmuted)
@@ -211,7 +212,8 @@ async fn receive(
                 .pause_request_timeout(context.shard.clock(), ready)
                 .await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
-            // The quota never refuses a small fetch, so charging its long poll would only block larger requests.
+            // Charge the memory of the decoded request, except for a small fetch. The memory quota never refuses a small fetch, so charging it
+            // for the duration of its long poll would only block larger requests.
             if size != ReplySize::OfGrant || frame.len() > RECV_BUF_BYTES_MIN {
                 admitted.permit.cover_elements(element_count);
             }

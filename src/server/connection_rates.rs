@@ -18,7 +18,7 @@ const ADDRESSES_MAX: usize = 65_536;
 
 const FORGET_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A clone shares the counts. The lock is taken only for a new connection to which a limit applies.
+/// The connection creation rates of all shards. Clones share them. The lock is taken only for a new connection to which a limit applies.
 #[derive(Clone, Default)]
 pub struct ConnectionRates(Arc<Mutex<Rates>>);
 
@@ -33,7 +33,7 @@ struct Rates {
 impl ConnectionRates {
     /// Counts a new connection on `config.listeners[listener]`, and returns how long the listener must pause before it serves it.
     pub fn reserve(&self, config: &BrokerConfig, listener: usize, now: Monotonic) -> Duration {
-        // As in Kafka, clients cannot use up the rate of a separate inter-broker listener.
+        // As in Kafka, a separate inter-broker listener is exempt from the broker-wide rate, so that clients cannot block its connections.
         let is_exempt = config.listeners.len() > 1
             && config.listeners[listener].name == config.inter_broker_listener;
         let of_broker = config.connection_rate_max.filter(|_| !is_exempt);

@@ -27,7 +27,7 @@ pub enum RulesError {
     Workers(#[from] io::Error),
 }
 
-/// A clone shares all counts.
+/// The limits and login state that apply to new connections. Clones share all connection counts and rates.
 #[derive(Clone)]
 pub struct ConnectionRules {
     pub(super) per_ip: ConnectionsPerIp,
@@ -45,7 +45,7 @@ pub(super) struct ListenerRules {
 }
 
 impl ConnectionRules {
-    /// Blocks while it resolves host names, and reads JAAS files and the keys of token issuers.
+    /// Builds the rules from the config. Does blocking I/O to resolve host names, and to read JAAS files and the keys of token issuers.
     pub fn new(config: &BrokerConfig, shard_count: usize) -> Result<Self, RulesError> {
         let uses_sasl = config.listeners.iter().any(|own| own.protocol.uses_sasl());
         let worker_count = shard_count.div_ceil(SHARDS_PER_LOGIN_WORKER);

@@ -36,7 +36,7 @@ pub struct FrameReceiver {
     frame_bytes_max: usize,
     /// The size of the largest complete frame that this connection has delivered.
     largest_frame_bytes: usize,
-    /// The read size for frames that share a buffer. It doubles when a read fills it, and halves when a read uses less than a quarter.
+    /// The read size for frames that share a buffer. It doubles when a read returns that many bytes, and halves when one returns less than a quarter.
     shared_bytes: usize,
 }
 
@@ -76,7 +76,8 @@ impl FrameReceiver {
     }
 
     /// The memory that the current frame will occupy after the next read, which the caller must first reserve in its quota. Returns 0 if the
-    /// frame fits into the smallest buffer, which every connection has. A large buffer that was taken in advance counts once a frame needs it.
+    /// frame fits into the smallest buffer, which every connection has. A large buffer that was allocated before its frame arrived is charged only
+    /// once a frame needs it.
     pub fn wanted_bytes(&self) -> usize {
         let needed_bytes = self.buffer.len() + self.missing_bytes();
         let capacity = self.wanted_capacity().unwrap_or(self.buffer.capacity());
@@ -127,8 +128,8 @@ impl FrameReceiver {
         }
     }
 
-    /// Whether the connection has sent only small frames. Otherwise reads stay small, because any part of a large frame that is read before
-    /// its length is known must be copied later.
+    /// Whether the connection has sent only small frames. If it has sent a large one, the first read of each frame stays small, because any part
+    /// of a large frame that is read before its length is known must be copied later.
     fn takes_small_frames(&self) -> bool {
         self.largest_frame_bytes <= SHARED_BUFFER_FRAME_BYTES_MAX
     }
@@ -151,14 +152,14 @@ impl FrameReceiver {
     }
 
     fn take_frames(&mut self) -> Result<Frames, ReceiveError> {
-        // No quota covers a buffer taken in advance, so the pool must have room for it. With a small buffer, the first bytes of a large
-        // frame are copied.
+        // Allocate the next buffer at the expected frame size only if the buffer pool has spare memory, because no quota covers a buffer before
+        // its frame arrives. Otherwise use the smallest buffer, at the cost of copying the first bytes of a large frame.
         let next_capacity = match self.largest_frame_bytes.max(self.shared_bytes) {
             ahead if self.pool.has_room_ahead(ahead) => ahead,
             _ => RECV_BUF_BYTES_MIN,
         };
-        // A request is charged for its bytes, but pins its whole buffer while it waits. Larger buffers are more than half full, or were
-        // taken while the pool had room.
+        // When memory is short, copy a few bytes out of a mostly empty buffer. A request is charged only for its bytes, but would pin the whole
+        // buffer while it waits. Buffers above the smallest size need no copy: they are more than half full, or were taken while memory was spare.
         let is_wasteful =
             self.buffer.len() < RECV_BUF_BYTES_MIN / 2 && !self.pool.has_room_ahead(0);
         let full = std::mem::replace(&mut self.buffer, self.pool.take(next_capacity));

@@ -1,4 +1,4 @@
-//! The first phase of a connection on an SSL or SASL_SSL listener. It shares the limits of connections that have not logged in.
+//! The TLS handshake of a connection on an SSL or SASL_SSL listener. It counts towards the limits on connections that have not logged in.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -24,7 +24,7 @@ const CROWDED_DIVISOR: usize = 4;
 /// The memory for one element of a request's arrays, such as a partition, including its decoded form and its entry in the response.
 const DECODED_ELEMENT_BYTES: usize = 256;
 
-/// The quota that all connections of a shard share.
+/// The limits on request memory and in-flight requests that all connections of a shard share. This is not a Kafka client quota.
 #[derive(Clone)]
 pub struct ShardQuota {
     bytes_max: usize,
@@ -33,7 +33,7 @@ pub struct ShardQuota {
     starved: Event,
 }
 
-/// One connection's quota.
+/// One connection's limits on request memory and in-flight requests. Its usage also counts towards the shard's limits.
 #[derive(Clone)]
 pub struct ConnectionQuota {
     used: Rc<Usage>,
@@ -59,7 +59,7 @@ pub struct Permit {
     requests: usize,
 }
 
-/// The quota that a connection holds for a partly received frame.
+/// The request memory that a connection has reserved for a partly received frame.
 #[derive(Default)]
 pub struct Unfinished {
     permit: Option<Permit>,
@@ -71,7 +71,7 @@ pub struct Unfinished {
 struct OverdraftPass(ShardQuota);
 
 impl Default for ShardQuota {
-    /// The largest quota, for a broker with ample memory.
+    /// A quota with the largest limit on request memory, for a broker with ample memory.
     fn default() -> Self {
         Self::new(REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX)
     }
@@ -101,7 +101,7 @@ impl ShardQuota {
         self.used.requests.get()
     }
 
-    /// Completes when a connection next begins to wait because the shard has no bytes left.
+    /// Completes the next time that a connection has to wait because the shard's request memory is used up.
     pub(crate) async fn starved(&self) {
         self.starved.wait().await;
     }
@@ -121,8 +121,8 @@ impl ShardQuota {
 
 impl ConnectionQuota {
     /// Waits until the connection may receive more of a frame, and charges `wanted_bytes`, the frame's size in memory after the next read.
-    /// `wanted_bytes` is 0 for a frame that fits into the smallest buffer. A frame's own bytes never block it, so a frame larger than a whole
-    /// quota is received once it is alone. Other connections' requests never keep a connection from sending a small request.
+    /// `wanted_bytes` is 0 for a frame that fits into the smallest buffer. A frame's own bytes never block it, so even a frame larger than the whole
+    /// memory quota is received once no other request holds memory. Other connections' requests never keep a connection from sending a small request.
     pub async fn ready_to_receive(&self, unfinished: &mut Unfinished, wanted_bytes: usize) {
         loop {
             let held_bytes = unfinished.bytes();
@@ -132,7 +132,7 @@ impl ConnectionQuota {
             let is_small = own_bytes == 0 && wanted_bytes <= held_bytes;
             let is_full = self.shard.has_no_bytes_left();
             if !own {
-                // Another connection may use the pass while this connection waits.
+                // Release the `OverdraftPass`, so that another connection can use it while this one waits for its own requests to complete.
                 unfinished.pass = None;
                 self.used.released.wait().await;
                 continue;
@@ -213,14 +213,14 @@ impl Permit {
         }
     }
 
-    /// Raises the charge to the size of the decoded request, if that exceeds the size on the wire.
+    /// Raises this permit's bytes to the estimated memory of the decoded request with `element_count` array elements, if that exceeds its wire size.
     pub(crate) fn cover_elements(&mut self, element_count: usize) {
         assert_eq!(self.decoded_bytes, 0, "a request is decoded once");
         self.decoded_bytes = (element_count * DECODED_ELEMENT_BYTES).saturating_sub(self.bytes);
         self.add(self.decoded_bytes, 0);
     }
 
-    /// Releases the bytes. The request still counts as in flight.
+    /// Releases the request's memory. The request still counts towards the number of requests in flight.
     pub fn release_bytes(&mut self) {
         let bytes = std::mem::take(&mut self.bytes) + std::mem::take(&mut self.decoded_bytes);
         self.give_back(bytes, 0);
@@ -244,7 +244,7 @@ impl Permit {
             used.requests.set(used.requests.get() - requests);
         }
         self.connection.released.notify();
-        // Connections wait for the shard only while it is full, so otherwise there is no waiter to wake.
+        // Notify only if the shard's quota was used up, because connections wait for it only then.
         if was_full {
             self.shard.used.released.notify();
         }

@@ -25,7 +25,8 @@ use corelog_io::executor;
 use corelog_io::net::{Closer, Reader, Writer};
 use corelog_sasl::ServerLogin;
 
-/// The longest login has five frames: ApiVersions twice, SaslHandshake, and SCRAM's two messages. At the limit the connection is closed.
+/// A connection that has not logged in after this many frames is closed. The longest login has five: ApiVersions twice, SaslHandshake, and two
+/// SCRAM messages.
 const FRAME_COUNT_MAX: usize = 10;
 
 pub struct Login {
@@ -39,7 +40,8 @@ impl Login {
         Self { session, pending }
     }
 
-    /// Returns the user, or `None` if the login failed and has been reported, or the client left.
+    /// Runs the login, and returns the principal. Returns `None` if the client disconnected, or if the login failed and the
+    /// failure has been reported.
     pub async fn run(
         &mut self,
         context: &ApiContext,
@@ -128,13 +130,14 @@ impl Login {
         Ok(None)
     }
 
-    /// Returns `None` at the end of the stream.
+    /// Reads the length prefix of the next frame. Returns `None` at the end of the stream.
     async fn read_length(&self, reader: &mut Reader) -> Result<Option<usize>, ReceiveError> {
         let mut prefix = [0; SIZE_PREFIX_BYTES];
         if !read_exact(reader, &mut prefix).await? {
             return Ok(None);
         }
-        // A raw SASL message may be shorter than any request. For a request, this check also recognizes TLS and HTTP.
+        // Validate the length only for a Kafka request, because a raw SASL message may be shorter than any request. The check also recognizes
+        // clients that speak TLS or HTTP.
         if !self.session.expects_bare_frame() {
             match frame::next(&prefix, self.session.settings().frame_bytes_max) {
                 Ok(_) | Err(frame::FrameError::TooLarge { .. }) => {}
@@ -144,7 +147,8 @@ impl Login {
         Ok(Some(u32::from_be_bytes(prefix) as usize))
     }
 
-    /// Only a token needs a large frame. The limit also bounds the time and memory that decoding takes.
+    /// Checks the size of a frame that arrives before the login. Only a SASL message with a token needs a large frame. The size limit also bounds
+    /// the time and memory that decoding takes.
     fn admit_frame(&self, length: usize) -> Result<Option<DescriptorPermit>, LoginError> {
         let bytes_max = match self.session.is_in_exchange() {
             true => ServerLogin::MESSAGE_BYTES_MAX + SMALL_FRAME_BYTES_MAX,
@@ -203,7 +207,7 @@ impl Login {
     }
 }
 
-/// Returns false if the stream ends first.
+/// Fills `buffer` from the socket. Returns false if the stream ends first.
 async fn read_exact(reader: &mut Reader, mut buffer: &mut [u8]) -> Result<bool, ReceiveError> {
     while !buffer.is_empty() {
         let read_bytes = reader.read(buffer).await?;

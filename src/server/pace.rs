@@ -14,7 +14,7 @@ use corelog_io::net::LowWaterMark;
 /// The highest low-water mark: the most bytes that may arrive before the socket wakes the shard.
 pub const WAKE_UP_BYTES_MAX: usize = 256 * 1024;
 
-/// If the fraction of the in-flight bytes is below this size, the socket does not wait for it and wakes the shard at the first byte.
+/// If `1 / IN_FLIGHT_DIVISOR` of the in-flight bytes is less than this, the socket does not wait for that many, and wakes the shard at once.
 const WAKE_UP_PART_BYTES_MIN: usize = 1024;
 
 /// The low-water mark is at most the in-flight bytes divided by this number, which bounds the added latency.
@@ -31,13 +31,13 @@ impl Pace {
         Self { mark, order }
     }
 
-    /// Sets the mark before a read. `missing_bytes` is the number of bytes that the current frame still lacks.
+    /// Sets the socket's low-water mark before a read. `missing_bytes` is the number of bytes that the current frame still lacks.
     pub fn before_receive(&self, missing_bytes: usize) {
         self.mark
             .set(wake_up_bytes(missing_bytes, self.order.open_bytes()));
     }
 
-    /// Lowers the mark after responses were sent, because fewer bytes are then in flight.
+    /// Lowers the socket's low-water mark after responses were sent, because fewer bytes are then in flight.
     pub fn after_replies(&self) {
         let bytes = wake_up_bytes(0, self.order.open_bytes());
         if bytes < self.mark.bytes() {
@@ -46,7 +46,8 @@ impl Pace {
     }
 }
 
-/// Computes the low-water mark. The fraction is rounded down to a power of two, so that most responses need no system call to change it.
+/// Computes the low-water mark: `missing_bytes`, or `1 / IN_FLIGHT_DIVISOR` of the in-flight bytes if that is more. That fraction is rounded
+/// down to a power of two, so that most responses need no system call to change the mark.
 fn wake_up_bytes(missing_bytes: usize, open_bytes: usize) -> usize {
     let part_bytes = match open_bytes / IN_FLIGHT_DIVISOR {
         part if part < WAKE_UP_PART_BYTES_MIN => 0,

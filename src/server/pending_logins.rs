@@ -16,7 +16,7 @@ use corelog_io::net::Closer;
 const PENDING_COUNT_MAX: usize = 1024;
 const PENDING_COUNT_MIN: usize = 16;
 
-/// Only `LARGE_FRAMES_MAX` connections of a shard may hold a larger frame at once. A further connection is closed.
+/// Before the login, only `LARGE_FRAMES_MAX` connections per shard may hold a frame larger than this at once. A further connection is closed.
 pub const SMALL_FRAME_BYTES_MAX: usize = 16 * 1024;
 const LARGE_FRAMES_MAX: usize = 16;
 
@@ -30,7 +30,7 @@ const FLOOD_ACCEPT_PAUSE: Duration = Duration::from_millis(4);
 const LOG_LINES_PER_SECOND: u32 = 10;
 
 pub struct PendingLogins {
-    /// The pending connections, in order of arrival.
+    /// The handles that close the connections that have not logged in yet, in order of arrival.
     closers: RefCell<BTreeMap<u64, Closer>>,
     next_key: Cell<u64>,
     count_max: usize,
@@ -41,7 +41,7 @@ pub struct PendingLogins {
     unlogged: Cell<u64>,
 }
 
-/// Counts a connection as pending until this guard is dropped.
+/// Counts a connection as not yet logged in, until this value is dropped.
 pub struct Pending<'a> {
     logins: &'a PendingLogins,
     key: u64,
@@ -98,7 +98,7 @@ impl PendingLogins {
         }
     }
 
-    /// Counts every failure, and logs as many as the rate limit allows.
+    /// Counts a failed login or expired session in the metrics, and logs it unless the log's rate limit is reached.
     pub fn report(&self, context: &ApiContext, error: &LoginError) {
         let counter = match error {
             LoginError::Expired(_) => Counter::SessionsExpired,

@@ -14,13 +14,13 @@ pub struct UnresolvedOverride {
     source: std::io::Error,
 }
 
-/// A clone shares the counts. The lock is taken only when a connection opens or closes.
+/// The number of open connections per address. Clones share the counts. The lock is taken only when a connection opens or closes.
 #[derive(Clone)]
 pub struct ConnectionsPerIp(Arc<Shared>);
 
 struct Shared {
     overrides_at_start: Vec<(String, u32)>,
-    /// The addresses of the hosts that had an override at start.
+    /// The resolved addresses of the hosts that `max.connections.per.ip.overrides` listed at the broker's start.
     resolved: BTreeMap<String, Vec<IpAddr>>,
     /// Contains only addresses with an open connection, so `max.connections` bounds its size.
     open_counts: Mutex<BTreeMap<IpAddr, u32>>,
@@ -33,7 +33,7 @@ pub struct CountedConnection {
 }
 
 impl ConnectionsPerIp {
-    /// Blocks while host names are resolved. An override applies to each address of its host.
+    /// Resolves the hosts of `max.connections.per.ip.overrides`, which blocks. An override applies to each address of its host.
     pub fn new(overrides: &[(String, u32)]) -> Result<Self, UnresolvedOverride> {
         let mut resolved = BTreeMap::new();
         for (host, _) in overrides {
@@ -51,7 +51,7 @@ impl ConnectionsPerIp {
         })))
     }
 
-    /// `None` if the address is at its limit, which is `default_max` unless it has an override.
+    /// Counts a new connection from `address`. `None` if the address is at its limit, which is `default_max` unless it has an override.
     pub fn admit(&self, address: IpAddr, default_max: u32) -> Option<CountedConnection> {
         self.admit_with(address, default_max, &self.0.overrides_at_start)
     }

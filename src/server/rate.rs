@@ -32,7 +32,7 @@ impl Rate {
         Ok(())
     }
 
-    /// Whether past events no longer matter.
+    /// Whether past events no longer count against the rate, so that this limiter behaves like a new one.
     pub fn is_idle(&self, now: Monotonic) -> bool {
         self.paid_until.is_none_or(|until| until <= now)
     }

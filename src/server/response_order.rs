@@ -44,7 +44,7 @@ struct Inner {
     is_closed: Cell<bool>,
     /// The number of dispatched requests that `next` or `next_ready` has not returned yet.
     open_count: Cell<usize>,
-    /// The request bytes that those requests hold.
+    /// The total size of the requests that `open_count` counts.
     open_bytes: Cell<usize>,
 }
 
@@ -112,7 +112,7 @@ impl ResponseOrder {
 
     async fn complete(&self, mut request: Dispatched) -> Completed {
         loop {
-            // Any poll may build the reply, so the budget is checked before each.
+            // Any poll may build the response, so check before each poll that the budget for response memory has space.
             let step = poll_fn(|context| match request.admitted.reply.lack_to_build() {
                 Some(lack) => Poll::Ready(Err(lack)),
                 None => request.reply.as_mut().poll(context).map(Ok),
@@ -138,7 +138,7 @@ impl ResponseOrder {
             mut admitted,
             ..
         } = request;
-        // A fetch has already charged its response to the budget.
+        // Charge the response's size to the budget for response memory, unless it is already charged (`held`), as that of a fetch is.
         if let Ok(reply) = &reply
             && reply.held.is_none()
         {

@@ -17,7 +17,7 @@ use corelog_io::net::Closer;
 /// While other clients wait for the memory for responses, a connection is closed if its client has read nothing for this long.
 const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
 
-/// The long polls of a connection whose requests hold at most this much are never ended early.
+/// When request memory is short, a connection's waiting fetches (long polls) are ended early only if its requests hold more bytes than this.
 const UNDISTURBED_REQUEST_BYTES_MAX: usize = 4096;
 
 /// A connection's activity, which the periodic sweep checks for timeouts.
@@ -32,7 +32,7 @@ pub struct ConnectionActivity {
 }
 
 impl ConnectionActivity {
-    /// Lets the roster see how much memory the connection's requests hold.
+    /// Stores the connection's memory quota, so that `end_large_long_polls` can see how much memory its requests hold.
     pub(crate) fn watch_requests(&self, quota: &ConnectionQuota) {
         self.requests.get_or_init(|| quota.clone());
     }
@@ -60,7 +60,7 @@ impl ConnectionActivity {
     }
 }
 
-/// Tracks how fast a client reads its responses. The connection clears a timestamp on progress, and the next sweep sets it again.
+/// Tracks how fast a client reads its responses. The connection clears a timestamp on progress, and the next periodic timeout sweep sets it again.
 pub struct Sending {
     replies: ReplyBudget,
     is_sending: Cell<bool>,
@@ -174,7 +174,8 @@ impl OpenConnections {
         };
         for (_, presence) in &*self.present.borrow() {
             let sending = &presence.sending;
-            // A socket becomes writable only after a third of its buffer has drained, which takes a slow client many seconds.
+            // Also count a change of the kernel's send queue as progress. A socket becomes writable only after a third of its buffer has drained,
+            // which takes a slow client many seconds.
             if replies_are_full && sending.is_sending.get() {
                 let queued_bytes = presence.closer.queued_bytes();
                 let before = sending.queued_bytes.replace(queued_bytes);
@@ -198,7 +199,7 @@ impl OpenConnections {
         swept
     }
 
-    /// Closes the connections that the sweeps have found busy without a reply for longer than `limit`.
+    /// Closes the connections that have been busy for longer than `limit` without sending a response, as measured by `sweep`.
     pub fn close_unanswered(&self, limit: Duration, now: Monotonic) {
         for (_, presence) in &*self.present.borrow() {
             let since = presence.sending.unanswered_since.get();
@@ -208,7 +209,7 @@ impl OpenConnections {
         }
     }
 
-    /// Ends the long polls that keep request memory in use: their own, or that of the requests after them.
+    /// Ends the waiting fetches (long polls) of connections that hold much request memory, in the fetch itself or in requests queued after it.
     pub(crate) fn end_large_long_polls(&self) {
         for (_, presence) in &*self.present.borrow() {
             let held_bytes = presence

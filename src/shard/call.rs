@@ -1,4 +1,4 @@
-//! Request and reply between two cores. The callee puts the reply into a shared cell and sends a wake-up back over the mesh.
+//! Request and reply between two cores. The callee puts the reply into a shared cell, and sends a wake-up over the mesh (the queues between shards).
 //!
 //! ```text
 //! caller's core                                    owner's core
@@ -36,12 +36,12 @@ enum Target<T> {
         origin: ShardId,
         slot: CallSlot,
     },
-    /// A caller outside the mesh: the controller, or a thread without an executor.
+    /// A caller that is not a shard: the controller, or a thread without an executor.
     Outside(AnswerSender<T>),
 }
 
 impl<T> ReplyTo<T> {
-    /// Creates a reply address for a caller outside the mesh.
+    /// Creates a reply address for a caller that is not a shard.
     pub fn outside() -> (Self, Answer<T>) {
         let (sender, answer) = answer();
         (Self(Target::Outside(sender)), answer)

@@ -32,7 +32,7 @@ use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_tiering::StoreError;
 use corelog_writer::disk_guard::Room;
 
-/// A message that a shard receives over the mesh.
+/// A message that a shard receives over the mesh (the queues between shards).
 #[derive(Debug)]
 pub enum Message {
     Command(Command),
@@ -47,14 +47,14 @@ pub enum Message {
 #[derive(Debug)]
 pub enum Command {
     Append(AppendRequest, ReplyTo<Vec<AppendReply>>),
-    /// Each item is answered when the whole ISR has its marker.
+    /// Appends transaction markers. Each item is answered when the whole ISR has its marker.
     WriteMarkers(Vec<MarkerItem>, ReplyTo<Vec<AppendReply>>),
     Read(ReadRequest, ReplyTo<Vec<ReadReply>>),
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
-    /// The reply says for each item whether the owning shard has registered the watch.
+    /// Lets a fetch session watch idle partitions for changes. The reply says for each item whether the owning shard has registered the watch.
     Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
     ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
-    /// With the request's own timeout for the remote store.
+    /// Like `ListOffsets`, with the request's own timeout for lookups in the remote store.
     #[doc(hidden)]
     ListOffsetsWithin(
         Vec<ListOffsetsItem>,
@@ -71,13 +71,13 @@ pub enum Command {
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
     Transactions(Vec<TransactionItem>, ReplyTo<Vec<TransactionReply>>),
     ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
-    /// Applies the leader and follower roles of a newer image ahead of its metadata update. The shard replies at once.
+    /// Applies the leader and follower roles of a newer metadata image now, before the full update for that image. The shard replies at once.
     PreviewMetadata(Arc<MetadataImage>, ReplyTo<()>),
     /// Controlled shutdown: transfers leadership to other brokers. The shard replies when the transfers are done or have timed out.
     HandOver(ReplyTo<()>),
     /// Flushes and checkpoints all partitions. Nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
-    /// Each watch reports the next change of its partition. Unlike `Watch`, this needs no answer, because a read follows.
+    /// Lets a fetch session watch partitions for their next change. Unlike `Watch`, this needs no reply, because a read of them follows.
     #[doc(hidden)]
     WatchChanges(Vec<(ReadItem, Weak<Watch>)>),
     #[doc(hidden)]
@@ -176,7 +176,7 @@ pub struct ProducerTransaction {
 pub struct MarkerItem {
     pub partition: TopicPartition,
     pub marker: Marker,
-    /// Under `V2` the marker's epoch must be above that of the open transaction (KIP-1228).
+    /// The transaction protocol version. Under `V2` the marker's epoch must be above that of the open transaction (KIP-1228).
     pub flow: TransactionFlow,
     pub sender: MarkerSender,
 }
@@ -211,7 +211,8 @@ pub type AppendReply = Result<AppendDone, PartitionError>;
 pub struct ReadRequest {
     pub items: Vec<ReadItem>,
     pub bounds: ReadBounds,
-    /// While fewer bytes are available, the shard only counts them and reads nothing. An error in any item also satisfies this minimum.
+    /// While fewer bytes are available, the shard only reports how many there are, and reads nothing. An error in any item also
+    /// satisfies this minimum.
     pub min_bytes: u64,
     /// The most buffers that the response may consist of. At the limit, the response ends at a batch boundary.
     pub max_pieces: usize,
@@ -224,10 +225,11 @@ pub struct ReadRequest {
 pub enum ReadBounds {
     /// This shard owns all partitions of the fetch.
     Whole { max_bytes: usize },
-    /// Other shards own some of the partitions. This shard reads its records if they surely all fit into `share_bytes`, or else only counts them.
+    /// Other shards own some of the partitions. This shard reads its records only if they are certain to fit into `share_bytes`. Otherwise it
+    /// only reports their size.
     Share { share_bytes: usize },
-    /// All shards have counted, and each item's `max_bytes` is its granted part of the response. If `first_may_exceed` is set, the first item
-    /// may exceed its part.
+    /// All shards have reported their available bytes, and each item's `max_bytes` is the part of the response that it was granted. If
+    /// `first_may_exceed` is set, the first item may exceed its part.
     Granted { first_may_exceed: bool },
 }
 
@@ -251,7 +253,7 @@ pub enum ReadClient {
     LeaderOnly,
     /// A consumer that may read from any replica.
     AnyReplica,
-    /// Like `AnyReplica`, and a leader points the consumer to an in-sync follower in the rack of this broker.
+    /// Like `AnyReplica`, but a leader redirects the consumer to an in-sync follower that is in the same rack as the given broker.
     InRackOf(NodeId),
     /// A tool that inspects replicas (replica id -2). A follower answers it even while the follower is out of sync.
     Debugging,
@@ -276,7 +278,7 @@ pub struct ReadDone {
     /// Whole batches, as shared buffers (zero-copy).
     pub records: SmallVec<[Bytes; 4]>,
     pub records_bytes: usize,
-    /// The bytes that were counted but not read. `records` is empty in that case.
+    /// The bytes that are available, if the shard only reported their size and did not read them. `records` is empty in that case.
     pub unread: Unread,
     /// Set if the client has read records that this log lacks: the end of the last epoch that both may share. `records` is empty in that case.
     pub diverging_epoch: Option<LogEnd>,
@@ -287,13 +289,13 @@ pub struct ReadDone {
 /// The bytes that a partition has available for a fetch but has not read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unread {
-    /// At most the item's `max_bytes`, but at least 1 if any record is available.
+    /// The available bytes: at most the item's `max_bytes`, but at least 1 if any record is available.
     pub bytes: u64,
     /// The size of the first batch, or 0 if it is unknown.
     pub first_batch_bytes: usize,
     /// The most bytes that one read can return. A read from disk returns less than a read from memory.
     pub at_once_bytes: usize,
-    /// The records are in the remote store, and none has arrived yet.
+    /// The records are in the remote store, and their download has delivered nothing yet.
     #[doc(hidden)]
     pub is_downloading: bool,
 }
@@ -316,7 +318,7 @@ pub enum OffsetAt {
     Latest,
     MaxTimestamp,
     Timestamp(TimestampMs),
-    /// Finds no offset.
+    /// A query that matches no offset.
     Nowhere,
     /// The local start offset.
     EarliestLocal,
@@ -358,9 +360,9 @@ pub type DeleteRecordsReply = Result<Offset, PartitionError>;
 #[derive(Clone, Copy, Debug)]
 pub struct LogSize {
     pub partition: TopicPartition,
-    /// On the local disk.
+    /// The size of the log on the local disk.
     pub size_bytes: u64,
-    /// `None` unless the topic has remote storage.
+    /// The sizes and offsets of tiered storage. `None` unless the topic has remote storage.
     #[doc(hidden)]
     pub tiers: Option<Tiers>,
 }
@@ -369,10 +371,10 @@ pub struct LogSize {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tiers {
     pub remote_bytes: u64,
-    /// Of sealed segments that are not completely in the store.
+    /// The size of the sealed segments that are not completely uploaded to the remote store.
     pub upload_lag_bytes: u64,
     pub local_start: Offset,
-    /// Only a leader reports a stall.
+    /// How long the partition's uploads have been stalled, if they are. Only a leader reports this.
     pub upload_stall: Option<Duration>,
 }
 

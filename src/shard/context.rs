@@ -50,14 +50,14 @@ pub struct ShardSetup {
     pub memory: MemoryShare,
     /// The most segment files that this shard may keep open.
     pub open_files_max: usize,
-    /// `None` if the shard writes without a journal.
+    /// The open ring file of the shard's journal (its write-ahead log). `None` if the shard writes without a journal.
     pub ring: Option<OpenRing>,
 }
 
-/// The broker's log directories, with this shard's journal in each. They take the place of a `ShardSetup`'s `log_dir` and `ring`.
+/// The broker's log directories, with this shard's journal (write-ahead log) in each. They replace `ShardSetup::log_dir` and `ShardSetup::ring`.
 pub struct ShardLogDirs {
     pub all: LogDirs,
-    /// In the order of `all`. `None`: the shard writes there without a journal.
+    /// The shard's journal ring file in each log directory, in the order of `all`. `None`: the shard writes there without a journal.
     pub rings: Vec<Option<OpenRing>>,
 }
 
@@ -202,12 +202,12 @@ impl ShardContext {
         &self.budgets
     }
 
-    /// A budget of the broker, of which `share_bytes` is each shard's share.
+    /// The broker-wide total of a memory budget of which each shard has `share_bytes`.
     pub(super) fn of_all_shards(&self, share_bytes: usize) -> usize {
         share_bytes.saturating_mul(usize::from(self.router.shard_count()))
     }
 
-    /// For the groups and transactional ids of all shards together.
+    /// The memory limit for the groups and transactional ids of all shards together.
     pub(super) fn coordinator_bytes_max(&self) -> usize {
         self.of_all_shards(self.memory.group_bytes)
     }
@@ -229,14 +229,14 @@ impl ShardContext {
         DecompressionLimits::holding(self.memory.inflate_window_bytes)
     }
 
-    /// The bounds that a broker with one shard would have. `None` if they are no larger than this shard's.
+    /// The decompression limits with the memory of all shards combined. `None` if they are no larger than this shard's own limits.
     pub(super) fn large_decompression_limits(&self) -> Option<DecompressionLimits> {
         let bounds =
             DecompressionLimits::holding(self.of_all_shards(self.memory.inflate_window_bytes));
         (bounds != self.decompression_limits()).then_some(bounds)
     }
 
-    /// Waits until no other check or lookup of the broker uses the large bounds.
+    /// Reserves the `large_decompression_limits`. Waits until no other batch validation or offset lookup on this broker is using them.
     pub(super) async fn reserve_large_decompression_limits(
         &self,
     ) -> Option<(DecompressionLimits, Reservation)> {
@@ -244,7 +244,7 @@ impl ShardContext {
         Some((bounds, self.budgets.large_decompression.reserve_all().await))
     }
 
-    /// The first log directory. A partition's own is `partition.writer().log_dir()`.
+    /// The broker's first log directory. For the log directory of a given partition, use `partition.writer().log_dir()`.
     pub fn log_dir(&self) -> &LogDir {
         self.disk.log_dir()
     }
@@ -269,12 +269,13 @@ impl ShardContext {
         *self.image.borrow_mut() = image;
     }
 
-    /// The image that roles and client requests use. It is ahead of `image` while directories are created or removed, so failovers never wait.
+    /// The metadata image that decides leadership and answers client requests. It is ahead of `image` while partition directories are being created
+    /// or removed, so that failovers never wait for that.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         self.newest_image.borrow().clone()
     }
 
-    /// The node's committed metadata, which says whether a topic exists. The shard's own images may be behind it, and they lack a
+    /// The metadata image that this node has committed, which says whether a topic exists. The shard's own images may be older, and they lack a
     /// recreated topic until the old directories are gone.
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         let view = self.lease.cluster().view();
@@ -346,7 +347,7 @@ impl ShardContext {
         }
     }
 
-    /// The partitions that may need a request to the controller.
+    /// The queue of partitions to review, because they may need a request to the controller, such as an ISR change.
     pub(super) fn reviews(&self) -> &PartitionQueue {
         &self.reviews
     }
@@ -367,7 +368,8 @@ impl ShardContext {
         &self.buffers.read_ahead
     }
 
-    /// For a fetch. The schema registry reads its topic once and keeps the contents, so cached blocks would hold them a second time.
+    /// The read-ahead to use for a fetch from `topic`. Blocks read from the schema registry's topic do not stay in the cache: the registry reads
+    /// its topic once and keeps the contents, so the cache would hold them a second time.
     pub(super) fn read_ahead_for(&self, topic: &TopicName) -> ReadAhead {
         if self.config.borrow().is_registry_topic(topic.as_str()) {
             self.buffers.read_ahead.transient()
@@ -393,7 +395,7 @@ impl ShardContext {
         self.is_stopping.set(true);
     }
 
-    /// For the rates and counters, which all log directories share.
+    /// The disk scheduler. Use it only for the rate limits and counters that all log directories share.
     pub(super) fn disk(&self) -> &DiskScheduler {
         &self.disk
     }
@@ -406,7 +408,7 @@ impl ShardContext {
         &self.follower_reads
     }
 
-    /// The time against which ages are computed. It ignores forward jumps of the wall clock; see [`RetentionClock`].
+    /// The current time for computing ages, as retention does. It ignores forward jumps of the wall clock; see [`RetentionClock`].
     pub(super) fn judging_time(&self) -> TimestampMs {
         self.watch_clock();
         self.retention_clock.borrow().judging()

@@ -2,9 +2,9 @@
 //!
 //! A log that was never written expects sequence 0. A batch with another sequence has either overtaken its predecessor, which was refused
 //! while the partition was being opened, or it continues the sequence of the deleted topic. The batch does not say which. But clients retry
-//! in order, so the partition answers with a retriable error, and accepts the lowest sequence that it has refused when that comes again.
+//! in order. So the partition answers with a retriable error, remembers the lowest sequence that it has refused, and accepts the retry of that one.
 //!
-//! UNKNOWN_PRODUCER_ID cannot do this: librdkafka treats it as fatal for a batch that was refused before, for example by the old leader.
+//! UNKNOWN_PRODUCER_ID cannot be used instead: librdkafka treats it as fatal for a batch that was refused before, for example by the old leader.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,16 +15,17 @@ use corelog_base::model::{
 use corelog_partition::replica::ProducerRefusal;
 use corelog_storage::producers::producer_state::ProducerBatch;
 
-/// At the limit the names are forgotten, and the producers of that time may continue in any empty topic.
+/// The most names of deleted topics that are remembered. At the limit all are forgotten, and every producer that exists at that time may
+/// continue its sequence in any empty topic.
 const DELETED_NAMES_MAX: usize = 1_000;
 
-/// Refusals that are remembered. At the limit all are forgotten, and their batches are refused once more.
+/// The most refused sequences that are remembered. At the limit all are forgotten, and their batches are refused once more.
 const REFUSALS_MAX: usize = 10_000;
 
 pub struct ContinuingProducers {
     /// Producers with a lower id may have written to a topic whose deletion this shard does not know of.
     unknown_history_below: Cell<ProducerId>,
-    /// For each deleted name, the first producer id that was not allocated at the deletion.
+    /// For the name of each deleted topic, the next producer id at the deletion. Only producers with a lower id can have written to that topic.
     deleted: RefCell<BTreeMap<TopicName, ProducerId>>,
     refused: RefCell<BTreeMap<TopicPartition, BTreeMap<ProducerId, Refusal>>>,
     refusal_count: Cell<usize>,
@@ -46,9 +47,9 @@ pub struct Target<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// The producer state decides.
+    /// The usual sequence check of the partition's producer state decides.
     AsUsual,
-    /// The batch is the producer's first in this log, whatever its sequence.
+    /// Accept the batch as the producer's first in this log, whatever its sequence.
     Continues,
     Refused(ProducerRefusal),
 }
@@ -72,7 +73,7 @@ impl ContinuingProducers {
         deleted.insert(name.clone(), next_producer_id);
     }
 
-    /// For a batch of a producer that the partition does not know.
+    /// Decides how to treat the sequence of a batch whose producer is not in the partition's producer state.
     pub fn check(&self, target: &Target<'_>, batch: &ProducerBatch) -> Start {
         let (given, epochs) = (batch.first_sequence, (target.leader_epoch, batch.epoch));
         let mut refused = self.refused.borrow_mut();
@@ -82,7 +83,8 @@ impl ContinuingProducers {
             .filter(|refusal| refusal.epochs == epochs);
         match lowest.map(|refusal| refusal.sequence) {
             Some(expected) if given == expected => return Start::Continues,
-            // Also if another producer has written meanwhile, after which the log would accept any sequence.
+            // The batch has overtaken a refused one. Refuse it even if another producer has written meanwhile, although the log would then
+            // accept any sequence.
             Some(expected) if given.0 > expected.0 => {
                 return Start::Refused(ProducerRefusal::OutOfOrder { given, expected });
             }
@@ -108,14 +110,15 @@ impl ContinuingProducers {
         Start::Refused(ProducerRefusal::MustRepeat(given))
     }
 
-    /// The partition knows the producer now.
+    /// Forgets the producer's refused sequence after one of its batches was appended. From now on the partition's producer state checks it.
     pub fn on_appended(&self, partition: TopicPartition, producer: ProducerId) {
         if let Some(producers) = self.refused.borrow_mut().get_mut(&partition) {
             producers.remove(&producer);
         }
     }
 
-    /// The partition has refused a batch without reading it. That may have been the predecessor of a batch that is about to come again.
+    /// Forgets the partition's refused sequences, because it has refused a batch without looking at its sequence. That batch may precede a
+    /// remembered one, whose retry must then not be accepted first.
     pub fn on_refused_unread(&self, partition: TopicPartition) {
         self.refused.borrow_mut().remove(&partition);
     }
@@ -150,7 +153,7 @@ mod tests {
         shard.create("t", &[]).await
     }
 
-    /// One letter for each batch: appended, to be repeated, or out of order.
+    /// Appends a batch for each sequence, and returns one letter for each outcome: appended, must be repeated, or out of order.
     async fn send(shard: &TestShard, partition: &HostedPartition, sequences: &[i32]) -> String {
         let mut outcomes = String::new();
         for &sequence in sequences {

@@ -1,4 +1,4 @@
-//! The periodic tick of a shard: runs the work that is due in each part, and publishes the metrics.
+//! The periodic tick of a shard: runs the work that is due in each of its components, and publishes the metrics.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const DISK_BYTES_MS: u64 = 5_000;
 /// How often a shard publishes its group and transaction metrics.
 const GROUP_METRICS_MS: u64 = 1_000;
 
-/// How often a shard that is appended to adds up the indexes of its active segments.
+/// How often a shard with writes checks the memory of its active segments' indexes against their limit.
 const INDEX_MEMORY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When a periodic job last ran, for jobs that do not run on every tick.
@@ -50,7 +50,7 @@ pub struct Housekeeping {
     disk_bytes: Last,
     index_memory: Last,
     shortage_line: Last,
-    /// The offline log directories whose pending requests have been failed.
+    /// The number of offline log directories whose pending requests have already been failed.
     given_up_count: usize,
 }
 
@@ -60,7 +60,7 @@ impl Housekeeping {
         // Take a first reading of the clocks, so that a jump before the first tick is detected too.
         parts.context.watch_clock();
         loop {
-            // The tick starts the syncs that are due.
+            // The tick starts the syncs that are due. On a disk that is at its limit the sleep is shortened, so that all shards sync together.
             let now = parts.context.clock().monotonic();
             let interval = Duration::from_millis(HOUSEKEEPING_MS);
             let schedulers = parts.writers.iter().map(|writer| writer.scheduler());
@@ -124,7 +124,7 @@ impl Housekeeping {
         }
     }
 
-    /// Nothing in an offline log directory is appended or acknowledged any more, so the requests that wait for its partitions fail.
+    /// Fails the requests that wait for partitions in a newly offline log directory, because nothing there is appended or acknowledged any more.
     fn give_up_if_offline(&mut self, parts: &Parts) {
         if parts.context.log_dirs().is_broker_offline() {
             parts.context.cluster().disk_health().set_offline();
@@ -163,7 +163,7 @@ impl Housekeeping {
     }
 }
 
-/// Evicts from the cache as soon as memory is short or another shard needs its share back. Runs for the lifetime of the shard.
+/// Evicts from the cache as soon as memory is short, or another shard needs back the memory that it has lent. Runs for the lifetime of the shard.
 pub async fn evict_on_demand(context: Rc<ShardContext>) {
     loop {
         let woken = context.cache().next_excess();
@@ -180,7 +180,8 @@ pub async fn evict_on_demand(context: Rc<ShardContext>) {
     }
 }
 
-/// A transaction that stays open holds back `read_committed` consumers and compaction.
+/// Publishes the age of the oldest open transaction, which holds back `read_committed` consumers and compaction, and the memory of the indexes
+/// of aborted transactions.
 fn publish_transaction_gauges(parts: &Parts) {
     let now = parts.context.append_time();
     let mut index_bytes = 0;

@@ -1,5 +1,5 @@
-//! One shard's view of the broker's lease. Without the lease, another broker may already lead a partition that this shard believes it
-//! leads.
+//! One shard's view of the broker's lease: the period in which the broker knows that the controller will not fence it. Without the lease,
+//! another broker may already lead a partition that this shard believes it leads.
 
 use std::cell::Cell;
 
@@ -49,7 +49,8 @@ impl ShardLease {
         self.no_election_possible.get()
     }
 
-    /// Takes what the controller has got, for a shard whose roles are those of `version`.
+    /// Takes over the latest lease grant from the node's controller. `version` is the metadata image whose leader and follower roles the shard has
+    /// applied. A grant that needs a newer image takes effect only in a later call.
     pub fn renew(&self, version: ImageVersion, now: Monotonic) {
         let Some(view) = self.cluster.view() else {
             return;

@@ -1,14 +1,15 @@
 //! A shard: all the work that one core does for the partitions that it owns.
 //!
-//! Owns: its partitions with their open files, chunks and reads, the coordinators, the writer, and the tasks that clean up logs.
+//! Owns: its partitions with their open files, batch buffers (chunks) and reads, the coordinators, the writer, and the tasks that clean up logs.
 //! Must never know: API versions, Kafka error codes, sockets.
 //! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directories' state, memory budgets,
 //! the rates of background work, the counters of long polls and the high watermark file.
-//! After a crash: the partition directories and the journal remain. Records that were only in memory had not been acknowledged, except
-//! with `write.caching`.
+//! After a crash: the partition directories and the journal (the shard's write-ahead log) remain. Records that were only in memory had not been
+//! acknowledged, except with `write.caching`.
 //!
-//! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `log_dirs`,
-//! `hosted`, `write`, `remote`, `read`, `shares`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`, `tiering`.
+//! `runtime` executes commands with the shard's components (`parts`). These are grouped in folders, and each folder uses only those listed before
+//! it: `log_dirs`, `hosted`, `write`, `remote`, `read`, `shares`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`,
+//! `tiering`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 

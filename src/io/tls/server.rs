@@ -1,4 +1,4 @@
-//! The TLS configuration of one listener, which follows changes of its stores.
+//! The TLS configuration of one listener, which is reloaded when its key store or trust store changes.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -23,12 +23,12 @@ use corelog_base::model::{Principal, TlsSettings};
 /// Shared by all threads. A reload affects new connections only.
 pub struct ServerTls {
     name: String,
-    /// The role that the certificates of connecting peers must allow.
+    /// The role (TLS client, or another node) whose key usage the certificate of a connecting peer must allow.
     client_role: Role,
     rules: PrincipalRules,
-    /// Locked once for each handshake.
+    /// The TLS configuration that new connections get. Locked once for each handshake.
     in_use: Mutex<InUse>,
-    /// Held during a whole reload, so an executor must never lock it.
+    /// The last attempt to load the stores. Locked during a whole reload, which blocks, so an executor thread must never lock it.
     attempt: Mutex<Attempt>,
     handshake_count: AtomicU64,
     failures: Mutex<FailureLog>,
@@ -45,9 +45,9 @@ struct InUse {
     client: Option<Arc<ClientConfig>>,
     certificate: CertificateFacts,
     chain: Chain,
-    /// Only on the peer listener.
+    /// Whether other nodes are expected to accept this node's certificate. Set only on the peer listener.
     node: Option<NodeCertificate>,
-    /// The latest change could not be loaded.
+    /// The latest change of the key store or trust store could not be loaded, so this configuration is outdated.
     is_stale: bool,
 }
 
@@ -97,7 +97,7 @@ impl InUse {
             .map_or(Outlook::Accepted, |node| node.outlook)
     }
 
-    /// Fails if the outlook is worse than `worst`.
+    /// Fails if the outlook (whether other nodes are expected to accept this node's certificate) is worse than `worst`.
     fn check_outlook(&self, worst: Outlook) -> Result<(), TlsError> {
         match &self.node {
             Some(node) if node.outlook > worst => Err(TlsError::Store {
@@ -139,7 +139,7 @@ impl InUse {
 }
 
 impl ServerTls {
-    /// Blocks. An expired certificate is only logged, so that the node's other listeners still start.
+    /// Loads a client listener's stores. Does blocking I/O. An expired certificate is only logged, so that the node's other listeners still start.
     pub fn load(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
         Self::load_for(name, settings, Role::Client)
     }
@@ -185,7 +185,7 @@ impl ServerTls {
         }))
     }
 
-    /// Whether a reload with these settings would succeed. Blocks.
+    /// Checks whether a reload with these settings would succeed. Does blocking I/O.
     pub fn check(settings: &TlsSettings) -> Result<(), TlsError> {
         InUse::load(settings, Role::Client)?.unexpired().map(drop)
     }
@@ -213,7 +213,7 @@ impl ServerTls {
         lock(&self.in_use).is_stale
     }
 
-    /// Loads the stores again if their files have changed. Blocks, and logs the outcome.
+    /// Reloads the key store and trust store if their files have changed, and logs the outcome. Does blocking I/O.
     pub fn reload_if_changed(&self) {
         let settings = lock(&self.attempt).settings.clone();
         self.follow(settings);
@@ -245,7 +245,8 @@ impl ServerTls {
         *latest = attempt;
     }
 
-    /// A node keeps its certificate if the new one has a worse outlook. A new trust store alone always applies.
+    /// Loads the stores for a reload. Fails if other nodes are less likely to accept the new certificate than the current one, which then
+    /// stays in use. A change of only the trust store skips that check.
     fn load_replacement(&self, settings: &TlsSettings) -> Result<InUse, TlsError> {
         let loaded = InUse::load(settings, self.client_role)?.unexpired()?;
         let in_use = lock(&self.in_use);
@@ -259,7 +260,7 @@ impl ServerTls {
         self.handshake_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts the failure, and logs it unless one with the same cause was just logged.
+    /// Counts a failed handshake, and logs it unless a failure with the same cause was just logged.
     pub fn note_failure(&self, peer: SocketAddr, failure: &TlsFailure) {
         lock(&self.failures).note(&self.name, peer, failure);
     }

@@ -14,7 +14,7 @@ use super::trust::Trust;
 use super::{der, jks, pem};
 use corelog_base::model::{KeyStore, Secret, TlsSettings, TrustStore};
 
-/// A larger file is refused. The system's bundle of all public CAs has about 200 KiB.
+/// A larger key store or trust store file is refused. For comparison, the system's bundle of all public CAs has about 200 KiB.
 const STORE_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
@@ -45,7 +45,7 @@ pub(super) fn trust(store: &TrustStore) -> Result<Trust, TlsError> {
         .ok_or_else(|| in_trust_store(store, StoreProblem::NoCertificate))
 }
 
-/// Reads the store, so it blocks.
+/// Returns the certificates in a trust store. Does blocking I/O.
 pub fn trusted_certificates(store: &TrustStore) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     certificates_of(store).map_err(|problem| in_trust_store(store, problem))
 }
@@ -58,7 +58,8 @@ fn in_trust_store(store: &TrustStore, problem: StoreProblem) -> TlsError {
     TlsError::Store { store, problem }
 }
 
-/// Changes when one of the files changes, appears or disappears. Modification times would miss a swapped symbolic link, which Kubernetes uses.
+/// Returns a checksum of each store file, to detect that a file has changed, appeared or disappeared. Modification times would miss a
+/// swapped symbolic link, which is how Kubernetes updates files.
 pub(super) fn fingerprint(settings: &TlsSettings) -> Vec<Option<u32>> {
     let mut paths = match &settings.key_store {
         Some(KeyStore::File { path, .. }) => vec![path],
@@ -162,7 +163,8 @@ fn pkcs12_keys(
     }))
 }
 
-/// Java trusts the certificates that keytool has imported, and a key's own certificate, but not that certificate's issuers.
+/// Returns the trusted certificates of `store`. As in Java, these are the certificates that keytool has imported, and the certificate of
+/// each private key in the store, but not that certificate's issuers.
 fn certificates_of(store: &TrustStore) -> Result<Chain, StoreProblem> {
     const CONFIG: &str = "ssl.truststore.password";
     let (path, password) = match store {
@@ -187,7 +189,8 @@ fn certificates_of(store: &TrustStore) -> Result<Chain, StoreProblem> {
             };
             let archive = pkcs12::read(&bytes, &passwords)?;
             let mut bags = archive.certs;
-            // A store from `openssl pkcs12 -nokeys` has neither keys nor the marks of keytool.
+            // Keep only certificates that keytool has marked as trusted or that belong to a key. A store from `openssl pkcs12 -nokeys` has neither
+            // kind, so all its certificates are kept.
             if !archive.keys.is_empty() || bags.iter().any(|bag| bag.trusted) {
                 bags.retain(|bag| bag.trusted || bag.local_key_id.is_some());
             }
@@ -216,7 +219,7 @@ fn format(bytes: &[u8], path: &Path) -> Result<Format, StoreProblem> {
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    // Opening a named pipe would block.
+    // Accept only regular files, because opening a named pipe would block.
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }

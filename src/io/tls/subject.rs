@@ -7,7 +7,7 @@ use super::der;
 use super::failure::{FailureCause, TlsFailure};
 use super::usage::{self, Role};
 
-/// Any other attribute is written as its OID and the hex of its DER value. That includes emailAddress.
+/// The subject attributes that are written by name. Any other, including emailAddress, is written as its OID and the hex of its DER value.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -23,7 +23,7 @@ const KEYWORDS: [(&str, &str); 9] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFacts {
     pub subject: String,
-    /// Unix time.
+    /// When the certificate expires, in seconds since the Unix epoch.
     pub expires_at_s: i64,
     /// Whether the certificate has a subject alternative name, and its extended key usage allows server authentication.
     pub can_serve: bool,
@@ -87,7 +87,7 @@ fn text(value: &Any<'_>) -> Option<String> {
     }
 }
 
-/// Escaping keeps a comma inside a value from posing as another attribute.
+/// Escapes an attribute value of a subject, so that a comma inside the value cannot be read as the start of another attribute.
 fn escaped(text: &str) -> String {
     let is_blank = |character| character == ' ' || character == '\r';
     let inner =

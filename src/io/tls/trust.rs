@@ -18,10 +18,10 @@ use super::usage::{self, Role};
 /// The entries of a trust store.
 #[derive(Debug)]
 pub(super) struct Trust {
-    /// Each admits itself, whether or not it is a CA.
+    /// All certificates in the trust store. A peer that presents exactly one of them is accepted, whether or not it is a CA certificate.
     entries: Vec<Entry>,
     authorities: RootCertStore,
-    /// Sent to clients, which choose their certificate by its issuer.
+    /// The issuer names that a server sends to clients, which choose their certificate by its issuer.
     issuers: Vec<DistinguishedName>,
     issuer_purposes: IssuerPurposes,
 }
@@ -37,9 +37,10 @@ struct Entry {
 /// The purposes that the extended key usage of an intermediate CA must allow.
 #[derive(Clone, Copy, Debug)]
 enum IssuerPurposes {
-    /// As in Java and RFC 5280.
+    /// An intermediate CA's extended key usage is not checked, as in Java and RFC 5280.
     Ignored,
-    /// Public CAs rely on it to keep their e-mail and code signing CAs from issuing certificates for servers.
+    /// An intermediate CA must allow server authentication. Public CAs rely on this check to keep their e-mail and code signing CAs from
+    /// issuing certificates for servers.
     Servers,
 }
 
@@ -85,7 +86,7 @@ impl Trust {
         })
     }
 
-    /// The system's CAs, which verify only servers. Blocks.
+    /// Loads the operating system's CAs, which are used only to verify servers. Does blocking I/O.
     pub fn of_system() -> Option<Self> {
         Some(Self {
             issuer_purposes: IssuerPurposes::Servers,
@@ -97,7 +98,7 @@ impl Trust {
         &self.issuers
     }
 
-    /// Checks everything but the host name.
+    /// Verifies the peer's certificate and its chain against the trust store. Does not check the host name.
     pub fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -124,7 +125,8 @@ impl Trust {
                 .iter()
                 .any(|entry| entry.is_authority && entry.subject == issuer)
         {
-            // An entry in the trust store would admit this self-signed certificate, so its other defects would mislead.
+            // Report only that this self-signed certificate is not trusted. Adding it to the trust store would get it accepted despite any
+            // other defects, so reporting those would mislead.
             return Err(CertificateError::UnknownIssuer.into());
         }
         let end_entity = end_entity(certificate)?;
@@ -176,7 +178,7 @@ pub(super) fn parse(certificate: &[u8]) -> Result<X509Certificate<'_>, Error> {
     Ok(parsed)
 }
 
-/// Fails for a certificate that webpki does not read: version 1, or with an unknown critical extension.
+/// Parses a peer's certificate with webpki. Fails if it is X.509 version 1 or has an unknown critical extension, which webpki rejects.
 pub(super) fn end_entity<'a>(
     certificate: &'a CertificateDer<'a>,
 ) -> Result<EndEntityCert<'a>, Error> {
@@ -194,7 +196,8 @@ pub(super) fn check_dates(certificate: &X509Certificate<'_>, now: UnixTime) -> R
     Ok(())
 }
 
-/// webpki does not look at keyCertSign. After an error here it tries the other paths.
+/// Checks that every intermediate CA in `path` may sign certificates, because webpki ignores the key usage keyCertSign. If this check
+/// fails, webpki tries the other certification paths.
 fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {
     let may_sign = path
         .intermediate_certificates()
@@ -204,8 +207,8 @@ fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> 
         .ok_or(webpki::Error::EndEntityUsedAsCa)
 }
 
-/// Follows Java's rule for trust anchors, except that Java treats every version 1 certificate as a CA. Version 1 has no extensions, so an
-/// old root CA is indistinguishable from a client's self-signed certificate.
+/// Whether a trust store entry counts as a CA. Follows Java's rule for trust anchors, except that Java treats every X.509 version 1
+/// certificate as a CA. Version 1 has no extensions, so an old root CA is indistinguishable from a client's self-signed certificate.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V1 {
         return usage::is_ca(certificate);
@@ -219,7 +222,7 @@ fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     false
 }
 
-/// webpki refuses every certificate below such a CA.
+/// Whether a CA has name constraints on subject names. webpki refuses every certificate whose chain includes such a CA.
 fn constrains_subjects(certificate: &X509Certificate<'_>) -> bool {
     let Ok(Some(constraints)) = certificate.name_constraints() else {
         return false;

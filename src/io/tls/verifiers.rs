@@ -16,7 +16,7 @@ use webpki::RawPublicKeyEntity;
 use super::trust::{self, Trust};
 use super::usage::Role;
 
-/// A client's check of a server.
+/// Verifies a server's certificate on the client side of a handshake.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     pub trust: Arc<Trust>,
@@ -41,7 +41,7 @@ impl ServerCertVerifier for ServerVerifier {
             &self.algorithms,
         )?;
         if self.verifies_host_name {
-            // Names the defect, which the error of `ParsedCertificate` does not.
+            // Parse with `end_entity` first, because its error names the certificate's defect and the error of `ParsedCertificate` does not.
             trust::end_entity(certificate)?;
             verify_server_name(&ParsedCertificate::try_from(certificate)?, host)?;
         }
@@ -72,7 +72,7 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// A server's check of a client.
+/// Verifies a client's certificate on the server side of a handshake.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     pub trust: Arc<Trust>,
@@ -133,7 +133,7 @@ fn public_key(certificate: &[u8]) -> Result<SubjectPublicKeyInfoDer<'_>, Error> 
         .into())
 }
 
-/// rustls verifies with a bare key only for TLS 1.3.
+/// Verifies a TLS 1.2 handshake signature with the certificate's bare public key. rustls has such a function only for TLS 1.3.
 fn verify_tls12_signature(
     message: &[u8],
     certificate: &CertificateDer<'_>,

@@ -16,7 +16,7 @@ use crate::{
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
 
-/// A resource need not exist to be authorized.
+/// A resource to authorize an operation on. The resource need not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     Topic(&'a str),
@@ -36,7 +36,7 @@ impl<'a> Resource<'a> {
     }
 }
 
-/// A set of operations, with one bit for each at the position of Kafka's number.
+/// A set of ACL operations, as a bit mask. An operation's bit position is its code in Kafka's `AclOperation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rights(u16);
 
@@ -71,7 +71,7 @@ pub fn allows(
     authorizer.rights_on(resource).includes(operation)
 }
 
-/// The inputs of all decisions about one client.
+/// The inputs of all authorization decisions about one client.
 #[derive(Clone, Copy)]
 pub struct Authorizer<'a> {
     pub acls: &'a Acls,
@@ -155,7 +155,7 @@ impl<'a> Authorizer<'a> {
     }
 }
 
-/// Only grants imply other operations. Denying Read does not deny Describe.
+/// The operation that an ACL allowing `operation` also allows. Denials imply nothing: denying Read does not deny Describe.
 fn implied_by(operation: Operation) -> Option<Operation> {
     match operation {
         Operation::Read | Operation::Write | Operation::Delete | Operation::Alter => {

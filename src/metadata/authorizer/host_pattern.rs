@@ -33,7 +33,7 @@ impl FromStr for HostPattern {
         };
         let network: IpAddr = network.parse().map_err(|_| InvalidHost::Range)?;
         let prefix_bits = prefix_bits.parse().map_err(|_| InvalidHost::Range)?;
-        // An IPv4-mapped range would match nothing, because client addresses are canonical.
+        // Also reject an IPv4-mapped IPv6 range. It would match nothing, because such client addresses are converted to plain IPv4.
         if prefix_bits > bits_of(network).1 || network != network.to_canonical() {
             return Err(InvalidHost::Range);
         }

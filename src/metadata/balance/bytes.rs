@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use super::layout::{BrokerIndex, ExhaustedPairs, Layout};
 
-/// The step starts if two brokers differ by more than this share of the mean, and continues down to `GOAL_PERCENT`. The distance between
-/// the two keeps the next plan empty while the partitions grow.
+/// Balancing by bytes starts if two brokers differ by more than this percentage of the mean bytes per broker, and continues down to
+/// `GOAL_PERCENT`. The distance between the two thresholds keeps moderate growth of the partitions from causing new moves in the next plan.
 const START_PERCENT: u64 = 20;
 const GOAL_PERCENT: u64 = 10;
 
 /// A smaller difference between two brokers is never worth a move.
 const GAP_BYTES_MIN: u64 = 16 << 20;
 
-/// The movable partitions of one broker, as size and partition.
+/// The movable partitions of one broker, as (size in bytes, partition index), sorted by size.
 type BySize = BTreeSet<(u64, usize)>;
 
 /// A replica that moves to the broker with fewer bytes, and possibly a smaller replica that moves back in exchange.
@@ -21,7 +21,7 @@ struct Exchange {
     returned: Option<(u64, usize)>,
 }
 
-/// Returns whether a replica has moved.
+/// Moves replicas from brokers with more bytes to brokers with fewer. Returns whether a replica has moved.
 pub(super) fn run(layout: &mut Layout) -> bool {
     let mut open: Vec<_> = layout.open_brokers().collect();
     let sizes = open
@@ -62,8 +62,8 @@ pub(super) fn run(layout: &mut Layout) -> bool {
     }
 }
 
-/// Finds the exchange that closes most of the gap between two brokers. An exchange must close the gap by at least half of the bytes that
-/// it copies.
+/// Finds the exchange of replicas that most reduces the difference in bytes between two brokers. An exchange must reduce the difference by
+/// at least half of the bytes that it copies.
 fn best_exchange(
     layout: &Layout,
     held: &[BySize],

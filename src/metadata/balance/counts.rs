@@ -18,7 +18,7 @@ pub(super) fn run(
     let mut exhausted = ExhaustedPairs::new(layout);
     let mut held = layout.movable_by_broker();
     for partitions in &mut held {
-        // Scatter the partitions, so that any run of candidates is a sample of all topics.
+        // Shuffle the partitions deterministically, so that any consecutive candidates are a sample of all topics.
         partitions.sort_by_cached_key(|partition| scattered(*partition));
     }
     let mut cursors = vec![0; held.len()];
@@ -42,7 +42,7 @@ pub(super) fn run(
     has_moved
 }
 
-/// Returns the position in `held` of the replica to move. The search starts at `cursor` and advances it.
+/// Chooses which of the partitions `held` by `from` moves to `to`, and returns its position. The search starts at `cursor` and advances it.
 fn choose(
     layout: &Layout,
     held: &[usize],
@@ -51,7 +51,7 @@ fn choose(
     to: BrokerIndex,
 ) -> Option<usize> {
     let (source, target) = (&layout.brokers()[from], &layout.brokers()[to]);
-    // Replicas of this size even out the bytes together with the counts.
+    // The ideal size of a moved replica: with this size, evening out the two brokers' replica counts also evens out their bytes.
     let ideal_bytes = source.size_bytes.saturating_sub(target.size_bytes)
         / (source.replica_count - target.replica_count) as u64;
     let start = (*cursor).min(held.len());
@@ -73,8 +73,8 @@ fn choose(
     })
 }
 
-/// How much the move would improve the spread of the partition's topic, in eighths. Traffic differs by topic, so each broker should get
-/// its share of every topic.
+/// Scores how much more evenly the partition's topic would be spread over `from` and `to` after the move, as a ratio in steps of 1/8.
+/// Traffic differs by topic, so each broker should get its share of every topic.
 fn topic_skew(layout: &Layout, partition: usize, from: BrokerIndex, to: BrokerIndex) -> i64 {
     let [on_source, on_target] =
         [from, to].map(|broker| i64::from(layout.topic_count(partition, broker)));

@@ -8,14 +8,14 @@ use smallvec::SmallVec;
 use super::{Broker, BrokerState, Move, Partition};
 use corelog_base::model::NodeId;
 
-/// A broker's position in the layout. Positions follow the order of the node ids.
+/// A broker's index in `Layout::brokers`. The indexes follow the order of the node ids.
 pub(super) type BrokerIndex = usize;
 pub(super) type Replicas = SmallVec<[BrokerIndex; 4]>;
 
 pub(super) struct Layout {
     brokers: Vec<Load>,
     partitions: Vec<Placed>,
-    /// The replicas of each topic on each broker, at `topic * brokers.len() + broker`.
+    /// The number of replicas of each topic on each broker, at index `topic * brokers.len() + broker`.
     topic_counts: Vec<u32>,
     /// The replicas that must leave their brokers, by partition and broker.
     lost: BTreeSet<(usize, NodeId)>,
@@ -116,7 +116,7 @@ impl Layout {
         (0..self.brokers.len()).filter(|broker| self.is_open(*broker))
     }
 
-    /// The replicas on `broker` of the topic that `partition` belongs to.
+    /// How many replicas `broker` has of the topic that `partition` belongs to.
     pub fn topic_count(&self, partition: usize, broker: BrokerIndex) -> u32 {
         self.topic_counts[self.partitions[partition].topic * self.brokers.len() + broker]
     }
@@ -141,8 +141,8 @@ impl Layout {
         self.partitions[partition].original.contains(&broker)
     }
 
-    /// Whether a replica of `partition` fits on `broker`. Even an empty replica needs some room, because it will grow. The layout remembers
-    /// a refusal for `lacks_room`.
+    /// Whether `broker` has the disk space for a replica of `partition`. Even an empty replica needs some space, because it will grow. If the
+    /// replica does not fit, this sets `lacks_room`, which the plan reports.
     pub fn check_room(&self, partition: usize, broker: BrokerIndex) -> bool {
         let fits = self.partitions[partition].size_bytes.max(1) <= self.brokers[broker].room_bytes
             || self.had_replica(partition, broker);
@@ -165,7 +165,7 @@ impl Layout {
             && self.check_room(partition, to)
     }
 
-    /// For each broker, the partitions on it that are not pinned.
+    /// For each broker, the partitions on it that the plan may change (that are not pinned).
     pub fn movable_by_broker(&self) -> Vec<Vec<usize>> {
         let mut held = vec![Vec::new(); self.brokers.len()];
         for (index, partition) in self.partitions.iter().enumerate() {
@@ -176,7 +176,7 @@ impl Layout {
         held
     }
 
-    /// Excludes `partition` from the remaining steps.
+    /// Keeps the remaining steps of the plan from changing `partition`.
     pub fn pin(&mut self, partition: usize) {
         self.partitions[partition].is_pinned = true;
     }
@@ -238,7 +238,7 @@ impl Layout {
     }
 }
 
-/// The pairs of brokers between which a step has found nothing to move.
+/// The pairs of brokers between which a balancing step has found no replica to move.
 pub(super) struct ExhaustedPairs {
     broker_count: usize,
     is_exhausted: Vec<bool>,

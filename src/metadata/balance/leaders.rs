@@ -1,7 +1,7 @@
 //! Evens out the preferred leaders by reordering replica lists.
 //!
-//! A broker can pass the leadership of a partition to any of that partition's followers. If no follower leads few enough partitions, a chain
-//! of such changes reaches a broker that does. The result is as even as the replica lists allow.
+//! A broker can pass the preferred leadership of a partition to any of that partition's followers. If all of those lead too many partitions
+//! themselves, a *chain* of such changes (A to B, then B to C) reaches a broker that leads fewer. The result is as even as the replica lists allow.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -14,16 +14,18 @@ const CANDIDATES_MAX: usize = 16;
 struct Leaders {
     broker_count: usize,
     counts: Vec<usize>,
-    /// The partitions of each topic that each broker leads, at `topic * broker_count + broker`.
+    /// How many partitions of each topic each broker leads, at index `topic * broker_count + broker`.
     topic_counts: Vec<i32>,
-    /// The changeable partitions for each leader and open follower, at `leader * broker_count + follower`. The key scatters the topics.
+    /// For each pair of a leader and an open follower, at index `leader * broker_count + follower`: the partitions whose leadership may pass
+    /// between the two. The first part of each entry is a sort key that mixes the topics.
     passable: Vec<BTreeSet<(usize, usize)>>,
 }
 
-/// Reorders only the partitions that `may_change` accepts.
+/// Evens out the preferred leaders. Reorders the replica lists of only the partitions that `may_change` accepts.
 pub(super) fn run(layout: &mut Layout, may_change: impl Fn(&Layout, usize) -> bool) {
     let mut leaders = Leaders::new(layout, may_change);
-    // If a broker has no chain to a less loaded broker, it never gets one, because later chains start at brokers with no higher load.
+    // A broker without a chain of leader changes to a less loaded broker is dropped from this list. It can never get such a chain later,
+    // because later chains start at brokers with no higher load.
     let mut unsettled: Vec<_> = layout.open_brokers().collect();
     while let Some(position) = (0..unsettled.len()).max_by_key(|at| leaders.counts[unsettled[*at]])
     {
@@ -75,7 +77,8 @@ impl Leaders {
         }
     }
 
-    /// Finds a shortest chain to a broker that leads at least two partitions fewer than `start`. Returns its links, the last one first.
+    /// Finds a shortest chain of leader changes from `start` to a broker that leads at least two partitions fewer. Returns the changes as
+    /// (from, to), the last one first.
     fn chain_from(&self, start: BrokerIndex) -> Option<Vec<(BrokerIndex, BrokerIndex)>> {
         let mut reached_from = vec![None; self.broker_count];
         let mut frontier = vec![start];

@@ -35,7 +35,7 @@ pub struct Broker {
     /// Brokers without a rack count as one rack.
     pub rack: Option<String>,
     pub state: BrokerState,
-    /// How many bytes the plan may copy to this broker. Replicas that leave add no room, because they are deleted last.
+    /// The disk space that the plan may fill on this broker. Replicas that move away add none, because they are deleted last.
     pub room_bytes: u64,
 }
 
@@ -53,7 +53,7 @@ pub enum BrokerState {
 pub struct Partition {
     /// Identifies the topic. Topics are numbered from 0.
     pub topic: usize,
-    /// The preferred leader comes first. A broker that is not in the list of brokers counts as closed.
+    /// The preferred leader comes first. A broker that is not in the planner's list of brokers counts as `BrokerState::Closed`.
     pub replicas: Vec<NodeId>,
     /// The number of replicas that the partition should have. At least 1.
     pub replication_factor: usize,
@@ -68,13 +68,13 @@ pub enum Goal<'a> {
     Repair,
     /// Repairs, and then moves replicas to these brokers until they have their share.
     Fill(&'a [NodeId]),
-    /// Runs all steps.
+    /// Runs all steps of the planner: repair, racks, replica counts, bytes and leaders.
     Rebalance,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// In the order of the partitions.
+    /// The reassignments, in the order of the input partitions.
     pub moves: Vec<Move>,
     /// The partitions that need a repair and cannot get it, by their position in the input. The plan does not change them.
     pub unrepaired: Vec<(usize, Obstacle)>,
@@ -112,7 +112,7 @@ pub fn plan_at_most(
     plan_replacing(&[], moves_max, brokers, partitions, goal)
 }
 
-/// Like [`plan_at_most`], and also replaces the `lost` replicas of brokers that stay. Each is a partition's position and a broker.
+/// Like [`plan_at_most`], and also replaces the `lost` replicas of brokers that stay. Each is a partition's index in `partitions` and a broker.
 #[doc(hidden)]
 pub fn plan_replacing(
     lost: &[(usize, NodeId)],
@@ -131,8 +131,8 @@ pub fn plan_replacing(
         Goal::Fill(nodes) => {
             counts::run(&mut layout, |node| nodes.contains(&node), moves_max);
         }
-        // One step can open a move for another. The loop ends because each change lowers the first of these sums of squares that it
-        // alters: replicas of a partition per rack, replicas per broker, bytes per broker.
+        // Repeat the steps, because one step can make a move possible for another. The loop ends because each move lowers the first of these
+        // sums of squares that it alters: replicas of a partition per rack, replicas per broker, bytes per broker.
         Goal::Rebalance => {
             while racks::run(&mut layout)
                 || counts::run(&mut layout, |_| true, moves_max)
@@ -140,7 +140,7 @@ pub fn plan_replacing(
             {}
         }
     }
-    // Reordering a partition that moves anyway adds no move to the plan.
+    // First balance the leaders among the partitions that are reassigned anyway, because reordering their replicas adds no move to the plan.
     leaders::run(&mut layout, Layout::is_moved);
     if goal == Goal::Rebalance {
         leaders::run(&mut layout, |_, _| true);

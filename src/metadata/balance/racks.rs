@@ -3,7 +3,7 @@
 use super::layout::{BrokerIndex, Layout};
 use super::repair::best_target;
 
-/// Returns whether a replica has moved.
+/// Moves replicas until each partition is spread over the racks as evenly as possible. Returns whether a replica has moved.
 pub(super) fn run(layout: &mut Layout) -> bool {
     let mut has_moved = false;
     for partition in 0..layout.partitions().len() {

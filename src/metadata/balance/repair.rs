@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::layout::{BrokerIndex, Layout, Replicas};
 use super::{BrokerState, Obstacle};
 
-/// Returns the partitions that cannot be repaired.
+/// Repairs the replica lists, and returns the partitions that cannot be repaired, each with the reason.
 pub(super) fn run(layout: &mut Layout, moves_max: usize) -> Vec<(usize, Obstacle)> {
     let mut due = Vec::new();
     for (index, partition) in layout.partitions().iter().enumerate() {
@@ -13,7 +13,7 @@ pub(super) fn run(layout: &mut Layout, moves_max: usize) -> Vec<(usize, Obstacle
         let is_whole = staying_count == partition.replicas.len()
             && staying_count == partition.replication_factor;
         if !is_whole && !partition.is_pinned {
-            // Large partitions go first, because small ones can fill the gaps that they leave.
+            // Large partitions go first, because small ones can still fit into the disk space that remains.
             due.push((staying_count, Reverse(partition.size_bytes), index));
         }
     }

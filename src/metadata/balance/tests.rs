@@ -9,7 +9,7 @@ use corelog_io::random::test_seed;
 
 const GB: u64 = 1_000_000_000;
 
-/// Brokers 0 to `count - 1`, dealt out to `rack_count` racks in turn.
+/// Brokers 0 to `count - 1`, assigned round-robin to `rack_count` racks.
 fn brokers(count: i32, rack_count: i32) -> Vec<Broker> {
     let broker = |id| Broker {
         node: NodeId(id),
@@ -117,7 +117,7 @@ fn for_random_clusters(check: impl Fn(&mut StdRng, Vec<Broker>, Vec<Partition>))
     }
 }
 
-/// Closes, drains and pins at random, and changes some replication factors.
+/// Marks random brokers as closed or leaving, pins random partitions, and changes some replication factors.
 fn disturb(rng: &mut StdRng, brokers: &mut [Broker], partitions: &mut [Partition]) {
     for broker in brokers {
         broker.state = match rng.random_range(0..8) {

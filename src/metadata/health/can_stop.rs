@@ -14,16 +14,16 @@ use corelog_base::model::{NodeId, counted};
 pub struct StopReport {
     pub node: i32,
     pub can_stop: bool,
-    /// The problems that stopping the node would cause, including those of the allowed kinds.
+    /// The problems that stopping the node would cause, including those of the kinds that the caller has allowed.
     pub problems: Vec<Problem>,
 }
 
-/// The answer holds only if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
+/// Whether `node` can be stopped, if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
 pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -> StopReport {
     can_stop_with_faults(cluster, &[], node, allowed)
 }
 
-/// The faults change only the remedies.
+/// Like `can_stop`. The nodes' `faults` do not change the answer, only the remedies that the report suggests.
 pub fn can_stop_with_faults(
     cluster: &ClusterState,
     faults: &[NodeFault],
@@ -100,7 +100,7 @@ fn partition_problem(
         _ => "would be below min.insync.replicas",
     };
     let summary = format!("{} {effect}", counted(partitions.len(), "partition"));
-    // Waiting cannot help a partition that needs all of its replicas.
+    // Suggest another replica for a partition whose min ISR needs all of its replicas, because waiting cannot help that partition.
     let needs_all =
         |partition: &&AffectedPartition| partition.replicas.len() <= partition.min_in_sync;
     let spare = partitions
@@ -110,7 +110,7 @@ fn partition_problem(
     Problem::of_partitions(kind, summary, partitions, cluster, faults).with(spare)
 }
 
-/// The remedy that gives a spare replica to a partition that needs all of its replicas.
+/// Suggests how to get a spare replica for a partition whose `min.insync.replicas` needs all of its replicas.
 fn spare_replica(partition: &AffectedPartition, cluster: &ClusterState) -> Remedy {
     let (topic, factor) = (&partition.topic, partition.replicas.len());
     let add = command::set_replication_factor(topic, factor + 1);

@@ -19,12 +19,12 @@ impl ConnectionFlags {
         self.with_words(&flag_with_value(flag, value))
     }
 
-    /// `words` are not quoted.
+    /// Appends `words` to the connection flags as they are, without shell quoting.
     pub fn with_words(self, words: &str) -> Self {
         Self(format!("{} {words}", self.0))
     }
 
-    /// `corelog ARGUMENTS` with these flags. `arguments` has no quoted words.
+    /// Builds the command `corelog ARGUMENTS` with the connection flags added. `arguments` must have no quoted words.
     pub fn command(&self, arguments: &str) -> String {
         match arguments.split_once(END_OF_FLAGS) {
             Some((flags, names)) => format!("{PROGRAM}{flags}{}{END_OF_FLAGS}{names}", self.0),
@@ -32,7 +32,7 @@ impl ConnectionFlags {
         }
     }
 
-    /// `corelog SUBCOMMAND NAME` with these flags, for any name.
+    /// Builds the command `corelog SUBCOMMAND NAME` with the connection flags added. `name` may be any text: it is quoted if necessary.
     pub fn command_on(&self, subcommand: &str, name: &str) -> String {
         let word = shell_word(name);
         if name.starts_with('-') {
@@ -42,7 +42,7 @@ impl ConnectionFlags {
         }
     }
 
-    /// Adds the flags to the remedies that are `corelog` commands, except `corelog log`, which works on local files.
+    /// Adds the connection flags to the remedies that are `corelog` commands, except `corelog log`, which works on local files.
     pub fn add_to(&self, problems: &mut [Problem]) {
         for remedy in problems
             .iter_mut()
@@ -67,13 +67,13 @@ pub fn shell_word(word: &str) -> String {
     }
 }
 
-/// After a space, a value that starts with a hyphen would be read as a flag.
+/// Joins a flag and its value. Uses `=` if the value starts with a hyphen, because after a space that value would be read as a flag.
 fn flag_with_value(flag: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
     format!("{flag}{separator}{}", shell_word(value))
 }
 
-/// A name that is hidden from the viewer, or that no topic can have, becomes a placeholder.
+/// Returns `topic`, or the placeholder `TOPIC` if the name is invalid or has been hidden from the user who views the report.
 fn topic_or_placeholder(topic: &str) -> &str {
     if TopicName::new(topic).is_ok() {
         topic

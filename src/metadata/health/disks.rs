@@ -6,7 +6,7 @@ use super::problem::{Problem, ProblemKind, Remedy, named};
 use super::verdict::{HealthReport, Verdict};
 use corelog_base::model::NodeId;
 
-/// Brokers reject produce requests from 95 % by default.
+/// The disk usage from which a disk is reported as nearly full. By default, brokers reject produce requests from 95 %.
 pub const NEARLY_FULL_RATIO: f64 = 0.9;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -18,7 +18,8 @@ pub enum DiskState {
 }
 
 impl HealthReport {
-    /// An unwritable disk degrades the cluster. A nearly full disk is a warning, which leaves the verdict unchanged.
+    /// Adds disk problems to the report. An unwritable disk degrades the cluster. A nearly full disk is only a warning and leaves
+    /// the verdict unchanged.
     pub fn add_disks(&mut self, disks: &BTreeMap<NodeId, DiskState>) {
         let (mut unwritable, mut nearly_full) = (Vec::new(), Vec::new());
         let is_reported = |node: NodeId| {

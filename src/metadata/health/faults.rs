@@ -14,14 +14,15 @@ use super::verdict::{HealthReport, Verdict};
 use crate::BrokerFault;
 use corelog_base::model::NodeId;
 
-/// A fault's position is its code.
+/// A fault's index in this array is its code in the encoded form.
 const FAULTS: [BrokerFault; 3] = [
     BrokerFault::DiskHangs,
     BrokerFault::DiskOffline,
     BrokerFault::CrashLoop,
 ];
 
-/// Marks the fault of one log directory, because released types cannot grow. An older release shows these words as part of the path.
+/// Prefix of `NodeFault::directory` for a fault of only one log directory. It stands in for a new field, which a type of the released API
+/// cannot get. An older release shows the prefix as part of the path.
 const LOG_DIR_PREFIX: &str = "log directory ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub struct NodeFault {
 }
 
 impl NodeFault {
-    /// An offline log directory of a broker that runs.
+    /// Builds the fault for one offline log directory of a running broker.
     #[doc(hidden)]
     pub fn of_log_dir(node: NodeId, path: &str) -> Self {
         Self {
@@ -62,7 +63,7 @@ impl NodeFault {
         bytes
     }
 
-    /// Skips the faults of a newer release, and stops at an entry that is cut short.
+    /// Decodes a list of faults. Skips fault codes of a newer release, and stops at a truncated entry.
     pub fn decode_all(mut bytes: &[u8]) -> Vec<Self> {
         let mut faults = Vec::new();
         while let Some((node, rest)) = bytes.split_first_chunk()
@@ -105,19 +106,21 @@ impl NodeFault {
     }
 }
 
-/// The metadata keeps a fault after its node has stopped. Only the reports of a running node name the directory.
+/// Whether `node` is running with a hung or offline disk. The metadata keeps a fault after its node has stopped, but only a running node
+/// reports the directory, so a fault with a directory shows that the node runs.
 pub(super) fn runs_with_failed_disk(node: NodeId, faults: &[NodeFault]) -> bool {
     let mut of_node =
         (faults.iter()).filter(|entry| entry.node == node && entry.log_dir().is_none());
     of_node.any(|entry| entry.fault != BrokerFault::CrashLoop && !entry.directory.is_empty())
 }
 
-/// Only a broker that is not fenced has such faults.
+/// Whether one of the log directories of `node` is offline. Such faults are listed only for brokers that are not fenced.
 pub(super) fn has_offline_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
     (faults.iter()).any(|entry| entry.node == node && entry.log_dir().is_some())
 }
 
-/// For a report from the metadata that `node` has stored. While its disk hangs, it sees no controller even if the other voters run.
+/// Corrects the remedies of a report that was built from the metadata of `node` itself. While its disk hangs, `node` sees no controller even
+/// if the other voters run, so the advice to start them is replaced with the advice to check the rest of the cluster.
 pub fn allow_for_own_fault(node: NodeId, faults: &[NodeFault], problems: &mut [Problem]) {
     let hangs = |entry: &NodeFault| entry.node == node && entry.fault == BrokerFault::DiskHangs;
     if !faults.iter().any(hangs) {
@@ -167,7 +170,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
     let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
     let replacements: Vec<_> = of_nodes.filter_map(replacement).collect();
     let offline = with(BrokerFault::DiskOffline).map(|nodes| {
-        // An empty disk in place of one of several needs the next remedy.
+        // If only one of several log directories is offline, do not say "replace": that takes the `replace-dir` remedy, which is listed next.
         let action = if replacements.is_empty() {
             "repair or replace"
         } else {
@@ -182,7 +185,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
 }
 
 impl HealthReport {
-    /// A hung or offline disk degrades the cluster. It is listed first, because it is the cause of the other problems.
+    /// Adds hung and offline disks to the report. They degrade the cluster, and are listed first because they cause the other problems.
     pub(super) fn add_faults(&mut self, faults: &[NodeFault]) {
         let disks: Vec<_> = faults.iter().filter_map(NodeFault::problem).collect();
         if disks.is_empty() {

@@ -1,4 +1,5 @@
-//! A health report with the kinds of problems that 0.2.0 lacks. Programs may match `ProblemKind` exhaustively, so new kinds go here.
+//! A health report that also has the kinds of problems added after release 0.2.0. Programs may match `ProblemKind` exhaustively,
+//! so new kinds go here.
 
 use serde::{Serialize, Serializer};
 
@@ -13,7 +14,7 @@ pub enum FindingKind {
     Store(StoreFaultKind),
 }
 
-/// A [`Problem`] of any kind, with the same JSON.
+/// Like [`Problem`], and with the same JSON format, but its kind may also be a fault of the remote store.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
     pub kind: FindingKind,
@@ -38,7 +39,7 @@ impl From<&Problem> for Finding {
 /// A full report has the JSON format of a [`HealthReport`], with all findings under `problems`.
 #[derive(Clone, Debug)]
 pub struct FullReport {
-    /// The verdict in this report also covers the store's faults.
+    /// The report on the cluster. Its verdict also takes `store_faults`, the faults of the remote store, into account.
     pub cluster: HealthReport,
     pub(super) store_faults: Vec<Finding>,
 }
@@ -51,7 +52,7 @@ impl FullReport {
         }
     }
 
-    /// A fault of the store comes before the stalled uploads that it causes.
+    /// All problems. Stalled uploads come last, so that they follow the fault of the remote store that causes them.
     pub fn findings(&self) -> Vec<Finding> {
         let problems = self.cluster.problems.iter().map(Finding::from);
         let mut findings: Vec<_> = problems.chain(self.store_faults.iter().cloned()).collect();

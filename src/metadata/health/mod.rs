@@ -30,7 +30,8 @@ pub use released::{
 pub use state::METADATA_AGE_MAX;
 pub use verdict::Verdict;
 
-/// The types that the command line and the console use. The types of 0.2.0 cannot grow, so `FullReport` holds the newer kinds of problems.
+/// The types that the command line and the console use. The public types of release 0.2.0 cannot get new fields or variants, so `FullReport`
+/// holds the newer kinds of problems.
 #[doc(hidden)]
 pub mod detailed {
     pub use super::can_stop::{StopReport, can_stop, can_stop_with_faults};

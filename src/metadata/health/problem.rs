@@ -1,4 +1,4 @@
-//! A problem, with what it affects and how to fix it. The field names and the kinds are a released interface, as JSON.
+//! A health problem, with what it affects and how to fix it. The field names and the kinds appear in JSON output, so they must stay compatible.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ pub struct Problem {
     /// The nodes that are down or out of sync.
     pub nodes: Vec<i32>,
     pub partitions: Vec<AffectedPartition>,
-    /// Alternatives, the safest first.
+    /// Alternative ways to fix the problem, the safest first.
     pub remedies: Vec<Remedy>,
 }
 
@@ -68,7 +68,7 @@ pub struct AffectedPartition {
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub min_in_sync: usize,
-    /// The replicas of which an unverified leader needs any one.
+    /// If the leader is unverified (it may have lost records in a crash): the replicas of which one must return before it accepts writes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<i32>,
 }
@@ -94,7 +94,7 @@ impl AffectedPartition {
 }
 
 impl Problem {
-    /// A problem of whole nodes. Its first remedies bring them back.
+    /// Builds a problem about the nodes in `down`, without partitions. Its first remedies bring those nodes back.
     pub(super) fn of_nodes(
         kind: ProblemKind,
         summary: String,
@@ -123,7 +123,7 @@ impl Problem {
         for partition in &partitions {
             for node in partition.replicas.iter().copied().map(NodeId) {
                 let is_out_of_sync = !partition.in_sync.contains(&node.0);
-                // A broker with a failed disk need not be fenced, but it cannot catch up.
+                // Count a broker with a failed disk as missing even if it is not fenced, because it cannot catch up.
                 let has_failed = (faults::runs_with_failed_disk(node, faults)
                     || faults::has_offline_log_dir(node, faults))
                     && (is_out_of_sync || partition.leader.is_none());
@@ -142,7 +142,7 @@ impl Problem {
                 "corelog cluster health --wait",
             ));
         }
-        // A move copies from the leader, so it cannot help a partition without one.
+        // Suggest draining a broker only if the partitions have leaders, because a reassignment copies from the leader.
         if kind != ProblemKind::Offline {
             let lost = (missing.iter()).filter(|node| !faults::has_offline_log_dir(**node, faults));
             let lost = lost.take(DRAIN_REMEDIES_MAX);
@@ -157,7 +157,7 @@ impl Problem {
         }
     }
 
-    /// `partitions` must not be empty.
+    /// Builds the problem of partitions whose leader is unverified, and so accepts no writes. `partitions` must not be empty.
     pub(super) fn unverified_leaders(
         partitions: Vec<AffectedPartition>,
         cluster: &ClusterState,
@@ -224,7 +224,8 @@ impl Remedy {
         }
     }
 
-    /// A drain is rejected if a partition of `lost` has more replicas than there are serving brokers.
+    /// Suggests draining the broker `lost`. The advice differs if one of its partitions has more replicas than there are unfenced brokers,
+    /// because the drain would then be rejected.
     fn drain(lost: NodeId, cluster: &ClusterState) -> Self {
         let serving = cluster.brokers.values().filter(|is_up| **is_up).count();
         let lacks_brokers = cluster.partitions().any(|(_, partition)| {
@@ -241,7 +242,8 @@ impl Remedy {
         )
     }
 
-    /// A node that runs with a failed disk needs no start.
+    /// Suggests how to bring `nodes` back: repair their failed disks, and start the stopped nodes. A node that runs with a failed
+    /// disk needs no start.
     fn bring_back(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Self> {
         let mut stopped = nodes.to_vec();
         stopped.retain(|node| !faults::runs_with_failed_disk(*node, faults));
@@ -266,7 +268,7 @@ fn ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<i32> {
     nodes.into_iter().map(|node| node.0).collect()
 }
 
-/// `broker 1`, or `brokers 1, 2`.
+/// Formats a list of nodes, for example as `broker 1` or `brokers 1, 2`.
 pub(super) fn named<'a>(noun: &str, nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     let ids: Vec<_> = nodes.into_iter().map(NodeId::to_string).collect();
     let plural = if ids.len() == 1 { "" } else { "s" };

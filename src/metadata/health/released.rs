@@ -1,7 +1,7 @@
 //! The health types with the fields and variants of release 5df8be1c, which `Cluster::cluster_state` returns to programs.
 //!
-//! A program may build, destructure and exhaustively match them, so they must not change. They cannot express an unverified leader,
-//! whose partition counts as under-replicated or below its min ISR. The checks themselves work on the types of `detailed`.
+//! A program may build, destructure and exhaustively match them, so they must not change. They cannot express an unverified leader (see
+//! `verification.rs`), whose partition counts as under-replicated or below its min ISR. The checks themselves use the types of the module `detailed`.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub struct TopicState {
 pub struct PartitionState {
     pub index: i32,
     pub leader: Option<NodeId>,
-    /// Without the replicas that a reassignment is adding.
+    /// The partition's replicas, except those that a reassignment is adding.
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
     /// The `min.insync.replicas` in force, which is at most the number of replicas.
@@ -64,7 +64,7 @@ pub struct Problem {
     /// The nodes that are down or out of sync.
     pub nodes: Vec<i32>,
     pub partitions: Vec<AffectedPartition>,
-    /// Alternatives, the safest first.
+    /// Alternative ways to fix the problem, the safest first.
     pub remedies: Vec<Remedy>,
 }
 
@@ -94,7 +94,7 @@ pub struct HealthReport {
 pub struct StopReport {
     pub node: i32,
     pub can_stop: bool,
-    /// The problems that stopping the node would cause, including those of the allowed kinds.
+    /// The problems that stopping the node would cause, including those of the kinds that the caller has allowed.
     pub problems: Vec<Problem>,
 }
 
@@ -102,7 +102,7 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
     detailed::assess(&cluster.clone().into()).into()
 }
 
-/// The answer holds only if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
+/// Whether `node` can be stopped, if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
 pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -> StopReport {
     let allowed: Vec<_> = allowed.iter().copied().map(Into::into).collect();
     detailed::can_stop(&cluster.clone().into(), node, &allowed).into()
@@ -124,7 +124,8 @@ impl ProblemKind {
 }
 
 impl HealthReport {
-    /// An unwritable disk degrades the cluster. A nearly full disk is a warning, which leaves the verdict unchanged.
+    /// Adds disk problems to the report. An unwritable disk degrades the cluster. A nearly full disk is only a warning and leaves
+    /// the verdict unchanged.
     pub fn add_disks(&mut self, disks: &BTreeMap<NodeId, DiskState>) {
         let mut report = detailed::HealthReport::from(self.clone());
         report.add_disks(disks);
@@ -132,7 +133,8 @@ impl HealthReport {
     }
 }
 
-/// Converts a struct to and from its detailed form. The items of a `list` are converted, and an `added` field gets its default.
+/// Implements conversions between a struct of this file and the struct of the same name in `detailed`. The field after `list` is converted
+/// item by item. The field after `added` exists only in `detailed`, and gets its default.
 macro_rules! convert {
     ($name:ident { $($field:ident),* } $(list $list:ident)? $(added $added:ident)?) => {
         impl From<detailed::$name> for $name {

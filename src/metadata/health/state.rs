@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use corelog_base::model::NodeId;
 
-/// A node whose metadata is older than this has lost the active controller, which renews it five times a second. Only the age shows that
-/// on an observer: Raft gives an observer no election timeout, so it remembers its last leader indefinitely.
+/// A node that has not heard from the active controller for this long has lost contact with it. Normally it does so five times a second. On
+/// an observer only this age shows the lost contact: Raft gives an observer no election timeout, so it remembers its last leader indefinitely.
 pub const METADATA_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// A cluster as one node sees it.
@@ -31,12 +31,12 @@ pub struct TopicState {
 pub struct PartitionState {
     pub index: i32,
     pub leader: Option<NodeId>,
-    /// Without the replicas that a reassignment is adding, so that a move does not count as under-replication.
+    /// The partition's replicas, except those that a reassignment is adding, so that a move does not count as under-replication.
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
     /// The `min.insync.replicas` in force, which is at most the number of replicas.
     pub min_isr: usize,
-    /// If not empty, the leader is unverified and accepts no writes until one of these replicas returns.
+    /// If not empty, the leader is unverified (it may have lost records in a crash), and accepts no writes until one of these replicas returns.
     pub awaited: Vec<NodeId>,
 }
 

@@ -8,7 +8,7 @@ use super::problem::Remedy;
 use super::verdict::Verdict;
 use corelog_base::model::NodeId;
 
-/// Why a broker cannot use the store that the cluster's topics need.
+/// Why a broker cannot use the remote store (the object store of tiered storage) that the cluster's topics need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreFault {
     pub kind: StoreFaultKind,
@@ -21,10 +21,10 @@ pub struct StoreFault {
 pub enum StoreFaultKind {
     #[serde(rename = "store_unusable")]
     Unusable,
-    /// Another copy of the cluster may be using the store.
+    /// A clone of this cluster, such as one restored from a backup, may be using the same remote store.
     #[serde(rename = "store_conflict")]
     Conflict,
-    /// Only a warning, because that is how a copy should run.
+    /// The broker uses the remote store read-only. This is only a warning, because a clone of a cluster should run that way.
     #[serde(rename = "store_read_only")]
     ReadOnly,
 }
@@ -38,7 +38,7 @@ impl StoreFault {
         }
     }
 
-    /// For DescribeLogDirs: the kind, the token and the reason, separated by line breaks.
+    /// Encodes the fault for a DescribeLogDirs response: the kind, the takeover token and the reason, separated by line breaks.
     pub fn encode(&self) -> String {
         let kind = match self.kind {
             StoreFaultKind::Unusable => "unusable",
@@ -49,7 +49,7 @@ impl StoreFault {
         format!("{kind}\n{token}\n{}", self.reason)
     }
 
-    /// The result is safe to print, and its token safe to paste into a shell.
+    /// Decodes the output of `encode`. The text is sanitized: the result is safe to print, and its takeover token is safe to paste into a shell.
     pub fn decode(text: &str) -> Option<Self> {
         let (kind, rest) = text.split_once('\n')?;
         let (token, reason) = rest.split_once('\n')?;

@@ -1,5 +1,5 @@
-//! Adds stalled uploads to a health report. They are a warning, which leaves the verdict unchanged: the records are safe on the replicas'
-//! disks, and the store may only be slow.
+//! Adds stalled tiered storage uploads to a health report. They are a warning, which leaves the verdict unchanged: the records are safe on
+//! the replicas' disks, and the remote store may only be slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use super::state::ClusterState;
 use super::verdict::HealthReport;
 use corelog_base::model::{NodeId, counted};
 
-/// As in the alert CorelogUploadsStalled.
+/// Uploads that have waited longer than this count as stalled. The alert CorelogUploadsStalled has the same threshold.
 const STALL_MAX: Duration = Duration::from_secs(300);
 
 /// By topic and partition: the broker that reports the stall, and how long the stall has lasted.
 pub type StalledUploads = BTreeMap<(String, i32), (NodeId, Duration)>;
 
 impl HealthReport {
-    /// For a node that knows only the longest wait of its own partitions.
+    /// Reports stalled uploads on `node` without naming partitions. `stall` is the longest time that one of its partitions has waited for an upload.
     pub fn add_upload_stall(&mut self, node: NodeId, stall: Duration) {
         if stall > STALL_MAX {
             self.problems.push(stall_problem(&[node].into(), stall));

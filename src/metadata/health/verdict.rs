@@ -29,7 +29,7 @@ pub struct HealthReport {
     pub serving_broker_count: usize,
     pub topic_count: usize,
     pub partition_count: usize,
-    /// The most severe first. A partition appears only under its most severe problem.
+    /// The problems, the most severe first. A partition appears only under its most severe problem.
     pub problems: Vec<Problem>,
 }
 
@@ -37,7 +37,7 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
     assess_with_faults(cluster, &[])
 }
 
-/// Also reports hung and offline disks, and fits the other problems' remedies to them.
+/// Assesses the cluster's health, including the hung and offline disks in `faults`. The remedies of other problems take those disks into account.
 pub fn assess_with_faults(cluster: &ClusterState, faults: &[NodeFault]) -> HealthReport {
     let mut problems = Vec::new();
     if cluster.controller.is_none() {
@@ -160,7 +160,7 @@ fn brokers_down(cluster: &ClusterState, faults: &[NodeFault]) -> Option<Problem>
 }
 
 fn voters_down(cluster: &ClusterState, faults: &[NodeFault]) -> Option<Problem> {
-    // Only the active controller knows which voters are up.
+    // Without an active controller, report nothing here: only that controller knows which voters are up.
     cluster.controller?;
     let silent = cluster.silent_voters();
     let first = silent.first()?;

@@ -53,7 +53,7 @@ impl Cluster {
         cluster
     }
 
-    /// Also checks that a snapshot of the result is complete.
+    /// Applies `records`, and checks that a metadata snapshot of the resulting image rebuilds the same image.
     fn apply(&mut self, records: impl IntoIterator<Item = MetadataRecord>) {
         self.0 = self.0.apply(&Vec::from_iter(records)).unwrap();
         let snapshot = self.0.to_records();

@@ -5,7 +5,7 @@ use crate::Nodes;
 use corelog_base::model::NodeId;
 
 impl Partition {
-    /// Returns `self`, which a change has made from `before`. Panics if the change has broken an invariant.
+    /// Returns `self`, the state of the partition after a change from `before`. Panics if the change has broken an invariant.
     #[doc(hidden)]
     #[must_use]
     pub fn checked(self, before: &Self, nodes: &Nodes) -> Self {
@@ -101,7 +101,7 @@ mod tests {
         assert_rejected("new leader epoch", |state| state.leader = Some(NodeId(2)));
     }
 
-    /// Sets one field to any value, as a record can.
+    /// Sets one field of `state` to a random value, as a metadata record could.
     fn overwrite(state: &mut Partition, random: &mut StdRng) {
         let list: Vec<_> = (0..random.random_range(0..4))
             .map(|_| NodeId(random.random_range(1..=4)))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// How much unused quota a client may spend at once, as the time in which its rate earns that much.
+/// A token bucket's burst sizes, each given as a time: the burst in bytes is that time multiplied by the quota's byte rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
     /// The initial credit of a new budget.
@@ -15,11 +15,11 @@ pub struct Windows {
     pub saved_max: Duration,
 }
 
-/// A request is never refused for its size. It is charged in full, and the client pauses until the debt is paid.
+/// The token bucket of one quota. A request is never refused for its size. It is charged in full, and the client pauses until the debt is paid.
 #[derive(Debug)]
 pub struct Budget {
     balance: Mutex<Balance>,
-    /// The open connections that have used this budget.
+    /// The number of open connections that have used this budget.
     connection_count: AtomicU32,
 }
 
@@ -62,7 +62,7 @@ impl Budget {
         self.connection_count.load(Ordering::Relaxed)
     }
 
-    /// Whether the budget has at least the credit of a new one.
+    /// Whether the budget has refilled to at least the credit with which a new budget starts.
     pub(super) fn has_recovered(&self, now: Monotonic) -> bool {
         let balance = self.at(now);
         balance.bytes >= balance.bytes_per_second * balance.windows.first.as_secs_f64()
@@ -73,7 +73,7 @@ impl Budget {
         self.at(now).bytes_per_second = bytes_per_second;
     }
 
-    /// Returns the time until the budget is out of debt.
+    /// Deducts `size_bytes` from the budget, and returns the time until the budget is out of debt.
     pub fn charge(&self, size_bytes: usize, now: Monotonic) -> Duration {
         let mut balance = self.at(now);
         balance.bytes -= size_bytes as f64;
@@ -90,7 +90,7 @@ impl Budget {
         let earned_bytes = balance.bytes_per_second * now.since(balance.at).as_secs_f64();
         let bytes_max = balance.bytes_per_second * balance.windows.saved_max.as_secs_f64();
         balance.bytes = bytes_max.min(balance.bytes + earned_bytes);
-        // Another shard may have read the clock later and taken the lock earlier.
+        // Never move the time backwards: another shard may have read the clock later than this one, but taken the lock earlier.
         balance.at = balance.at.max(now);
         balance
     }

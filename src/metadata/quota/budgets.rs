@@ -1,4 +1,4 @@
-//! The budgets of one broker. All shards use the same table, so a quota does not multiply with the number of cores.
+//! The client quota budgets (token buckets) of one broker. All shards share them, so a quota does not multiply with the number of cores.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,13 +8,13 @@ use super::budget::{Budget, Windows};
 use super::rate::{Rate, Sharers};
 use corelog_io::clock::Monotonic;
 
-/// At this limit, further clients with the same rate share one budget until others expire.
+/// The most budgets per broker. At this limit, further clients with the same byte rate share one budget until other budgets expire.
 const BUDGETS_MAX: usize = 20_000;
 
 /// The minimum time between two searches for budgets that can be dropped.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Clones share the same table.
+/// All budgets of the broker. Clones share the same budgets.
 #[derive(Clone, Debug, Default)]
 pub struct Budgets(Arc<Mutex<Table>>);
 
@@ -32,7 +32,8 @@ enum Key {
 }
 
 impl Budgets {
-    /// A budget outlives its connections until it has the credit of a new budget, so a client gains nothing by reconnecting.
+    /// Returns the budget for the clients that share `rate`, and creates it if necessary. A budget outlives its connections until it has
+    /// refilled to the credit of a new budget, so a client gains nothing by reconnecting.
     pub fn of(&self, rate: &Rate, windows: Windows, now: Monotonic) -> Arc<Budget> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut key = Key::Own(rate.sharers.clone());

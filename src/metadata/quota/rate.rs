@@ -24,7 +24,7 @@ impl Direction {
     }
 }
 
-/// The clients that share one budget. A part that the quota's entity lacks is `None`.
+/// Identifies the clients that share one budget. `user` or `client_id` is `None` if the quota's entity does not have that component.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sharers {
     pub(super) direction: Direction,
@@ -40,7 +40,7 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// Kafka's precedence: the user's name, the default user, no user; and within each of those the same order for the client id.
+    /// Finds the quota by Kafka's precedence: the user's name, the default user, no user; and within each of those the same order for the client id.
     pub fn find(
         quotas: &ClientQuotas,
         direction: Direction,
@@ -85,7 +85,8 @@ mod tests {
     use super::*;
     use crate::{ClusterId, MetadataImage, NodeRecord, QuotaValue, SecurityRecord};
 
-    /// Each entry has a user and a client id: a name, `*` for the default, or nothing. Its rate is its position from 1.
+    /// Finds the rate among test quotas. Each entry is a user and a client id: a name, `*` for the default, or empty for none. The first entry
+    /// has the rate 1, the second 2, and so on.
     fn find(entries: &[(&str, &str)], user: &str, client_id: &str) -> Option<Rate> {
         let name = |name: &str| match name {
             "" => None,

@@ -94,7 +94,7 @@ fn a_shrink_waits_for_a_kept_replica_that_lags() {
     assert!(completed(&with_isr(&state, &[2], &[])).is_some());
 }
 
-/// The controller does not know that a leader has lost records until it fences that broker.
+/// The controller does not know that a leader has lost records until it fences that broker, so it cannot safely remove such a replica itself.
 #[test]
 fn only_the_leader_removes_a_replica_that_may_have_the_longest_log() {
     let in_sync = Partition::new(ids(&[1, 2, 3]));
@@ -211,7 +211,7 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
     );
 }
 
-/// Data directories hold these bytes.
+/// Existing data directories hold these bytes, so the encoding must not change.
 #[test]
 fn the_archived_layout_is_pinned() {
     let mut shrunk = started(&[1, 2, 3], &[1, 2]);

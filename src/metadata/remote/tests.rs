@@ -127,7 +127,7 @@ fn a_deleted_topic_is_remembered_until_all_of_its_objects_are_gone() {
     assert_eq!(finished.remote(), &RemoteTable::default());
 }
 
-/// The feed hides a topic from the shards by applying its deletion.
+/// `controller/feed.rs` applies `TopicDeleted` to hide a topic from the shards, so that record alone must not delete objects in the remote store.
 #[test]
 fn removing_a_topic_from_an_image_discards_no_objects() {
     let committed = granted(&tiered_image(), &commit(1)).unwrap();

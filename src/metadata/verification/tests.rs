@@ -40,7 +40,7 @@ impl Cluster {
         cluster
     }
 
-    /// Also checks that a snapshot of the result is complete, and is allowed at the cluster's level.
+    /// Applies `records`, and checks that a metadata snapshot of the result rebuilds the same image and is allowed at the cluster level.
     fn apply_all(&mut self, records: &[MetadataRecord]) {
         self.0 = self.0.apply(records).unwrap();
         let snapshot = self.0.to_records();
@@ -87,7 +87,7 @@ impl Cluster {
         self.set_fenced(&[node], false);
     }
 
-    /// Returns whether the request is granted.
+    /// Sends a partition request from `node`, and returns whether it is granted.
     fn ask(&mut self, node: i32, wish: RequestedChange) -> bool {
         let partition_request = PartitionRequest {
             partition: ID,
@@ -231,7 +231,7 @@ fn the_last_in_sync_replica_waits_for_the_replica_that_left_last() {
                 assert!(cluster.change_isr(&[], 1));
             }
             cluster.restart(1, ending);
-            // A last-known replica leads only after its first report.
+            // Report the log end twice: a last-known replica becomes leader only with its first report, and the new epoch needs another.
             cluster.report(1, 2);
             cluster.report(1, 2);
             cluster.restart(2, Ending::Clean);

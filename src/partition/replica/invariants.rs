@@ -56,7 +56,7 @@ mod tests {
         }
     }
 
-    /// It has ten durable records, of which none is committed.
+    /// Builds a replica with ten durable records, of which none is committed.
     fn replica() -> Replica<(), Fetch> {
         let settings = LogSettings {
             roll: RollRules {

@@ -1,4 +1,4 @@
-//! Lets a leader take over what an earlier leader has committed, from the high watermark of a follower whose log is a prefix of its own.
+//! Lets a new leader adopt the higher high watermark of a follower whose log is a prefix of its own. An earlier leader committed those records.
 
 use crate::fetch_waiters::WaitsForBytes;
 use corelog_base::model::{LogMark, Offset};
@@ -6,7 +6,8 @@ use corelog_base::model::{LogMark, Offset};
 use super::Replica;
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// Whether this replica leads, has inherited the records below `committed_end`, and cannot commit them itself.
+    /// Whether this leader should adopt `committed_end` as its high watermark: it has those records from an earlier leader, and its ISR is too
+    /// small to commit them again.
     #[doc(hidden)]
     pub fn lacks_commit(&self, committed_end: Offset) -> bool {
         self.high_watermark() < committed_end

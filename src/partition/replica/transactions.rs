@@ -39,7 +39,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// Whether a transactional batch or a marker waits to be written, so that the log may not acknowledge from memory.
+    /// Whether a transactional batch or a marker is not written to disk yet. While that is so, the log may not acknowledge batches from memory.
     pub fn has_unwritten_transactions(&self) -> bool {
         self.transactional_end > self.log.durable().offset
     }
@@ -57,7 +57,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.durable.syncs_next_ack(synced)
     }
 
-    /// Call this right after a roll of a tiered log. The seal then stores the producers and transactions as they are now.
+    /// Takes a producer snapshot at the log end, which is stored when the rolled segment is sealed. Call this right after a
+    /// tiered log rolls a segment.
     #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self) {
         let snapshot =
@@ -65,7 +66,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.log.keep_roll_snapshot(snapshot);
     }
 
-    /// Call this after segments have left the start of the log. Returns whether one of them had abort markers.
+    /// Drops the aborted transactions of segments that were removed from the start of the log. Returns whether there were any.
     pub fn forget_deleted_transactions(&mut self) -> bool {
         let aborted = self.producers.transactions_mut().aborted_mut();
         let before = aborted.removal_count();

@@ -54,8 +54,9 @@ pub fn judge(
         true => epochs
             .entries()
             .binary_search_by_key(&theirs.epoch, |it| it.epoch)
-            // Epochs that were rebuilt from the batches of a compacted log can start too late. The follower would then reject
-            // the previous epoch's fillers. Only the first entry moves with the log start offset.
+            // The epoch must also start at or before the follower's log end. Epochs that were rebuilt from the batches of a compacted log can
+            // start too late, and the follower would then reject the previous epoch's empty batches that fill compaction gaps. The first
+            // entry is exempt, because only its start moves with the log start offset.
             .is_ok_and(|at| at == 0 || epochs.entries()[at].start_offset <= theirs.offset),
         false => theirs.offset == held.start,
     };

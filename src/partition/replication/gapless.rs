@@ -1,4 +1,4 @@
-//! Turns batches read from a leader's disk into a run without offset gaps, which is what a follower requires.
+//! Turns batches read from a leader's disk into a run (a sequence of batches) without offset gaps, which is what a follower requires.
 //!
 //! The follower appends the batches to its active segment, where recovery treats a gap as corruption. The leader therefore fills the gaps
 //! left by compaction with empty batches, one per leader epoch. The follower's own compaction removes the empty batches.
@@ -20,9 +20,9 @@ pub struct Gapless {
 }
 
 impl Gapless {
-    /// Builds a run from the complete batches in `read`, for a follower whose log ends at `from`. `end` is the end offset of the segment
-    /// that holds the batches. The run stops before the first batch with a suspect base offset or leader epoch, which no checksum covers.
-    /// Returns `None` if no batch is left.
+    /// Builds a gapless run from the complete batches in `read`, for a follower whose log ends at `from`. `end` is the end offset of the
+    /// segment that holds the batches. The run stops before the first batch with an implausible base offset or leader epoch: the batch CRC does
+    /// not cover those two fields. Returns `None` if no batch is left.
     pub fn of(read: &ByteRun, from: Offset, end: Offset, epochs: &LeaderEpochs) -> Option<Self> {
         let mut made = Self::starting_at(from);
         let (mut cursor, mut bytes) = (read.cursor(), [0; RECORD_BATCH_HEADER_BYTES]);

@@ -1,4 +1,4 @@
-//! Tracks whether the follower at the other end of a leader's connection is alive, based on the follower's reports.
+//! Tracks whether the follower at the other end of a leader's replication connection is alive, based on its *reports* (its messages to the leader).
 
 use corelog_io::clock::Monotonic;
 
@@ -15,12 +15,12 @@ pub struct Liveness {
     follower_had_clients: bool,
 }
 
-/// The findings of one heartbeat.
+/// What the leader learns about the follower at one heartbeat of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
-    /// Whether the follower has just become unreachable. True at only one heartbeat of each silence.
+    /// Whether the follower has just become unreachable. True only once until the follower reports again.
     pub fell_silent: bool,
-    /// Either shard has served clients since the previous heartbeat.
+    /// The leader's shard or the follower's shard has served clients since the previous heartbeat.
     pub had_clients: bool,
 }
 
@@ -34,13 +34,13 @@ impl Liveness {
         }
     }
 
-    /// When the follower last reported while it had a subscription.
+    /// When the follower last sent a report while it was subscribed to at least one partition.
     pub fn heard_at(&self) -> Option<Monotonic> {
         self.heard_at
     }
 
-    /// Returns whether this report ends a silence. A peer without subscriptions has not shown that it is a registered broker, so its
-    /// reports do not change `heard_at`.
+    /// Records a report from the follower, and returns whether the follower counted as unreachable until now. A peer that is subscribed to no
+    /// partition has not shown that it is a registered broker, so its reports do not change `heard_at`.
     pub fn on_report(&mut self, has_clients: bool, is_subscribed: bool, now: Monotonic) -> bool {
         self.follower_had_clients |= has_clients;
         if is_subscribed {

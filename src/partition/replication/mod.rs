@@ -1,6 +1,7 @@
 //! The rules for streaming batches from a leader's log to a follower's log. `shard::replication` moves the bytes according to these rules.
 //!
-//! Owns: the state machines of a subscription and of a connection at both ends, and the search for the offset where two logs diverge.
+//! Owns: the state machines at both ends of a subscription (a follower's standing request for one partition's batches) and of a connection,
+//! and the search for the offset where two logs diverge.
 //!
 //! ```text
 //!                  leader                                 follower

@@ -1,8 +1,9 @@
 //! Probes for the leader check, by which a leader learns that a follower still follows it.
 //!
-//! A probe is an empty item that asks for a receipt. The follower puts the receipt into its next report, together with a `Cancel` for every
-//! subscription whose follower role has ended. A report holds at most `ITEMS_PER_MESSAGE_MAX` items, so only a report that is not full is
-//! known to contain every `Cancel`. A subscription that survives such a report was still valid after the probe was sent.
+//! A probe is a message without batches that asks the follower for a receipt. The follower puts the receipt into its next report (its next
+//! message to the leader), together with a `Cancel` for every replication subscription whose follower role has ended. A report holds at most
+//! `ITEMS_PER_MESSAGE_MAX` items, so only a report that is not full is known to contain every `Cancel`. A subscription that survives such a
+//! report was still valid after the probe was sent.
 
 use rustc_hash::FxHashMap;
 
@@ -10,17 +11,17 @@ use crate::followers::ProbeRound;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_peer::replication_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 
-/// The subscriptions that one probe covers: at most one per partition.
+/// The replication subscriptions that one probe checks, each with the number of its leader check: at most one per partition.
 pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
 
-/// The probes of one connection. One probe is in flight at a time, and the next probe covers all requests made in the meantime.
+/// The probes of one connection. One probe is in flight at a time, and the next probe covers all leader checks requested in the meantime.
 #[derive(Debug, Default)]
 pub struct Probes {
     requested: Probed,
     in_flight: Probed,
     /// The number of catch-up messages for which the follower still owes a receipt.
     backlog_count: usize,
-    /// How many receipts are due before the probe's receipt. `None` unless the probe's receipt is outstanding.
+    /// How many receipts for catch-up messages will arrive before the probe's receipt. `None` unless the probe's receipt is outstanding.
     receipts_ahead: Option<usize>,
 }
 
@@ -38,7 +39,7 @@ impl Probes {
             .filter(|_| self.in_flight.is_empty())?;
         self.in_flight = std::mem::take(&mut self.requested);
         self.receipts_ahead = Some(self.backlog_count);
-        // No subscription has this ticket, so the follower only sends the receipt.
+        // Use a `Ticket` (subscription id) that matches no subscription, so that the follower does nothing but send the receipt.
         let ticket = Ticket {
             partition,
             leader_epoch: LeaderEpoch::UNKNOWN,
@@ -57,7 +58,7 @@ impl Probes {
         self.backlog_count += 1;
     }
 
-    /// Takes the `count` receipts of a report, and returns how many of them are for catch-up messages.
+    /// Processes the `count` receipts in a follower's report. Returns how many of them are for catch-up messages, and not for the probe.
     pub fn on_receipts(&mut self, mut count: usize) -> usize {
         if let Some(ahead) = self.receipts_ahead {
             self.receipts_ahead = ahead.checked_sub(count);
@@ -67,7 +68,7 @@ impl Probes {
         count
     }
 
-    /// Call this after the receipts and all `item_count` items of a report have been applied.
+    /// Returns the subscriptions whose probe a follower's report has answered. Call this after applying the report's receipts and `item_count` items.
     pub fn take_answered(&mut self, item_count: usize) -> Probed {
         if self.receipts_ahead.is_some() || item_count >= ITEMS_PER_MESSAGE_MAX {
             return Probed::default();

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// How long a catch-up message may wait in queues before the limit is lowered.
+/// How long a catch-up message may wait in queues before `allowed_count`, the number of such messages in flight, is lowered.
 const QUEUED_MAX: Duration = Duration::from_millis(1);
 
-/// The range of the limit. At the maximum, the messages use all of catch-up's share of the window.
+/// The range of `allowed_count`. At the maximum, the catch-up messages in flight use all of their share of the flow-control window.
 const ALLOWED_COUNTS: RangeInclusive<usize> = 1..=16;
 
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Receipts {
         self.sent_at.push_back(now);
     }
 
-    /// Processes `count` receipts. Receipts in excess of the messages sent are ignored.
+    /// Processes `count` receipts from the follower, and adapts `allowed_count` to their delay. Receipts in excess of the messages sent are ignored.
     pub fn on_received(&mut self, count: usize, now: Monotonic) {
         let was_in_use = !self.allow_more();
         for sent_at in self.sent_at.drain(..count.min(self.sent_at.len())) {

@@ -1,11 +1,11 @@
-//! The follower's state of one subscription: what it has received, and what it may acknowledge.
+//! The follower's state of one partition's replication subscription: what it has received, and what it may acknowledge.
 //!
 //! ```text
 //! acknowledged  <=  held_from (only under a throttle)  <=  received
 //! ```
 //!
-//! A follower applies its replication throttle by holding back acknowledgements. The leader sends no more than its window, so the held
-//! acknowledgements limit the rate of these subscriptions without slowing the others on the same connection.
+//! A follower applies its replication throttle by holding back acknowledgements. The leader sends no more than its flow-control window, so the
+//! held acknowledgements limit the rate of the throttled partitions without slowing the others on the same connection.
 
 use crate::replication::run_check::RunCheck;
 use corelog_base::model::Offset;
@@ -22,7 +22,7 @@ pub struct ReceiveState {
 }
 
 impl ReceiveState {
-    /// Starts a subscription of a log that is durable up to its `end`.
+    /// Creates the state of a new replication subscription, for a follower whose log is durable up to its `end`.
     pub fn new(ticket: Ticket, end: LogEnd) -> Self {
         Self {
             ticket,
@@ -40,7 +40,7 @@ impl ReceiveState {
         self.received
     }
 
-    /// The check that the next run must pass: it continues the log, in an epoch that is not later than the leader's.
+    /// The check for the next run of batches from the leader: it must continue the log, in an epoch that is not later than the leader's.
     pub fn next_run_check(&self) -> RunCheck {
         RunCheck::new(
             self.received.offset,
@@ -48,8 +48,8 @@ impl ReceiveState {
         )
     }
 
-    /// Records a run that has passed `next_run_check` and ends at `end`. A run that is not throttled releases all held acknowledgements,
-    /// because the high watermark may be waiting for it.
+    /// Records a run of batches that has passed `next_run_check` and ends at `end`. A run that is not throttled releases all held
+    /// acknowledgements, because the high watermark may be waiting for it.
     pub fn on_run(&mut self, end: LogEnd, is_throttled: bool) {
         assert!(
             end.offset > self.received.offset && end.epoch >= self.received.epoch,
@@ -64,7 +64,7 @@ impl ReceiveState {
         self.held_from.is_some()
     }
 
-    /// Allows acknowledgements up to `end`, which is the end of a received run.
+    /// Stops holding back the throttled acknowledgements up to `end`, which is the end of a received run of batches.
     pub fn release_up_to(&mut self, end: Offset) {
         self.held_from = self
             .held_from

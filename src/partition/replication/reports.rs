@@ -1,4 +1,4 @@
-//! Decides when a follower sends a report to its leader, and fills in the fields that concern the whole connection.
+//! Decides when a follower sends a *report* (its one kind of message to the leader), and fills in the fields that concern the whole connection.
 
 use crate::replication::window::WINDOW_BYTES_MAX;
 use corelog_peer::replication_message::{FromFollower, ITEMS_PER_MESSAGE_MAX, Report, Ticket};
@@ -17,7 +17,7 @@ impl Reports {
         self.window_bytes = bytes.min(WINDOW_BYTES_MAX);
     }
 
-    /// Starts a connection. Receipts that were owed on the previous connection are dropped.
+    /// Resets the state for a new connection. Receipts for messages that arrived on the previous connection are never sent.
     pub fn on_connected(&mut self, served_count: u64) {
         (self.owed_receipt_count, self.served_count) = (0, served_count);
     }

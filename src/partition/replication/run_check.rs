@@ -50,7 +50,7 @@ impl RunCheck {
         }
     }
 
-    /// Checks the next piece of the run. Returns false once any check has failed.
+    /// Checks the next bytes of the run of batches. Returns false once any check has failed.
     pub fn add(&mut self, mut piece: &[u8]) -> bool {
         while self.verdict.is_ok() && !piece.is_empty() {
             self.verdict = self
@@ -60,7 +60,7 @@ impl RunCheck {
         self.verdict.is_ok()
     }
 
-    /// Returns the headers of all batches. A valid run has at least one batch.
+    /// Ends the check, and returns the headers of all batches. Fails if the last batch is incomplete, or if there is no batch.
     pub fn finish(self) -> Result<Vec<RecordBatchHeader>, BadRun> {
         self.verdict?;
         (self.seen_bytes == 0 && !self.headers.is_empty())
@@ -144,7 +144,7 @@ pub(super) mod tests {
         batches.iter().flat_map(batch).collect()
     }
 
-    /// Checks a run that must start at offset 7 and have leader epochs from 2 to 4.
+    /// Checks a run of batches that must start at offset 7 and have leader epochs from 2 to 4.
     pub fn check(bytes: &[u8], piece_bytes: usize) -> Result<Vec<RecordBatchHeader>, BadRun> {
         let mut check = RunCheck::new(Offset(7), LeaderEpoch(2)..=LeaderEpoch(4));
         for piece in bytes.chunks(piece_bytes) {

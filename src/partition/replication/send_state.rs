@@ -1,4 +1,4 @@
-//! The leader's state of one subscription: what it has sent, and which task sends the next batches.
+//! The leader's state of one follower's replication subscription: what it has sent, and which task sends the next run (sequence) of batches.
 //!
 //! ```text
 //!            the follower lags, or its next batches have left memory
@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants:
-//! - Runs are sent in offset order and without gaps, and each has at least one offset.
+//! - Runs of batches are sent in offset order and without gaps, and each has at least one offset.
 //! - Nothing beyond the log end is sent.
 //! - The follower acknowledges only what it had when it subscribed, or what was sent since.
 //! - The high watermark that is sent never decreases.
@@ -22,7 +22,7 @@ use corelog_base::model::Offset;
 #[derive(Debug)]
 pub struct SendState {
     next: Offset,
-    /// The log end offset at the time of the subscription or of the last run.
+    /// The leader's log end offset when it last sent batches, or when the follower subscribed if it has sent none.
     log_end: Offset,
     in_flight: InFlight,
     sent_high_watermark: Offset,
@@ -35,7 +35,7 @@ pub struct SendState {
 pub struct NeverSent;
 
 impl SendState {
-    /// Starts a subscription of a follower whose log is a prefix of the leader's log and ends at `from`.
+    /// Creates the state of a new replication subscription, for a follower whose log is a prefix of the leader's log and ends at `from`.
     pub fn new(from: Offset, log_end: Offset, window: &Rc<Window>) -> Self {
         assert!(from <= log_end, "a follower with a longer log truncates");
         Self {
@@ -58,13 +58,13 @@ impl SendState {
         self.priority
     }
 
-    /// Whether the next batches may go out as live batches, given that the log is written up to `written`. A lagging follower gets that
-    /// priority only if the high watermark waits for it.
+    /// Whether the next batches may be sent with `PriorityClass::Live` instead of as catch-up, given that the log is written up to `written`. A
+    /// lagging follower gets that priority only if the high watermark waits for it (`is_awaited`).
     pub fn may_send_live(&self, written: Offset, is_awaited: bool) -> bool {
         self.priority == PriorityClass::Live && (is_awaited || self.next >= written)
     }
 
-    /// Passes the subscription to the catch-up task of `priority`.
+    /// Switches this follower from live sending to catch-up: the catch-up task for `priority` sends its next batches.
     pub fn begin_catch_up(&mut self, priority: PriorityClass) {
         assert!(
             self.priority == PriorityClass::Live && priority != PriorityClass::Live,
@@ -77,7 +77,7 @@ impl SendState {
         self.priority = PriorityClass::Live;
     }
 
-    /// Records that a run of `size_bytes` was sent in the current priority class, and that the run ends at `end`.
+    /// Records that a run of batches with `size_bytes` was sent in the current priority class, and that the run ends at `end`.
     pub fn on_run_sent(&mut self, end: Offset, size_bytes: usize, log_end: Offset) {
         assert!(
             self.next < end && end <= log_end,
@@ -104,7 +104,7 @@ impl SendState {
         self.sent_high_watermark >= high_watermark
     }
 
-    /// Releases the window credit of the runs that end at or below `durable`.
+    /// Processes the follower's ack: the batches that end at or below `durable` no longer count against the flow-control window.
     pub fn on_acknowledged(&mut self, durable: Offset) -> Result<(), NeverSent> {
         if !(Offset::ZERO..=self.next).contains(&durable) {
             return Err(NeverSent);
@@ -113,7 +113,7 @@ impl SendState {
         Ok(())
     }
 
-    /// Returns whether `round` still needs a probe. Each round needs one.
+    /// Returns whether a probe must be sent to this follower for the leader check `round`. True only once for each leader check.
     pub fn take_probe(&mut self, round: ProbeRound) -> bool {
         let is_new = self.probed_round < round;
         self.probed_round = self.probed_round.max(round);

@@ -2,7 +2,7 @@
 //!
 //! A batch counts against the window from the time it is sent until it is durable on the follower. A slow follower therefore holds at most
 //! one window of memory plus one run of batches at each end. The batches that it has missed (its backlog) are later read from the log. This
-//! catch-up has its own share of the window, and yields to clients as long as it gains on the logs.
+//! catch-up has its own share of the window. It yields to client traffic as long as it is at least twice as fast as the logs grow.
 //!
 //! Throttled catch-up has a share of at most the same size on top of the window. Its acknowledgements may be held back for long, and that
 //! must not stall the other subscriptions.
@@ -17,26 +17,26 @@ use corelog_base::model::Offset;
 pub const WINDOW_BYTES_MIN: usize = 256 * 1024;
 pub const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A smaller run is charged this many bytes, because it holds a whole page.
+/// A smaller run of batches still counts as this many bytes of the window, because it occupies a whole memory page.
 const RUN_COST_BYTES_MIN: usize = 4096;
 
 /// Catch-up may use at most `1 / BACKLOG_PART` of the window.
 const BACKLOG_PART: usize = 4;
 
-/// If catch-up has not gained on the logs, it runs at full speed for this many periods, even if clients have to wait. Catching up takes
-/// priority over latency.
+/// If catch-up was less than twice as fast as the logs grew, it runs at full speed for this many periods (heartbeat intervals), even if
+/// clients have to wait. Catching up takes priority over latency.
 const HURRIED_PERIODS: u32 = 8;
 
-/// Throttled catch-up keeps this much time's worth of its rate in flight. That covers a round trip and a write, and keeps bursts short.
+/// Throttled catch-up may have its throttle rate times this many seconds in flight. That covers a round trip and a write, and keeps bursts short.
 const THROTTLED_SECONDS: f64 = 0.125;
 const THROTTLED_BYTES_MIN: usize = 64 * 1024;
 
-/// The priority class of a run.
+/// The priority with which a leader sends a run of batches to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PriorityClass {
     /// Batches that producers may be waiting for.
     Live,
-    /// Catch-up.
+    /// Catch-up: older batches that a lagging follower has missed.
     Backlog,
     /// Catch-up under a replication throttle.
     Throttled,
@@ -47,15 +47,15 @@ pub struct Window {
     granted_bytes: Cell<usize>,
     throttled_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 3],
-    /// Neither broker served clients in the last period.
+    /// Neither the leader's nor the follower's shard served clients in the last period (heartbeat interval).
     is_alone: Cell<bool>,
     hurried_period_count: Cell<u32>,
-    /// How many offsets catch-up has sent in this period, and by how many offsets the same logs have grown.
+    /// The number of offsets sent to lagging followers in this period (heartbeat interval), and the number by which the same logs grew meanwhile.
     sent_count: Cell<i64>,
     grown_count: Cell<i64>,
 }
 
-/// The runs that one subscription has in flight. Dropping it releases their bytes in the window.
+/// The runs of batches that one replication subscription has sent and that are not acknowledged yet. Dropping this frees their window bytes.
 #[derive(Debug)]
 pub struct InFlight {
     window: Rc<Window>,
@@ -68,7 +68,7 @@ impl Window {
             .set(bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX));
     }
 
-    /// Sizes the throttled share for a rate.
+    /// Sizes the share of the window for throttled catch-up, from the replication throttle's rate.
     pub fn set_throttle(&self, bytes_per_second: f64) {
         self.throttled_bytes
             .set((bytes_per_second * THROTTLED_SECONDS) as usize);
@@ -104,7 +104,7 @@ impl Window {
         self.grown_count.update(|it| it.saturating_add(grown_count));
     }
 
-    /// Ends a measurement period. Catch-up counts as gaining if it was at least twice as fast as the logs grew.
+    /// Ends a measurement period (heartbeat interval). If catch-up was less than twice as fast as the logs grew, it stops yielding to clients.
     pub fn end_period(&self, had_clients: bool) {
         self.is_alone.set(!had_clients);
         if self.sent_count.take() / 2 < self.grown_count.take() {

@@ -16,7 +16,7 @@ pub struct Started {
     mechanism: ScramMechanism,
     password: String,
     nonce: String,
-    /// The first message without its header.
+    /// The client's first message without its GS2 header (`client-first-message-bare` in RFC 5802).
     bare: String,
 }
 
@@ -82,7 +82,7 @@ impl Proved {
     }
 }
 
-/// The nonce, the salt and the iteration count.
+/// Parses the server's first message into the nonce, the salt and the iteration count.
 fn parse(challenge: &str) -> Option<(&str, Vec<u8>, u32)> {
     let mut fields = challenge.split(',');
     let mut field = |prefix: &str| fields.next()?.strip_prefix(prefix);

@@ -84,8 +84,8 @@ pub fn is_password_of(stored: &ScramCredential, mechanism: ScramMechanism, passw
     verify_slices_are_equal(&stored_key, &stored.stored_key).is_ok()
 }
 
-/// Stands in for an unknown user, so that neither a challenge nor the time of a check reveals who exists. The salt is the same for the
-/// same `seed` and user. No password matches the keys.
+/// Builds a fake credential for an unknown user, so that neither the server's challenge nor the time of a check reveals which users exist.
+/// The salt is the same for the same `seed` and user. No password matches the keys.
 pub fn decoy_credential(mechanism: ScramMechanism, seed: &[u8], user: &str) -> ScramCredential {
     let salt = sign(mechanism, seed, user.as_bytes());
     ScramCredential {

@@ -10,7 +10,7 @@ use crate::authenticator::ScramLookup;
 use crate::failure::LoginFailure::{self, Malformed};
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
-/// A longer message is refused. This bounds what an exchange keeps and what a shard hashes.
+/// A longer SCRAM message is refused. This bounds the memory that an exchange keeps, and the bytes that a shard hashes.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// An exchange that waits for the client's final message.
@@ -86,11 +86,12 @@ impl Challenged {
             .ok_or(Malformed("no valid proof"))?;
         let mut fields = signed.split(',');
         let binding = fields.next().and_then(|field| field.strip_prefix("c="));
-        // Kafka does not check this field, so clients may send the constant although their header had an authzid.
+        // Always accept `biws` (the header `n,,`). Kafka does not check this field, so clients may send that although their header had an authzid.
         if binding != Some(&self.channel_binding) && binding != Some(NO_CHANNEL_BINDING) {
             return Err(Malformed("the channel binding differs from the header"));
         }
-        // librdkafka before 2.6.1 puts its own nonce in front once more. The proof still covers the server's nonce, so this allows no replay.
+        // Also accept the nonce with the client's part repeated in front, as librdkafka before 2.6.1 sends it. The proof still covers the
+        // server's nonce, so this allows no replay.
         let prefix = (fields.next())
             .and_then(|field| field.strip_prefix("r=")?.strip_suffix(self.nonce.as_str()));
         if prefix != Some("") && prefix != Some(&self.nonce[..self.client_nonce_bytes]) {
@@ -103,7 +104,8 @@ impl Challenged {
         if !self.is_known {
             return Err(LoginFailure::UnknownUser);
         }
-        // The password may have been changed or deleted since the challenge. Both sides of this comparison are the server's own.
+        // Look the credential up again, because the password may have been changed or deleted since the challenge. The client controls neither
+        // side of this comparison, so it need not take constant time.
         if !is_proved || lookup(&self.user, mechanism).as_ref() != Some(&self.credential) {
             return Err(LoginFailure::WrongPassword(self.user));
         }

@@ -7,7 +7,7 @@ use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::Attributes;
 use corelog_partition::transaction_guard::TransactionGuard;
 
-/// The writes of one iteration share a batch up to this size. Further writes begin another batch.
+/// The coordinator's writes of one event-loop iteration share a batch up to this size. Further writes begin another batch.
 const STATE_BATCH_BYTES: usize = 256 * 1024;
 
 /// The maximum size of a record without its key and value: lengths, deltas, attributes, and a header with a topic id.
@@ -17,7 +17,7 @@ const RECORD_OVERHEAD_BYTES_MAX: usize = 64;
 pub struct StateBatch<W> {
     pub records: Bytes,
     pub writes: Vec<W>,
-    /// Set for a transactional batch.
+    /// For a transactional batch: the proof that its transaction was verified (KIP-890).
     pub guard: Option<TransactionGuard>,
 }
 
@@ -61,7 +61,7 @@ impl<W> BatchPacker<W> {
         builder
     }
 
-    /// Returns a batch in the producer's transaction that takes only the records of `write`.
+    /// Starts a transactional batch of `producer` for the records of `write`. No other write shares this batch.
     pub fn transactional_batch_for(
         &mut self,
         write: W,

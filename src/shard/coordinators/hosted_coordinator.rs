@@ -22,18 +22,18 @@ pub trait HostedCoordinator: Sized + 'static {
 
     fn tenure(&self) -> &Tenure;
 
-    /// Called when the load skips a damaged batch.
+    /// Called when loading the coordinator's state from its partition skips a damaged batch.
     fn on_batch_lost(&self, _offset: Offset) {}
 
-    /// Whether a coordinator without a lease delays this error for a leader check, as it does every `Answer`. The errors that come from a
-    /// group's state are part of an `Answer`.
+    /// Whether a coordinator whose broker has no lease must first check with its followers that it still leads, before it sends this error. It does
+    /// so for every `Answer`. The errors that come from a group's state are part of an `Answer`.
     fn needs_leader_check(_error: &Self::Error) -> bool {
         false
     }
 
     fn writer(&self) -> &StateWriter<Self::WriteId>;
 
-    /// Called only while the coordinator serves. It fills `slot` exactly once, now or later.
+    /// Executes a request, and puts the reply into `slot` exactly once, now or later. Called only after the load and before the coordinator resigns.
     fn execute(self: &Rc<Self>, request: Self::Request, slot: ReplySlot<Reply<Self>>);
 
     /// Takes the batches to append. Called at the end of the event-loop iteration in which the coordinator woke its writer.

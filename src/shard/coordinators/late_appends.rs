@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use corelog_base::model::Offset;
 
-/// The limit on timed-out batches in one partition. At the limit, new writes are not appended and fail with COORDINATOR_NOT_AVAILABLE.
+/// The most bytes of timed-out batches in one partition. At the limit, new writes are not appended and fail with COORDINATOR_NOT_AVAILABLE.
 const LATE_APPENDS_BYTES_MAX: usize = 1024 * 1024;
 
 pub struct LateAppend<W> {
@@ -13,7 +13,7 @@ pub struct LateAppend<W> {
     pub writes: Vec<W>,
 }
 
-/// The timed-out batches, in log order.
+/// The batches that were appended but timed out before they were committed, in log order.
 pub struct LateAppends<W> {
     queue: VecDeque<LateAppend<W>>,
     size_bytes: usize,

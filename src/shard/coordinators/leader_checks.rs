@@ -1,5 +1,5 @@
-//! Delays the responses of a coordinator that has no lease. The coordinator executes requests in order, but responds only after a leader
-//! check, because a successor may have newer state.
+//! Delays the responses of a coordinator whose broker has no lease. The coordinator executes requests in order, but responds only after a
+//! leader check (a round trip that shows that its followers still follow it), because a successor may have newer state.
 
 use std::rc::Rc;
 

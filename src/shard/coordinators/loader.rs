@@ -34,7 +34,7 @@ pub enum Unreadable {
     Bad(#[from] BadRecord),
 }
 
-/// A load that has replayed the log. It holds the load lock, so the next partition loads only after this is dropped.
+/// A coordinator load that has replayed its log. It holds the lock that lets one partition load at a time, until it is dropped.
 pub struct Load {
     pub started: Monotonic,
     _lock: Option<FifoLockGuard>,
@@ -50,8 +50,8 @@ pub async fn load(
 ) -> Option<Load> {
     let tenure = hosted.tenure();
     let (context, partition) = (tenure.context(), tenure.partition());
-    // The previous coordinator may have acknowledged records above this replica's high watermark. An unverified leader may even lack such
-    // records, so its coordinator never loads.
+    // Wait until the whole log is committed, because the previous coordinator may have acknowledged records above this replica's high watermark.
+    // An unverified leader (one that may have lost records in a crash) may even lack such records, so its coordinator never loads.
     let end = partition.replica().log().end().offset;
     let waited = partition
         .until(|partition| {
@@ -88,7 +88,8 @@ struct Loader<'a, R> {
 }
 
 impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
-    /// Damaged data that no other replica has is skipped, counted and logged. While the load pauses, other partitions may load.
+    /// Replays the committed records. Damaged data is retried if another replica has it, and is otherwise skipped, counted and logged. While the
+    /// replay pauses before a retry, it releases `loads`, so that other partitions may load.
     async fn replay_log(
         &self,
         loads: &FifoLock,
@@ -117,7 +118,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             let run = match read {
                 Ok(run) if !run.is_empty() => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
-                    // The disk failed, not the log. Skipping would lose acknowledged state.
+                    // Retry: this is an I/O error, and the log may be intact. Skipping the batch would lose acknowledged state.
                     tracing::error!(topic = %self.partition.topic(), partition = %self.partition.id().partition, %error, "cannot load the coordinator yet; retrying");
                     lock = pause(lock).await;
                     continue;
@@ -162,7 +163,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
         };
         let header = *reader.header();
         loop {
-            // A batch may hold thousands of commits.
+            // Yield between records, because one batch may hold thousands of offset commits.
             executor::yield_if_needed().await;
             match reader.next_record() {
                 Ok(Some(record)) => {
@@ -187,7 +188,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
         tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading a coordinator");
     }
 
-    /// Reads up to one block of batches, starting at `offset`.
+    /// Reads up to `READ_BLOCK_BYTES` of batches, starting at `offset`.
     async fn read_for_load(&self, offset: Offset, end: Offset) -> Result<ByteRun, ReadError> {
         let wanted = Wanted {
             offset,

@@ -28,15 +28,15 @@ struct OwnAppend<W> {
     size_bytes: usize,
     receipt: AppendReceipt,
     done: Call<Vec<AppendReply>>,
-    /// Also receives the result of the append.
+    /// Another recipient of the append's result, besides the coordinator: the sender of a transaction marker.
     forward_to: Option<ReplySlot<AppendReply>>,
 }
 
-/// `W` is the id of a write.
+/// Appends one coordinator's batches and tracks their acks. `W` is the id by which the coordinator identifies a write.
 pub struct StateWriter<W> {
     intake: Rc<Intake>,
     has_writes: Signal,
-    /// Appended and not yet acknowledged, in log order.
+    /// The batches that are appended and not yet acknowledged, in log order.
     appends: RefCell<VecDeque<OwnAppend<W>>>,
     is_awaiting_acks: Cell<bool>,
     /// The timed-out batches. They precede all of `appends` in the log.
@@ -58,7 +58,7 @@ impl<W> StateWriter<W> {
         }
     }
 
-    /// The writer takes the coordinator's batches at the end of this event-loop iteration.
+    /// Wakes the writer task, which takes the coordinator's batches at the end of this event-loop iteration.
     pub fn wake(&self) {
         self.has_writes.raise();
     }
@@ -222,7 +222,7 @@ async fn await_late_appends<H: HostedCoordinator>(hosted: Rc<H>) {
     writer.is_awaiting_late.set(false);
 }
 
-/// Reports the timed-out batches that the high watermark has passed.
+/// Reports to the coordinator, as committed, the batches that had timed out but that the high watermark has now passed.
 pub fn apply_late_appends(hosted: &impl HostedCoordinator) {
     let partition = hosted.tenure().partition();
     let high_watermark = partition.replica().high_watermark();

@@ -19,7 +19,7 @@ use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
+/// How long a shutdown waits for the coordinators' writes to be acknowledged. After that their clients get NOT_COORDINATOR.
 const STOP_WRITES_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct CoordinatorTable<H> {
@@ -39,7 +39,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
         }
     }
 
-    /// The lock that lets one partition load at a time.
+    /// The lock that lets only one coordinator at a time load its partition.
     pub fn loads(&self) -> &FifoLock {
         &self.loads
     }
@@ -80,7 +80,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
         }
     }
 
-    /// The partition's coordinator, whether or not it serves.
+    /// The partition's coordinator, even if it is still loading.
     pub fn get(&self, id: TopicPartition) -> Option<Rc<H>> {
         self.hosted.borrow().get(&id).cloned()
     }
@@ -90,7 +90,7 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
             Some(hosted) if !self.context.is_stopping() => {
                 hosted.tenure().check_serving().map(|()| hosted.clone())
             }
-            // The coordinator loads when the partition is open. Until then no other broker can answer.
+            // This broker leads the partition but has not opened it yet. Report a load in progress, because no other broker can answer.
             None if matches!(self.partitions.led(id), Err(PartitionError::NotOpened(_))) => {
                 Err(NotServing::Loading)
             }

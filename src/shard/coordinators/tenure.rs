@@ -1,4 +1,4 @@
-//! The phase and the timer of a coordinator during one leader epoch of its partition.
+//! The phase (loading, serving or resigned) and the timer of a coordinator during one leader epoch of its partition.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -37,7 +37,7 @@ pub struct Tenure {
     phase: Cell<Phase>,
     /// The deadline that the timer is set to.
     timer: Cell<Option<Monotonic>>,
-    /// Raised when there may be an earlier deadline.
+    /// Wakes the timer task when the coordinator may have a deadline before `timer`.
     earlier: Signal,
 }
 
@@ -85,13 +85,13 @@ impl Tenure {
         match self.phase.get() {
             Phase::Serving if self.partition.may_coordinate(&self.context) => Ok(()),
             Phase::Loading => Err(NotServing::Loading),
-            // Another coordinator may have newer state.
+            // A loaded coordinator also refuses if `may_coordinate` is false, because another coordinator may have newer state.
             Phase::Serving | Phase::Resigned => Err(NotServing::NotCoordinator),
         }
     }
 
-    /// The node's committed metadata, if this leader epoch is still current there. Every later coordinator has a later image, so a topic id
-    /// that is in this image and missing in a later one was deleted, and is not just unknown yet.
+    /// The node's committed metadata image, if this coordinator's leader epoch is still current in it. Every later coordinator has a later image.
+    /// So if a topic id in this image is missing from a later coordinator's image, the topic was deleted: that image cannot just be too old.
     pub fn current_image(&self) -> Result<Arc<MetadataImage>, NotServing> {
         let image = self.context.committed_image();
         let state = image.partition(self.partition.id());

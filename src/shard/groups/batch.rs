@@ -5,8 +5,8 @@ use corelog_base::model::{ProducerId, TimestampMs, TopicId, TransactionOutcome};
 use corelog_base::record::records::RecordHeaders;
 use corelog_coordinator::group::{GroupWrite, GroupWriteId};
 
-/// An offset with its own expiry time has a value of version 1, which has no topic id. The id's 16 bytes go into this record header, which
-/// Kafka's tools and older nodes ignore.
+/// The record header that holds the 16-byte topic id of a committed offset with its own expiry time. Such an offset is stored as an
+/// `OffsetCommitValue` of version 1, which has no field for the id. Kafka's tools and older nodes ignore the header.
 const TOPIC_ID_HEADER: &str = "topic.id";
 
 /// A write that the group coordinator applies once it is committed.

@@ -122,7 +122,7 @@ impl GroupHost {
         publish(Gauge::GroupBytes, |it| it.coordinator().bytes());
     }
 
-    /// Samples the groups of all coordinators that are serving.
+    /// Collects the state of each group for the metrics, from all coordinators that have finished loading.
     pub async fn sample(&self) -> Vec<GroupSample> {
         let mut samples = Vec::new();
         for groups in self.hosted.all() {

@@ -42,15 +42,15 @@ type GroupCoordinator = Coordinator<ReplySlot<GroupReply>>;
 type GroupEffects = Effects<ReplySlot<GroupReply>>;
 
 pub struct HostedGroups {
-    /// For the tasks that run jobs.
+    /// A reference to this value, for the tasks that run its background jobs (assignments and regex matches).
     this: Weak<Self>,
-    /// Lets the shard's groups use one blocking thread at a time.
+    /// Shared by the shard's group coordinators, so that their background jobs use only one blocking thread at a time.
     computations: Rc<FifoLock>,
     context: Rc<ShardContext>,
     tenure: Tenure,
     writer: StateWriter<LogWrite>,
     coordinator: RefCell<GroupCoordinator>,
-    /// The groups may hold offsets of deleted topics.
+    /// Set if the groups may still hold committed offsets of deleted topics, which must be removed.
     has_deletions: Cell<bool>,
     /// The writes to append at the end of this event-loop iteration.
     writes: RefCell<Vec<QueuedWrite>>,
@@ -111,7 +111,7 @@ impl HostedGroups {
         };
         let clock = self.context.clock();
         self.coordinator().loaded(clock.monotonic());
-        // The last coordinator may have stopped before it wrote the tombstones for a deleted topic.
+        // Check for offsets of deleted topics, because the previous coordinator may have stopped before it wrote their tombstones.
         self.has_deletions.set(true);
         self.delete_offsets_of_deleted_topics().await;
         // Start the session timeouts as late as possible, because heartbeats are rejected until the load ends.
@@ -129,7 +129,8 @@ impl HostedGroups {
         tracing::debug!(partition = %index, took_ms = took.as_millis() as u64, "loaded groups");
     }
 
-    /// `image` names the topics of offsets that an older release stored without a topic id.
+    /// Applies one record of `__consumer_offsets` during the load. `image` resolves the topics of offsets that an older release stored without
+    /// a topic id.
     fn replay(
         &self,
         header: &RecordBatchHeader,
@@ -154,7 +155,7 @@ impl HostedGroups {
         Ok(())
     }
 
-    /// A commit is accepted only if one image has both its topics and this leader epoch.
+    /// Checks that all topics of an offset commit exist in a metadata image in which this coordinator's leader epoch is still current.
     fn check_topic_ids(&self, commit: &CommitRequest) -> Result<(), GroupError> {
         let image = self.tenure.current_image()?;
         let mut topic_ids = commit.offsets.iter().map(|offset| offset.topic_id);
@@ -176,7 +177,8 @@ impl HostedGroups {
         {
             return self.context.router().fill(slot, Err(error));
         }
-        // As for a commit, the image that decides whether a topic exists must have this leader epoch.
+        // As for an offset commit, a share group request needs a metadata image in which this coordinator's leader epoch is still current,
+        // because that image decides whether a topic exists.
         if matches!(request, GroupRequest::Share(..))
             && let Err(why) = self.tenure.current_image()
         {
@@ -200,7 +202,7 @@ impl HostedGroups {
     async fn delete_offsets_of_deleted_topics(&self) {
         while self.has_deletions.take() {
             self.run_in_slices(|coordinator, ids, now, wall| {
-                // Between two slices a topic may be created and get commits, so each slice needs the current image.
+                // Get the current image for each slice of groups, because a topic may be created and get offset commits while this task yields.
                 let image = self.context.committed_image();
                 coordinator.forget_deleted_topics(ids, &topic_ids_of(&image), now, wall)
             })
@@ -208,7 +210,7 @@ impl HostedGroups {
         }
     }
 
-    /// Calls the coordinator, unless it has resigned, and carries out the effects.
+    /// Calls the group coordinator, unless it has resigned, and carries out the effects that it returns: replies, writes and the next deadline.
     fn run(
         &self,
         call: impl FnOnce(&mut GroupCoordinator, Monotonic, TimestampMs) -> GroupEffects,
@@ -330,7 +332,7 @@ impl HostedCoordinator for HostedGroups {
             (LogWrite::Marker(producer, ended), WriteOutcome::Committed) => {
                 return self.coordinator().on_marker(producer, ended);
             }
-            // The transaction coordinator sends the marker again.
+            // Ignore a marker that failed or timed out: the transaction coordinator sends it again.
             (LogWrite::Marker(..), WriteOutcome::TimedOut(_) | WriteOutcome::Refused(_)) => return,
         };
         self.run(|coordinator, now, wall| match outcome {

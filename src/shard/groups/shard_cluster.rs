@@ -1,4 +1,4 @@
-//! Shows the metadata and the configs to the consumer groups of a shard.
+//! Gives a shard's group coordinators access to the metadata and the configs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,7 +15,8 @@ use corelog_metadata::{Acls, MetadataDelta, MetadataImage};
 pub struct ShardCluster {
     context: Rc<ShardContext>,
     names_version: Cell<u64>,
-    /// The ACLs of `names_version`. The weak reference keeps their address from being reused.
+    /// The ACLs when `names_version` was last updated, compared by pointer to detect a change. The weak reference keeps their
+    /// address from being reused.
     acls: RefCell<Weak<Acls>>,
 }
 
@@ -80,7 +81,7 @@ impl Cluster for ShardCluster {
 #[derive(Debug)]
 struct ImageTopics {
     image: Arc<MetadataImage>,
-    /// Only the brokers that have a rack. Most heartbeats do not need it.
+    /// The rack of each broker that has one. Computed on first use, because most heartbeats do not need it.
     broker_racks: OnceLock<BTreeMap<NodeId, RackSet>>,
 }
 
@@ -118,7 +119,7 @@ impl Topics for ImageTopics {
             .collect()
     }
 
-    /// A rack's bit is the position of its first broker.
+    /// The `RackSet` with only this rack. A rack's bit is the position of its first broker in the list of all brokers.
     fn rack(&self, name: &str) -> RackSet {
         let mut brokers = self.image.nodes().brokers();
         let position = brokers.position(|broker| broker.rack.as_deref() == Some(name));

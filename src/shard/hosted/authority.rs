@@ -32,7 +32,7 @@ use corelog_partition::leader::Leader;
 /// How long a request waits for a leader check. After that, the request fails with NOT_LEADER_OR_FOLLOWER.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A leader check whose probes are in flight.
+/// A leader check in progress: the leader has sent probes that ask its followers whether they still follow it.
 pub struct LeaderCheck {
     partition: Rc<HostedPartition>,
     epoch: LeaderEpoch,
@@ -45,7 +45,7 @@ impl HostedPartition {
         !self.replication().is_replicated() || context.holds_lease()
     }
 
-    /// Whether a replica outside the ISR may lead by now.
+    /// Whether an unclean election may have replaced this leader by now: the topic allows one, and the broker's lease has expired.
     pub fn may_be_replaced_uncleanly(&self, context: &ShardContext) -> bool {
         self.replication().allows_unclean_election() && !self.has_lease(context)
     }
@@ -68,7 +68,7 @@ impl HostedPartition {
             .ok_or(PartitionError::NotLeader)
     }
 
-    /// Whether a group coordinator on this partition accepts requests. During a leadership transfer its writes would only be held.
+    /// Whether a group coordinator on this partition accepts requests. It does not during a leadership transfer, which would hold back its writes.
     pub fn may_coordinate(&self, context: &ShardContext) -> bool {
         if self.has_lease(context) {
             !self.is_transferring()

@@ -7,10 +7,11 @@ use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{Loss, Partition};
 
-/// How long a follower waits before it subscribes again after a failure.
+/// How long a follower waits after a replication failure before it subscribes to its leader again.
 const BACKOFF: Duration = Duration::from_millis(500);
 
-/// The back-off doubles with each consecutive failure on a full disk, up to this limit. Each attempt costs the leader a window of batches.
+/// The back-off doubles with each consecutive failure on a full disk, up to this limit. Each attempt makes the leader send a whole
+/// flow-control window of batches.
 const FULL_DISK_BACKOFF_MAX: Duration = Duration::from_secs(16);
 
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ pub struct Health {
 #[derive(Clone, Copy, Debug)]
 pub struct Damage {
     pub from: Offset,
-    /// A leader of this epoch or an earlier one may still rely on the replica's acknowledgements.
+    /// The leader epoch in which the damage was found. A leader of this or an earlier epoch may still rely on the replica's acknowledgements.
     pub found_in: LeaderEpoch,
 }
 
@@ -46,7 +47,7 @@ impl Health {
         self.damage.get()
     }
 
-    /// Returns whether this is the first damage found.
+    /// Records damage in the log. Returns whether no damage was known before.
     pub fn on_damage(&self, found: Damage) -> bool {
         self.last_damaged.update(|last| last.max(found.from));
         let before = self.damage.get();
@@ -57,7 +58,8 @@ impl Health {
         before.is_none()
     }
 
-    /// Forgets damage below `log_start`. The highest known damaged offset stays on record, and any damage before it will be found again.
+    /// Forgets damage below `log_start`. If the highest known damaged offset is still in the log, it becomes the start of the damage. Any damage
+    /// between the two will be found again.
     pub fn forget_damage_below(&self, log_start: Offset) {
         if let Some(damage) = self.damage.get().filter(|damage| damage.from < log_start) {
             let from = self.last_damaged.get();
@@ -66,7 +68,7 @@ impl Health {
         }
     }
 
-    /// Records that a segment holds unreadable records before this batch, all of which are below the log start offset.
+    /// Records that the log is readable from the batch at offset `batch`. The unreadable records before it are all below the log start offset.
     pub fn set_readable_from(&self, batch: Offset) {
         self.readable_from.set(batch);
     }
@@ -84,7 +86,7 @@ impl Health {
         self.is_known_compacted.get()
     }
 
-    /// Records that the follower has dropped received batches, which ends its subscription.
+    /// Records that the follower has dropped batches that it received, which ends its replication subscription, and starts a back-off.
     pub fn on_replication_failure(&self, is_full: bool, now: Monotonic) {
         self.failure_count.update(|it| it + 1);
         let backoff = match self.full_disk_backoff.get() {

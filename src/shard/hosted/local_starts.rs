@@ -1,11 +1,12 @@
-//! What a leader knows of the records that its followers have evicted, and what follows for the records that the leader has evicted.
+//! Tiered storage: a leader's knowledge of how far each follower has evicted (deleted locally) its log, and what to do about records that
+//! the leader itself has evicted.
 //!
-//! A replica is *short* if its disk lacks the log's first records although it should have them: the store does not have them, or the topic
-//! keeps its whole log on disk. The rules:
+//! A replica is *short* if its disk lacks the log's first records although it should have them: the remote store does not have them, or the
+//! topic keeps its whole log on disk. The rules:
 //!
-//! - A short leader transfers leadership to the follower that has the most.
+//! - A short leader transfers leadership to the follower whose local log starts earliest.
 //! - The log start offset rises past evicted records only after every replica has reported that it lacks them.
-//! - A leader that has the whole log has its short followers copy it again.
+//! - A leader that has the whole log makes its short followers copy the log again.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -18,31 +19,31 @@ use corelog_base::model::{NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::MetadataImage;
 
-/// A running follower that has not reported after this time counts as absent. Release 0.2.0 never reports.
+/// A running follower that has not reported how far it has evicted after this time counts as absent. Release 0.2.0 never reports that.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FollowerStart {
-    /// The follower has been able to report since this time.
+    /// The follower has not yet reported how far it has evicted. The leader has been waiting for that report since this time.
     Expected(Monotonic),
-    /// The follower's [`HostedPartition::evicted_end`]. Its log continues into the leader's.
+    /// The follower has reported this [`HostedPartition::evicted_end`]. Its log reaches the start of the leader's local log.
     Reported(Offset),
-    /// The follower's log does not reach the leader's first segment.
+    /// The follower's log ends before the leader's first local segment starts.
     Detached,
 }
 
-/// Where the records are that a short leader lacks.
+/// Which replica has the log's first records, if the leader has evicted them but should have them (a *short* leader).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prefix {
-    /// Of the running followers, this one has the most of them.
+    /// Of the running followers, this one has the most of the records that the leader lacks.
     On(NodeId),
     ReportsPending,
-    /// No running follower has them, but this replica may.
+    /// No running follower is known to have the records, but this replica may. It is down, or has not reported a usable log.
     PossiblyOn(NodeId),
     OnNoReplica,
 }
 
-/// Holds for one leader epoch.
+/// What the leader knows about the start of each follower's local log. Valid for one leader epoch.
 #[derive(Debug, Default)]
 pub struct LocalStarts {
     followers: RefCell<BTreeMap<NodeId, FollowerStart>>,
@@ -61,7 +62,7 @@ impl LocalStarts {
         }
     }
 
-    /// Records that the leader waits for an absent replica.
+    /// Records that the leader waits for an absent replica. Returns true only the first time, so that the wait is logged once.
     pub fn is_first_wait(&self) -> bool {
         !self.is_wait_logged.replace(true)
     }
@@ -119,19 +120,20 @@ impl HostedPartition {
         }
     }
 
-    /// Whether some of the log's records below `end` are not in the store.
+    /// Whether some of the log's records below `end` are not in the remote store.
     pub fn is_unstored_below(&self, end: Offset, image: &MetadataImage) -> bool {
         self.replica().log().start() < end
             && remote_log(image, self.id()).is_none_or(|pointer| pointer.end < end)
     }
 
-    /// Whether a replica with this [`Self::evicted_end`] is short.
+    /// Whether a replica with this [`Self::evicted_end`] is *short*: it has evicted records that the remote store lacks or the topic keeps on disk.
     pub fn is_short_at(&self, evicted_end: Offset, image: &MetadataImage) -> bool {
         self.replica().log().start() < evicted_end
             && (self.config().keeps_whole_log() || self.is_unstored_below(evicted_end, image))
     }
 
-    /// For a leader: whether `follower`, once elected, would have to give leadership back.
+    /// For a leader: whether its disk has old records that `follower` has evicted but should have. Once elected, `follower` would have to
+    /// give leadership back.
     pub fn has_more_than(&self, follower: NodeId, image: &MetadataImage) -> bool {
         let reported = self.replication().local_starts().reported_by(follower);
         reported.is_some_and(|end| {
@@ -139,7 +141,8 @@ impl HostedPartition {
         })
     }
 
-    /// `None` unless this replica is a short leader.
+    /// Finds the follower that has the records that this leader has evicted. `None` unless this replica is the leader and is
+    /// short (see `is_short_at`).
     pub fn locate_prefix(&self, context: &ShardContext) -> Option<Prefix> {
         let (end, image) = (self.evicted_end(), context.newest_image());
         if !self.is_short_at(end, &image) {
@@ -158,14 +161,14 @@ impl HostedPartition {
         )
     }
 
-    /// Whether this leader's evicted records are neither in the store nor on a running replica.
+    /// Whether this leader's evicted records are neither in the remote store nor on a running replica, although an absent replica may have them.
     pub fn is_prefix_unavailable(&self, context: &ShardContext) -> bool {
         self.is_unstored_below(self.evicted_end(), &context.newest_image())
             && matches!(self.locate_prefix(context), Some(Prefix::PossiblyOn(_)))
     }
 
-    /// A replica is a better leader than a short one with `evicted_end` if its own is below the result. While the store has the records,
-    /// only a replica with the whole log is.
+    /// The offset below which another replica's evicted end must lie, for it to be a better leader than a short replica with `evicted_end`. While
+    /// the remote store has the evicted records, only a replica with the whole log is better.
     fn useful_below(&self, evicted_end: Offset, image: &MetadataImage) -> Offset {
         if self.is_unstored_below(evicted_end, image) {
             evicted_end

@@ -1,8 +1,7 @@
-//! The partitions that a shard hosts, as all parts of the shard see them.
+//! The partitions that a shard hosts, as all components of the shard see them.
 //!
-//! Owns: the partition table, the per-partition state that several parts share, and the
-//! replies to pending producers and long polls.
-//! Must never know: the parts that work on a partition.
+//! Owns: the partition table, the per-partition state that several components share, and the replies to pending producers and long polls.
+//! Must never know: the components that work on a partition, such as `write`, `read` and `replication`.
 //! Runs on: the shard's core.
 //! After a crash: nothing remains, because all of this state is in memory.
 

@@ -1,4 +1,4 @@
-//! The queue of one partition's batches that have arrived but are not appended yet, in arrival order.
+//! The queue of one partition's *parked* batches: those that have arrived but are not appended yet, in arrival order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -29,9 +29,9 @@ pub struct UncheckedBatch {
 }
 
 pub enum Parked {
-    /// Waits for validation, because its validation is slow or earlier batches are parked.
+    /// The batch waits for validation, because its validation is slow or earlier batches are still queued.
     Unchecked(UncheckedBatch),
-    /// Waits for room in the log, or for memory.
+    /// The batch is validated, and waits for memory or until the log can accept it.
     Checked {
         batch: CheckedBatch,
         token: AppendToken,
@@ -58,12 +58,12 @@ impl Parked {
 pub struct ParkedBatches {
     queue: RefCell<VecDeque<Parked>>,
     is_checking: Cell<bool>,
-    /// On a follower: replicated batches that wait for room in the log. The replication connection's window bounds them.
+    /// On a follower: batches from the leader that the log cannot accept yet. The replication connection's flow-control window bounds them.
     replicated: RefCell<VecDeque<ReplicatedRun>>,
 }
 
 impl ParkedBatches {
-    /// Whether no batch is parked or being validated, so that a new batch may be appended at once.
+    /// Whether no batch is queued or being validated, so that a new batch may be appended at once.
     pub fn is_empty(&self) -> bool {
         !self.is_checking.get() && self.queue.borrow().is_empty()
     }
@@ -106,7 +106,7 @@ impl ParkedBatches {
 
     // ---- waiting for room in the log
 
-    /// The room in the log that the first waiting batch needs.
+    /// The bytes and offsets that the first waiting batch would take up in the log.
     pub fn first_extent(&self) -> Option<Extent> {
         match self.queue.borrow().front() {
             Some(Parked::Checked { batch, .. }) => Some(Extent::of(batch.header())),
@@ -126,7 +126,8 @@ impl ParkedBatches {
         self.replicated.borrow_mut().push_back(run);
     }
 
-    /// Passes the replicated runs to `append` in order. A run that `append` returns as `Err` stays queued, with all later runs.
+    /// Passes the queued runs of batches from the leader to `append` in order. A run that `append` returns as `Err` stays queued,
+    /// with all later runs.
     pub fn append_replicated(&self, append: impl Fn(ReplicatedRun) -> Result<(), ReplicatedRun>) {
         let mut replicated = self.replicated.borrow_mut();
         while let Some(run) = replicated.pop_front() {
@@ -162,7 +163,8 @@ impl ParkedBatches {
         queue.push_front(Parked::Checked { batch, token });
     }
 
-    /// Empties the queue and returns its tokens. A batch under validation is not included: its task checks whether it may still be appended.
+    /// Empties the queue and returns the batches' reply tokens. A batch under validation is not included: its task checks whether it may still
+    /// be appended.
     pub fn take_tokens(&self) -> impl Iterator<Item = AppendToken> {
         let parked = std::mem::take(&mut *self.queue.borrow_mut());
         parked.into_iter().map(Parked::into_token)

@@ -1,4 +1,4 @@
-//! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
+//! A partition as its shard hosts it: the replica, and the state that the shard's components (writes, reads, replication, cleanup) share.
 
 use std::cell::{OnceCell, Ref, RefCell, RefMut};
 use std::rc::Rc;
@@ -99,7 +99,7 @@ impl HostedPartition {
         self.writer.config()
     }
 
-    /// Never hold the result across an await.
+    /// Borrows the replica. Never hold the borrow across an await.
     pub fn replica(&self) -> Ref<'_, HostedReplica> {
         self.replica.borrow()
     }
@@ -117,7 +117,7 @@ impl HostedPartition {
             .map_err(|_| NotLeader)
     }
 
-    /// For the replica's own transitions. Prefer the three narrower methods above.
+    /// Borrows the whole replica mutably, to call its own methods. Prefer `log_mut`, `producers_mut` or `leader_mut` where one of them is enough.
     pub fn replica_mut(&self) -> RefMut<'_, HostedReplica> {
         self.replica.borrow_mut()
     }
@@ -153,7 +153,7 @@ impl HostedPartition {
         stored.map_err(|error| self.error_for(error))
     }
 
-    /// What the partition's clients get for an error of its writer.
+    /// Converts an error of the partition's writer into the error for its clients.
     pub fn error_for(&self, error: WriteError) -> PartitionError {
         match error {
             WriteError::Closed => self.why_gone(),
@@ -214,7 +214,7 @@ impl HostedPartition {
         self.why_gone.get().is_some()
     }
 
-    /// Whether its files may still be written: it is not gone, and the log directory is not offline.
+    /// Checks that the partition's files may still be written: the partition is not closed, and its log directory is not offline.
     pub fn check_usable(&self) -> Result<(), PartitionError> {
         if let Some(why) = self.why_gone.get() {
             return Err(why.clone());
@@ -282,7 +282,7 @@ impl HostedPartition {
         }
     }
 
-    /// Completes when the segment has been deleted or replaced by a compacted one. A reader waits here if the segment's file is retired.
+    /// Completes when the segment has been deleted or replaced by a compacted one. A reader waits here if it finds the segment's file being removed.
     pub async fn segment_replaced(&self, key: SegmentKey) -> Result<(), PartitionError> {
         self.until(|it| !it.replica().log().has_segment(key)).await
     }
@@ -310,7 +310,7 @@ impl HostedPartition {
         self.log_id
     }
 
-    /// Whether this follower has dropped batches for lack of space, and the disk guard would refuse them again.
+    /// Whether this follower has dropped batches because its disk was full, and the disk guard (the free space check) would still refuse them.
     pub fn awaits_room(&self) -> bool {
         self.health.has_hit_full_disk()
             && !self.writer.log_dir().room().takes(true)

@@ -11,16 +11,17 @@ use corelog_base::model::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{MetadataImage, Partition, RemotePointer};
 
-/// How long a leader keeps its segments for a follower that resets. Otherwise frequent uploads could outrun every reset.
+/// How long a leader delays evicting local segments while a follower resets its log from the remote store. Otherwise frequent uploads and
+/// evictions could move the leader's local start offset past the follower before each reset completes.
 const EVICTION_HELD: Duration = Duration::from_secs(5);
 
-/// The partition's pointer, if the store has any of its records.
+/// The state of the partition's remote log, if the remote store has any of its records.
 pub fn remote_log(image: &MetadataImage, id: TopicPartition) -> Option<RemotePointer> {
     let pointer = image.remote_pointer(id).copied();
     pointer.filter(|pointer| !pointer.is_empty())
 }
 
-/// The partition's pointer, if the store has `offset`.
+/// The state of the partition's remote log, if the remote store has `offset`.
 pub fn remote_log_with(
     image: &MetadataImage,
     id: TopicPartition,
@@ -29,7 +30,7 @@ pub fn remote_log_with(
     remote_log(image, id).filter(|pointer| (pointer.start..pointer.end).contains(&offset))
 }
 
-/// A reset that a replica wants.
+/// A reset that a replica needs: it must replace its local log with the state in the remote store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedReset {
     pub pointer: RemotePointer,
@@ -41,10 +42,10 @@ pub struct WantedReset {
 pub struct ResetState {
     /// The leader of this epoch has answered that it has evicted the records below this offset, or cannot read them.
     leader_local_start: Cell<Option<(LeaderEpoch, Offset)>>,
-    /// The next repair also copies the evicted records.
+    /// The next repair of this replica also copies the records that it has evicted from its disk.
     wants_recopy: Cell<bool>,
     has_failed: Cell<bool>,
-    /// On a leader: nothing from this offset on is evicted before this time.
+    /// On a leader: no local segment from this offset on is evicted before this time, so that a follower can complete its reset.
     held: Cell<(Offset, Monotonic)>,
 }
 
@@ -53,7 +54,7 @@ impl ResetState {
         self.leader_local_start.set(Some((epoch, local_start)));
     }
 
-    /// The answer to a new subscription replaces the last one.
+    /// Forgets the local start offset that the leader last sent, because the follower subscribes again and will get a new answer.
     pub fn on_subscribing(&self) {
         self.leader_local_start.take();
     }
@@ -66,12 +67,13 @@ impl ResetState {
         self.wants_recopy.get()
     }
 
-    /// Records a failed download.
+    /// Records that the download for a reset has failed. Returns true only for the first failure.
     pub fn is_first_failure(&self) -> bool {
         !self.has_failed.replace(true)
     }
 
-    /// Neither extends nor repeats an earlier hold, so that a follower that cannot reset does not fill the leader's disk.
+    /// Delays the eviction of local segments from offset `from` on by `EVICTION_HELD`. Neither extends nor repeats an earlier delay, so that a
+    /// follower that cannot reset does not fill the leader's disk.
     pub fn hold_eviction(&self, from: Offset, now: Monotonic) {
         if self.held_from(now).is_none() && from > self.held.get().0 {
             self.held.set((from, now + EVICTION_HELD));
@@ -85,7 +87,7 @@ impl ResetState {
 }
 
 impl HostedPartition {
-    /// Whether the log's first records are not on this broker.
+    /// Whether tiered storage has evicted the log's first records from this broker's disk.
     pub fn has_evicted(&self) -> bool {
         let replica = self.replica();
         replica.log().start() < replica.log().base()
@@ -97,14 +99,15 @@ impl HostedPartition {
         offsets.start.max(replica.log().local_start())..offsets.end.min(replica.log().end().offset)
     }
 
-    /// For a read that began at the start of `read` and found damage at its end. Returns whether the client's retry can get the records,
-    /// from another replica or from the remote store.
+    /// Reports that a read began at `read.start` and found damage at `read.end`. Returns whether the client's retry can get the records, from
+    /// another replica or from the remote store.
     pub fn report_read_damage(&self, read: Range<Offset>, context: &ShardContext) -> bool {
         self.report_damage(read.end, context)
             || self.fall_back_to_store(read, &context.newest_image())
     }
 
-    /// Sends such reads to the store, up to the end of the damaged segment. Returns false unless the store has the damaged offset.
+    /// Redirects later reads to the remote store, from `read.start` to the end of the damaged segment. Returns false unless the store has the
+    /// damaged offset, `read.end`.
     fn fall_back_to_store(&self, read: Range<Offset>, image: &MetadataImage) -> bool {
         let (offset, replica) = (read.end, self.replica());
         let (Some(pointer), Some(segment)) = (
@@ -121,7 +124,7 @@ impl HostedPartition {
         true
     }
 
-    /// If a read of `offset` needs the store: the offset at which the local log serves again.
+    /// The offset up to which a read that starts at `offset` must use the remote store. `None` if the local log can serve `offset`.
     #[inline]
     pub fn remote_until(&self, offset: Offset, context: &ShardContext) -> Option<Offset> {
         let local = offset.max(self.replica().log().local_start());
@@ -132,7 +135,7 @@ impl HostedPartition {
         (offset < until).then_some(until)
     }
 
-    /// The offsets that a lookup by time searches in the store: the evicted ones, and all others up to the last known damage.
+    /// The offsets that a lookup by timestamp searches in the remote store: the evicted ones, and all others up to the last known local damage.
     pub fn offsets_to_search_remotely(&self, context: &ShardContext) -> Range<Offset> {
         let replica = self.replica();
         let (start, local_start) = (replica.log().start(), replica.log().local_start());
@@ -151,8 +154,8 @@ impl HostedPartition {
             .is_some_and(|pointer| offsets.end <= pointer.end)
     }
 
-    /// For a leader: whether every in-sync follower has `offset` in one of the tiers. After tiered storage is switched off, a follower
-    /// may lack any record that was in the store.
+    /// For a leader: whether every in-sync follower can serve `offset`, from its disk or from the remote store. After tiered storage is switched
+    /// off, a follower may lack any record that was in the store.
     pub fn is_on_all_followers(&self, offset: Offset, image: &MetadataImage) -> bool {
         let Some(discard) = image.last_remote_discard(self.id().topic) else {
             return true;
@@ -162,7 +165,8 @@ impl HostedPartition {
             || remote_log(image, self.id()).is_some_and(|pointer| offset < pointer.end)
     }
 
-    /// Whether the log cannot continue the remote log: it is shorter, has other records at its end, or has lost those that follow it.
+    /// Whether the local log cannot continue the remote log: it ends before the remote log does, has a different record at the remote log's last
+    /// offset, or has lost the records that follow that offset.
     pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
         let replica = self.replica();
         let log = replica.log();
@@ -172,7 +176,8 @@ impl HostedPartition {
         if log.end().offset < pointer.end {
             return true;
         }
-        // An only replica cannot diverge, but a salvage has to guess the epochs of lost batches.
+        // Do not compare epochs for a partition with one replica. It cannot diverge, and its epochs may be wrong: recovery from damage (salvage)
+        // has to guess the epochs of lost batches.
         if !state.is_replicated() {
             return false;
         }
@@ -186,7 +191,7 @@ impl HostedPartition {
             && damage.is_some_and(|damage| damage.from <= pointer.end)
     }
 
-    /// The reset that the replica on `me` needs. A follower resets only if its leader cannot send the next records.
+    /// The reset from the remote store that the replica on `me` needs, if any. A follower resets only if its leader cannot send the next records.
     pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<WantedReset> {
         let pointer = *image.remote_pointer(self.id())?;
         let state = image.partition(self.id())?;

@@ -6,7 +6,7 @@ use crate::hosted::local_starts::LocalStarts;
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_metadata::Partition;
 
-/// A leader's process. Its high watermark does not fall when it continues in a new leader epoch.
+/// Identifies a leader's process by node id and broker epoch. Its high watermark does not fall when the same process continues in a new leader epoch.
 pub type LeaderProcess = (NodeId, Option<BrokerEpoch>);
 
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Replication {
         self.allows_unclean_election.set(allows);
     }
 
-    /// The log start offset that the leader requests from the controller. It only increases while the role lasts.
+    /// The log start offset that the leader requests from the controller. It only increases while the replica keeps its role.
     pub fn wanted_start(&self) -> Offset {
         self.wanted_start.get()
     }

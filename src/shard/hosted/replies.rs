@@ -38,7 +38,7 @@ impl Replies {
         progress.needs_sync
     }
 
-    /// If the lease has expired since the append, an acks=1 batch continues to wait, for the whole ISR.
+    /// Acknowledges a batch to its producer. If the broker's lease has expired since the append, an acks=1 batch instead waits for the whole ISR.
     pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
         if partition.may_be_replaced_uncleanly(&self.context) {
             return self.refuse(token, PartitionError::NotLeader);
@@ -67,7 +67,7 @@ impl Replies {
         token.refuse(why, &self.context);
     }
 
-    /// Rejects the batches that wait for validation or for room in the log.
+    /// Rejects the partition's queued batches that are not appended yet, because they wait for validation or until the log can accept them.
     pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
         if partition.parked().drop_replicated() {
             let is_full = matches!(why, PartitionError::NoRoom(_) | PartitionError::DiskFull(_));
@@ -82,7 +82,7 @@ impl Replies {
         }
     }
 
-    /// Refuses a batch whose sequence was not checked.
+    /// Refuses a batch whose producer sequence was not checked, and notifies `ContinuingProducers` of that.
     pub(crate) fn refuse_unread(
         &self,
         partition: TopicPartition,
@@ -93,7 +93,7 @@ impl Replies {
         self.refuse(token, why);
     }
 
-    /// Drops the parked batches and the pending acks of closed connections.
+    /// Drops the queued batches and the pending acks whose client connections have closed.
     pub fn drop_abandoned(&self, partition: &HostedPartition) {
         let mut tokens = partition.parked().take_abandoned();
         if let Ok(mut leader) = partition.leader_mut() {
@@ -106,7 +106,7 @@ impl Replies {
         }
     }
 
-    /// Refuses the batches of `waiting`, and wakes the long polls.
+    /// Fails the pending acks in `waiting` with `why`, and wakes its waiting fetches (long polls).
     pub fn dismiss(
         &self,
         partition: &HostedPartition,

@@ -35,7 +35,7 @@ impl Streams {
             .for_each(|it| it.enqueue(self.partition));
     }
 
-    /// Notifies each stream one last time and forgets it, because the role has ended.
+    /// Notifies each replication stream one last time and forgets it, because the replica's role as leader or follower has ended.
     pub fn dismiss(&self) {
         self.notify();
         self.all.take();

@@ -1,4 +1,4 @@
-//! The last step of a move between log directories, in which the replica has no role. See `lifecycle::moving`.
+//! The last step of moving a replica between log directories, in which the replica is neither leader nor follower. See `lifecycle::moving`.
 
 use std::cell::Cell;
 
@@ -13,7 +13,7 @@ enum Step {
     None,
     /// The replica still leads in this epoch, refuses producers, and waits for the next epoch.
     Draining(LeaderEpoch),
-    /// The replica takes no role.
+    /// The replica becomes neither leader nor follower, whatever the metadata says.
     Suspended,
 }
 
@@ -30,7 +30,8 @@ impl Switch {
         self.0.set(Step::None);
     }
 
-    /// The metadata has this leader epoch. A draining leader is suspended by any new one, so that it never leads twice in one epoch.
+    /// Called with the leader epoch in the metadata. A `Draining` leader is suspended as soon as that epoch changes, so that it never leads twice
+    /// in one epoch.
     pub fn on_epoch(&self, epoch: LeaderEpoch) {
         if matches!(self.0.get(), Step::Draining(led_in) if led_in != epoch) {
             self.suspend();

@@ -27,7 +27,7 @@ pub struct PartitionTable {
 pub enum OpenReason {
     Creation,
     Start,
-    /// Startup, for a replica that this broker had not finished creating.
+    /// The broker is starting, and had not finished creating this replica before it stopped.
     UnfinishedCreation,
     Truncation {
         /// The log must start at or below this offset. Otherwise it has lost segments.
@@ -48,7 +48,7 @@ impl PartitionTable {
         self.open.borrow().get(&id).cloned()
     }
 
-    /// The partition if this broker leads it, or else the error for its clients. The caller has found the partition in an image.
+    /// The partition if this broker leads it, or else the error for its clients. The caller must have checked in the metadata that it exists.
     pub fn led(&self, id: TopicPartition) -> Result<Rc<HostedPartition>, PartitionError> {
         let Some(partition) = self.get(id) else {
             let pending = self.pending.borrow();
@@ -60,7 +60,8 @@ impl PartitionTable {
         Ok(partition)
     }
 
-    /// Like `led`, for a client that sends its current leader epoch. As in Kafka, a follower reports a wrong epoch first.
+    /// Like `led`, for a client that sends its current leader epoch. As in Kafka, a follower returns an epoch mismatch in preference to
+    /// NOT_LEADER_OR_FOLLOWER.
     pub fn led_in(
         &self,
         id: TopicPartition,
@@ -115,7 +116,7 @@ impl PartitionTable {
             || self.pending.borrow_mut().remove(&id).is_some()
     }
 
-    /// Marks the partition as pending. Its requests fail with `why` until `insert` is called.
+    /// Marks the partition as pending (assigned to this shard, but not open). Its requests fail with `why` until `insert` is called.
     pub fn set_pending(&self, id: TopicPartition, open_reason: OpenReason, why: PartitionError) {
         let loss = match why {
             PartitionError::NotLeader => Loss::Nothing,
@@ -124,7 +125,7 @@ impl PartitionTable {
         self.replace(id, open_reason, why, loss);
     }
 
-    /// Marks a replica that has lost its log. It stays pending until the cluster no longer relies on it.
+    /// Marks a replica that has lost its log. It stays pending (not open) until the controller no longer counts on its records.
     pub fn set_lost(&self, id: TopicPartition, open_reason: OpenReason) {
         self.replace(id, open_reason, PartitionError::NotLeader, Loss::Everything);
     }
@@ -153,7 +154,7 @@ impl PartitionTable {
             .collect()
     }
 
-    /// The loss to report to the controller for a pending partition.
+    /// How much data the replica of a pending (not open) partition may have lost, for the report to the controller.
     pub fn loss_of_pending(&self, id: TopicPartition) -> Loss {
         self.pending
             .borrow()

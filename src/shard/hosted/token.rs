@@ -15,7 +15,7 @@ use corelog_io::semaphore::Permit;
 use corelog_partition::leader::Acks;
 use corelog_partition::transaction_guard::TransactionalAppend;
 
-/// Holds a batch's base offset from the moment it is appended. An error alone does not say whether the batch is in the log.
+/// Receives a batch's base offset when it is appended. The sender needs this because an error reply does not say whether the batch is in the log.
 pub type AppendReceipt = Rc<Cell<Option<Offset>>>;
 
 /// A pending ack: the slot for one batch's reply, and the reply itself once it is known.
@@ -29,7 +29,7 @@ pub struct AppendToken {
     confirm_at: Offset,
     /// When the wait for followers times out.
     deadline: Monotonic,
-    /// The memory that recompression has added to the batch. The token holds the reservation until the batch is appended.
+    /// The reservation for the memory by which recompression has enlarged the batch. It is held until the batch is appended.
     growth: Option<Permit>,
     cost: BatchCost,
     receipt: Option<AppendReceipt>,
@@ -61,7 +61,7 @@ impl AppendToken {
         }
     }
 
-    /// `cost` is released when the token is answered.
+    /// Attaches the batch's share of the shard's count of unanswered batches. It is subtracted from that count when the token is answered.
     pub fn with_cost(self, cost: BatchCost) -> Self {
         Self { cost, ..self }
     }

@@ -1,5 +1,5 @@
-//! What the other parts of a shard know about a tiered partition's uploads: whether they are stalled, which uploaded records are damaged
-//! on this disk, and how far discarded uploads may have reached.
+//! What the other components of a shard know about a tiered partition's uploads: whether they are stalled, which uploaded records are damaged
+//! on the local disk, and how far a remote log may have reached that was discarded when tiered storage was switched off.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -7,28 +7,29 @@ use std::time::Duration;
 
 use corelog_base::model::Offset;
 
-/// A slow upload of a large segment may take this long. The alert CorelogUploadsStalled has the same limit.
+/// Uploads count as stalled after this wait, which allows for a slow upload of a large segment. The alert CorelogUploadsStalled has the same limit.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 
-/// The same after an attempt has failed. It leaves time for several retries.
+/// Like `WAIT_MAX`, once an upload attempt has failed. It leaves time for several retries.
 const WAIT_AFTER_FAILURE_MAX: Duration = Duration::from_secs(10);
 
-/// At the limit the oldest range is forgotten, until a read finds it again.
+/// The most damaged offset ranges that are remembered. At the limit the oldest is forgotten, until a read finds that damage again.
 const DAMAGED_RANGES_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct Uploads {
     wait: Cell<Duration>,
-    /// During the current wait.
+    /// Whether an upload attempt has failed during the current `wait`.
     has_failed: Cell<bool>,
-    /// At most one range ends in each segment. It starts where the first failed read began.
+    /// The offset ranges that are damaged locally and read from the remote store instead. At most one range ends in each segment. It starts where
+    /// the first failed read began.
     damaged: RefCell<Vec<Range<Offset>>>,
-    /// The last discard of the remote log, and the log end when this leader first saw it.
+    /// The last discard of the remote log (see `MetadataImage::last_remote_discard`), and the log end offset when this leader first saw it.
     discarded: Cell<Option<(u64, Offset)>>,
 }
 
 impl Uploads {
-    /// For how long a segment has been ready without any being committed. Zero ends the wait.
+    /// Sets how long a segment has been ready for upload without any upload completing. Zero means that no upload is waiting.
     pub fn set_wait(&self, wait: Duration) {
         self.wait.set(wait);
         if wait.is_zero() {
@@ -40,7 +41,7 @@ impl Uploads {
         self.has_failed.set(true);
     }
 
-    /// The wait, if it is long enough to count as a stall.
+    /// How long uploads have been waiting, if that is long enough to count as a stall.
     pub fn stall(&self) -> Option<Duration> {
         let wait_max = if self.has_failed.get() {
             WAIT_AFTER_FAILURE_MAX
@@ -61,7 +62,7 @@ impl Uploads {
         self.damaged.borrow().iter().map(|range| range.end).max()
     }
 
-    /// Returns whether the damage is in a further segment.
+    /// Records a damaged offset range. Returns true if no damage was known in that segment yet.
     pub fn on_damage(&self, range: Range<Offset>) -> bool {
         let mut damaged = self.damaged.borrow_mut();
         if let Some(known) = damaged.iter_mut().find(|known| known.end == range.end) {
@@ -75,7 +76,8 @@ impl Uploads {
         true
     }
 
-    /// The `log_end` of the first call with this `discard`. No record from there on was in the discarded remote log.
+    /// The log end offset when this leader first saw `discard`, which identifies one switching off of tiered storage. No record from that offset
+    /// on was in the discarded remote log.
     pub fn end_at_discard(&self, discard: u64, log_end: Offset) -> Offset {
         let known = self.discarded.get().filter(|(seen, _)| *seen == discard);
         let end = known.map_or(log_end, |(_, end)| end);

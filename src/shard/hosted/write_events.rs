@@ -6,7 +6,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use corelog_writer::{SyncNeed, WriteError, WriteEvents};
 
-/// Only a closed partition is dropped, and no request waits on a closed partition.
+/// Handles the writer's events for one partition. The weak reference is safe: only a closed partition is dropped, and no request waits on one.
 pub struct PartitionEvents {
     pub partition: Weak<HostedPartition>,
     pub replies: Rc<Replies>,

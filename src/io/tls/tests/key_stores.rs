@@ -17,7 +17,7 @@ const JKS: &str = "\
     oyEwHzAdBgNVHQ4EFgQUTGR7EGPcXWyf9vZXVfbWdeIzk/cwCgYIKoZIzj0EAwIDSAAwRQIhANC1fUbn9Ky2+lwcMaIDrm/M+eiJxuDt3pHAE74OalaQAiBd\
     4pCzIffPgITaeKXhtwac7dXEGHTJ7aumByIVnHnQQ5Ymr3ul9hYBoTeeLGsb1ARHlDm1";
 
-/// Each entry is the owner of a key and the certificates that are stored with the key, in that order.
+/// Builds a PKCS12 key store. Each entry is the owner of a private key, and the certificates to store with that key, in the order given.
 fn pkcs12(entries: &[(&Party, &[&rcgen::Certificate])]) -> Vec<u8> {
     let mut store = p12_keystore::KeyStore::new();
     for (index, (owner, certificates)) in entries.iter().enumerate() {

@@ -20,7 +20,7 @@ use crate::net::{Connection, Reader, bind};
 use crate::random::test_seed;
 use corelog_base::model::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
 
-/// Only the header is real.
+/// A dummy encrypted private key. Only its header, which names the encryption algorithm, is real.
 const KEY_WITH_MD5_AND_DES: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----
     MCcwGwYJKoZIhvcNAQUDMA4ECAAAAAAAAAAAAgIIAAQIAAAAAAAAAAA=
     -----END ENCRYPTED PRIVATE KEY-----";
@@ -197,7 +197,7 @@ fn a_damaged_store_or_certificate_never_panics_and_a_damaged_pkcs12_gives_no_oth
     }
 }
 
-/// The client's end and the server's end.
+/// Opens a TLS connection over loopback, and returns the client's end and the server's end.
 async fn connected(
     server: &ServerTls,
     client: Arc<rustls::ClientConfig>,

@@ -44,7 +44,7 @@ fn a_certificate_that_other_nodes_refuse_fails_the_check_at_start_with_its_cause
         let refused = check(&node).unwrap_err();
         assert!(refused.contains(cause), "{cause}: {refused}");
     }
-    // The trust stores of the other nodes may admit these.
+    // The check passes a certificate of an unknown CA and a self-signed one, because the trust stores of the other nodes may accept them.
     assert_eq!(check(&issue("node", Some(&other_ca), |_| {})), Ok(()));
     assert_eq!(check(&issue("node", None, as_ca)), Ok(()));
 }

@@ -95,7 +95,7 @@ fn download(from: &Party, trusted: &[&Party]) -> std::io::Result<Vec<u8>> {
     document
 }
 
-/// The causes of refusal, empty if `party` is admitted in every role. Asserts that all roles agree.
+/// Returns why a trust store of `trusted` refuses the certificate of `party`. Empty if it is accepted in every role. Asserts that all roles agree.
 fn refusals(party: &Party, trusted: &[&Party]) -> Vec<String> {
     let ca = issue("ca of the other side", None, as_ca);
     let other = issue("other side", Some(&ca), |_| {});

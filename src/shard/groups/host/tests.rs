@@ -88,7 +88,7 @@ fn join() -> GroupRequest {
     })
 }
 
-/// Waits a second for the load, and returns the group's committed offset.
+/// Waits a second for the coordinator to load, and returns the group's committed offset.
 async fn committed(
     shard: &TestShard,
     offsets: &HostedPartition,
@@ -240,7 +240,7 @@ fn a_load_skips_no_record_that_an_offline_replica_has_and_blocks_no_other_load()
     }
 }
 
-/// Fails the batches that wait for followers, as the periodic review of a replicated partition does.
+/// Fails the batches that wait for followers, as the periodic ISR review of a replicated partition does.
 fn fail_pending_acks(shard: &TestShard, offsets: &HostedPartition, why: &PartitionError) {
     let mut replica = offsets.replica_mut();
     let tokens = replica.leader_mut().unwrap().take_acks(Acks::All, |_| true);

@@ -1,7 +1,7 @@
 //! Runs the computations of consumer groups on a blocking thread: large assignments, and compiling and matching regexes.
 //!
-//! A shard's groups use one such thread at a time, so file operations always find another. A match proceeds in short slices, between which
-//! other groups' computations run.
+//! A shard's groups use one blocking thread at a time, so file operations always find a free one. A regex is matched against the topic names
+//! in short slices, between which other groups' computations run.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use corelog_io::{blocking, executor};
 use corelog_metadata::MetadataImage;
 use corelog_metadata::authorizer::{Operation, Resource, allows};
 
-/// The number of names in a slice doubles while slices take less than this, and halves otherwise.
+/// The target duration of one slice of a regex match. The number of topic names per slice doubles while slices take less, and halves otherwise.
 const SLICE_TIME: Duration = Duration::from_millis(5);
 
 const SLICE_NAMES_FIRST: usize = 8;
 
-/// A match that has taken this long pauses after each slice, so that it uses a quarter of a core at most.
+/// A regex match that has taken this long pauses after each slice of topic names, so that it uses a quarter of a core at most.
 const FULL_SPEED_TIME: Duration = Duration::from_secs(1);
 
 const PAUSE_FACTOR: u32 = 3;
 
 impl HostedGroups {
-    /// Bounded by the groups: each has at most one job of each kind.
+    /// Runs an assignment or a regex match, and passes the result to the coordinator. Each group has at most one job of each kind, which bounds them.
     pub(super) async fn run_job(self: Rc<Self>, job: Job) {
         match job {
             Job::Assign(job) => {
@@ -45,7 +45,7 @@ impl HostedGroups {
         }
     }
 
-    /// The regex of a heartbeat, unless its group already knows it to be valid.
+    /// The regex in a ConsumerGroupHeartbeat request that must be validated. `None` if the request has none, or its group already uses that regex.
     pub(super) fn new_regex_in(&self, request: &GroupRequest) -> Option<String> {
         let GroupRequest::ConsumerHeartbeat(heartbeat) = request else {
             return None;
@@ -54,7 +54,7 @@ impl HostedGroups {
         (!self.coordinator().uses_regex(&heartbeat.group, regex)).then(|| regex.clone())
     }
 
-    /// Executes the heartbeat if its regex is valid. Bounded by the requests in flight.
+    /// Executes the heartbeat if its regex is valid. The limit on requests in flight bounds the number of these tasks.
     pub(super) async fn execute_with_regex(
         self: Rc<Self>,
         regex: String,
@@ -105,7 +105,7 @@ impl HostedGroups {
         Ok(scan.matched.into())
     }
 
-    /// Also returns how long the work took.
+    /// Runs `work` on a blocking thread. Returns its result and how long it took.
     async fn compute<R: Send + 'static>(
         &self,
         work: impl FnOnce() -> R + Send + 'static,
@@ -126,13 +126,13 @@ impl HostedGroups {
     }
 }
 
-/// A match in progress, through the topics of one image in the order of their names.
+/// A regex match in progress, which goes through the topics of one metadata image in the order of their names.
 struct Scan {
     regex: TopicRegex,
     caller: Caller,
     image: Arc<MetadataImage>,
     config: Arc<BrokerConfig>,
-    /// `None` at the end.
+    /// The topic name at which the match continues. `None` when all topics have been checked.
     next: Option<String>,
     matched: Vec<TopicName>,
 }

@@ -13,8 +13,8 @@ use corelog_coordinator::group::{GroupError, GroupRequest, OffsetTransaction};
 use corelog_partition::replica::ProducerRefusal;
 
 impl HostedGroups {
-    /// Verifies the transaction and then executes the commit. In this order no rebalance can complete between the check of the member's
-    /// generation and the write, so the partition's next owner finds the offset pending.
+    /// Verifies the transaction and then executes the offset commit. In this order no rebalance can complete between the check of the member's
+    /// generation and the write, so the next consumer that is assigned the partition sees the offset as pending.
     pub(super) async fn commit_in(
         self: Rc<Self>,
         transaction: OffsetTransaction,
@@ -50,7 +50,8 @@ impl HostedGroups {
         Ok(VerifiedProducer { id, epoch, guard })
     }
 
-    /// Rejects the marker during a load, which would miss it. The transaction coordinator then retries.
+    /// Appends a transaction marker. Rejects it while the coordinator loads, because the load would miss it. The transaction
+    /// coordinator then retries.
     pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
         if self.is_loading() || self.tenure.has_resigned() || self.context.is_stopping() {
             return self
@@ -72,7 +73,7 @@ fn group_error(error: &PartitionError) -> GroupError {
             VerifyRefusal::NotInTransaction | VerifyRefusal::TooManyPartitions => {
                 GroupError::NotInTransaction
             }
-            // Every client retries on this error, without looking for another group coordinator.
+            // Use COORDINATOR_LOAD_IN_PROGRESS, because every client retries on it without looking for another group coordinator.
             VerifyRefusal::Concurrent | VerifyRefusal::CoordinatorUnavailable => {
                 GroupError::CoordinatorLoading
             }

@@ -51,7 +51,7 @@ impl LongPoll {
 #[derive(Clone, Debug)]
 pub enum DataWaiter {
     Poll(Weak<LongPoll>),
-    /// At the partition's first change, this becomes a waiter of the long poll that the session has at that moment.
+    /// A fetch session's watch. At the partition's first change, it turns into a `Poll` for the long poll that the session has at that moment.
     Watch(Weak<Watch>),
 }
 

@@ -1,4 +1,4 @@
-//! The manifests, pages and indexes that the shard has found missing or damaged in the remote store.
+//! Tracks the manifests, manifest pages and segment indexes that the shard has found missing or damaged in the remote store.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -11,13 +11,13 @@ use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, PageEntry, SegmentEntry};
 
-/// A rebuild holds a listing of its partition. The partitions are spread over this many queues.
+/// The most concurrent rebuilds of lost objects. Each holds a listing of its partition's objects in memory. Partitions share this many queues.
 const REBUILDS_MAX: usize = 4;
 
-/// The repairs that wait, and the failed rebuilds that are remembered. A later read finds further objects again.
+/// Limits both the queued repairs and the remembered failed rebuilds. An object beyond this limit is found again by a later read.
 const OBJECTS_MAX: usize = 1024;
 
-/// An object that can be recovered, with what it must add up to.
+/// A remote object that can be rebuilt from other objects, with the entry that the rebuilt object must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Derived {
     Manifest(RemotePointer),
@@ -35,7 +35,7 @@ impl Derived {
     }
 }
 
-/// Runs one rebuild at a time, so that the readers, the uploader and the sweep share a result.
+/// Runs one rebuild of a lost object at a time, so that readers, the uploader and the sweep for unreferenced objects share one result.
 pub struct RebuildQueue {
     slot: Semaphore,
     latest: RefCell<Option<Rebuilt>>,
@@ -72,7 +72,7 @@ impl RebuildQueue {
 
 pub struct LostObjects {
     rebuilds: [RebuildQueue; REBUILDS_MAX],
-    /// A reader has recovered them only in its memory.
+    /// The objects that a reader has rebuilt in memory, and that must still be written back to the remote store.
     unrepaired: RefCell<VecDeque<(TopicPartition, Derived)>>,
     /// When each failed rebuild may be repeated.
     postponed: RefCell<BTreeMap<(TopicPartition, Object), Monotonic>>,

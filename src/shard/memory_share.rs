@@ -3,25 +3,25 @@
 
 use corelog_storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 
-/// One remembered producer, with its part of the hash table's free slots.
+/// The memory for the state of one idempotent producer, including its share of the hash table's free slots.
 pub(crate) const PRODUCER_BYTES: usize = 400;
 
-/// What a partition keeps to fence one transactional producer, with its part of the hash table's free slots.
+/// The memory that a partition needs to fence one transactional producer, including its share of the hash table's free slots.
 pub(crate) const TRANSACTIONAL_PRODUCER_BYTES: usize = 200;
 
-/// The indexes of more than 100 segments of 1 GiB.
+/// The cap on `CacheLoans::remote_index_bytes`. It holds the indexes of more than 100 remote segments of 1 GiB.
 const REMOTE_INDEX_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The windows of two consumers at full speed.
+/// The cap on `CacheLoans::download_bytes`. It is enough for two consumers that prefetch from the remote store at full speed.
 const DOWNLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     /// Disk reads in flight. At the limit nothing is prefetched.
     pub read_blocks_bytes: usize,
-    /// Free chunks that are kept for reuse. The excess returns to the allocator.
+    /// Free chunks (aligned write buffers) that are kept for reuse. The excess returns to the allocator.
     pub free_chunks_bytes: usize,
-    /// Appended bytes that are not in their segments yet. Above half of it, the oldest are written. At the limit, acks wait.
+    /// Appended bytes that are not in their segment files yet. Above half of this limit, the oldest are written. At the limit, acks wait.
     pub write_back_bytes: usize,
     /// Free receive buffers that are kept for reuse.
     pub free_buffers_bytes: usize,
@@ -35,20 +35,21 @@ pub struct MemoryShare {
     pub fetch_session_bytes: usize,
     /// Consumer groups and transactional ids. At the limit a request that needs more is refused.
     pub group_bytes: usize,
-    /// The memory for decompressing one batch (`DecompressionLimits`). A produced batch that needs more waits for the broker's large window or is rejected.
+    /// The memory for decompressing one batch (`DecompressionLimits`). A produced batch that needs more waits for the larger decompression
+    /// memory that all shards share, or is rejected.
     pub inflate_window_bytes: usize,
     /// The keys of the log that is being compacted. A log with more keys takes several passes.
     pub cleaner_key_bytes: usize,
 }
 
-/// The limits of what has no part of the budget, because it is usually small. When it grows, the cache shrinks to make room.
+/// Limits for data that has no memory reserved for it, because it is usually small. When such data grows, the cache shrinks to make room.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CacheLoans {
-    /// What unsent records pin beyond their own bytes. At the limit reads copy their records.
+    /// The buffer memory that unsent records keep alive beyond their own bytes. At the limit, reads copy their records instead.
     pub pinned_bytes: usize,
-    /// The indexes of sealed segments. At the limit the oldest are thinned out, and later dropped.
+    /// The in-memory indexes of sealed segments. At the limit, the oldest indexes lose some of their entries, and are later dropped.
     pub index_bytes: usize,
-    /// The indexes of active segments. At the limit they are thinned out.
+    /// The in-memory indexes of active segments. At the limit, they lose some of their entries.
     pub active_index_bytes: usize,
     /// Idempotent producers. At the limit the least recent are forgotten.
     pub producer_count: usize,
@@ -63,7 +64,7 @@ pub(crate) struct CacheLoans {
 }
 
 impl CacheLoans {
-    /// `cache_bytes` is the shard's share of the cache. The request budget sets a floor, so that a small `log.tail.cache.bytes` on a large
+    /// `cache_bytes` is the shard's share of the cache. `memory.request_bytes` sets a floor, so that a small `log.tail.cache.bytes` on a large
     /// machine does not lower the limits.
     pub fn new(cache_bytes: usize, memory: MemoryShare) -> Self {
         let base_bytes = cache_bytes.max(2 * memory.request_bytes);

@@ -41,7 +41,7 @@ impl PartitionQueue {
         Some(id)
     }
 
-    /// Completes when there has been a `enqueue` or a `wake` since the previous wait.
+    /// Completes when `enqueue` or `wake` has been called since the previous wait.
     pub async fn wait(&self) {
         self.signal.wait().await;
     }

@@ -45,7 +45,7 @@ pub struct Parts {
     pub table: Rc<PartitionTable>,
     pub replies: Rc<Replies>,
     pub transaction_calls: TransactionCalls,
-    /// One for each log directory, in their order.
+    /// One writer for each log directory, in the order of `log.dirs`.
     pub writers: Vec<Rc<Writer>>,
     pub intake: Rc<Intake>,
     pub reader: Rc<Reader>,
@@ -218,7 +218,7 @@ impl Parts {
     }
 }
 
-/// The writers divide the shard's memory, so that a slow disk cannot take that of the others.
+/// Creates a writer for each log directory. Each gets a fixed share of the shard's memory, so that a slow disk cannot starve the others.
 fn new_writers(
     setup: &ShardSetup,
     log_dirs: &LogDirs,

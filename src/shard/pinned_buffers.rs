@@ -1,8 +1,8 @@
 //! Limits the memory that unsent records keep alive beyond their own bytes.
 //!
-//! A fetch response or a replication message refers to the cache's chunks and blocks. A few bytes pin a whole buffer, also after the cache
-//! has evicted it, and a peer that stops reading pins it for minutes. At the limit, reads copy their records instead. So a stalled peer
-//! costs other readers a copy, and never makes them wait.
+//! A fetch response or a replication message refers to the cache's buffers instead of copying them. A few bytes pin a whole buffer, also
+//! after the cache has evicted it, and a peer that stops reading pins it for minutes. Once the limit on such memory is reached, reads copy
+//! their records instead. So a stalled peer costs other readers a copy, and never makes them wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,16 +12,16 @@ use bytes::Bytes;
 use corelog_io::reached::Reached;
 use corelog_storage::reading::byte_run::ByteRun;
 
-/// A run that pins no more than this part of its size in addition is neither counted nor copied.
+/// Batches are neither counted nor copied if the extra memory that they pin is at most their own size divided by this number.
 const FREE_EXCESS_PART: usize = 4;
 
 pub struct PinnedBuffers {
     limit_bytes: usize,
-    /// Only the shard adds. The core that sends the records subtracts.
+    /// The extra memory that is pinned now. Only this shard increases it. The core that sends the records decreases it.
     used_bytes: Arc<AtomicUsize>,
 }
 
-/// The last piece of a run, which is sent last and carries the charge for the whole run.
+/// Wraps the last piece of a `ByteRun`, which is sent last. Dropping it subtracts the whole run's `excess_bytes` from `used_bytes`.
 struct ChargedPiece {
     piece: Bytes,
     excess_bytes: usize,
@@ -36,7 +36,7 @@ impl PinnedBuffers {
         }
     }
 
-    /// The same bytes, in a form that may wait for a peer.
+    /// Returns the bytes of `run` in a form that may wait for a slow peer: counted against `limit_bytes`, or copied if that would be exceeded.
     pub fn lend(&self, mut run: ByteRun) -> ByteRun {
         let excess_bytes = run.buffer_bytes().saturating_sub(run.len());
         if run.is_empty() || excess_bytes <= run.len() / FREE_EXCESS_PART {
@@ -57,7 +57,7 @@ impl PinnedBuffers {
         run
     }
 
-    /// An upper bound: a buffer that several runs share counts for each of them.
+    /// The extra memory that is pinned now. This is an upper bound: a buffer that several `ByteRun`s share counts for each of them.
     pub fn used_bytes(&self) -> usize {
         self.used_bytes.load(Ordering::Relaxed)
     }

@@ -48,7 +48,7 @@ pub enum ClockStep {
     Back {
         ms: i64,
     },
-    /// An ignored forward jump has lasted for the hold time, and now takes effect.
+    /// An ignored forward jump has lasted for `log.retention.clock.jump.hold.ms`, and now takes effect.
     Believed {
         ms: i64,
     },
@@ -94,8 +94,8 @@ impl RetentionClock {
         None
     }
 
-    /// The time against which ages are computed. It uses the last reading, because a fresh reading could contain an undetected jump. Before the
-    /// first reading it is `NONE`, which expires nothing.
+    /// The time against which retention computes ages. It uses the last `observe` reading, because a fresh reading could contain an undetected
+    /// jump. Before the first reading it is `NONE`, which expires nothing.
     pub fn judging(&self) -> TimestampMs {
         self.last.map_or(TimestampMs::NONE, |(wall, _)| {
             TimestampMs(wall.0.saturating_sub(self.held_ms))

@@ -1,4 +1,5 @@
-//! Routes commands to the core that owns a partition, and routes the replies back. The router knows partitions only by id.
+//! Routes commands to the core that owns a partition, and routes the replies back, over the mesh (the bounded queues between shards). The
+//! router knows partitions only by id.
 
 use crate::call::{Call, CallSlot, CallTable, ReplyTo};
 use crate::command::Message;

@@ -188,7 +188,7 @@ impl Shard {
         }
     }
 
-    /// Handles a message from the mesh.
+    /// Handles a message that arrived over the mesh (the queues between shards).
     pub fn receive(&self, message: Message) {
         match message {
             Message::Command(command) => self.execute(command),
@@ -311,7 +311,7 @@ impl Shard {
         self.parts.context.holds_lease()
     }
 
-    /// Whether the cluster has moved on without this broker, whose disk cannot store the metadata that says so.
+    /// Whether the cluster has fenced this broker while its disk hangs, so that the broker cannot store the metadata that says so.
     pub fn is_fenced_for_hung_disk(&self) -> bool {
         let disk_health = self.parts.context.cluster().disk_health();
         disk_health.relayed_image().is_some()
@@ -365,7 +365,7 @@ impl Shard {
         self.parts.context.config()
     }
 
-    /// The image with the latest leaders. Its partitions may not be open yet.
+    /// The newest metadata image, which has the latest leaders. Its partitions may not be open on this shard yet.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         if Planted::MetadataAfterDirectories.is_here() {
             return self.parts.context.image();

@@ -1,8 +1,8 @@
 //! Keeps long responses from starving producers. A consumer that is far behind always has more to read, so ten of them would take ten
 //! time slices of the shard for each slice of a producer.
 //!
-//! While the shard has producers, its long responses take turns. Before each turn the shard polls for I/O and runs its other tasks. A turn
-//! is one piece of a response, and lasts longer if those tasks took long, so responses get about a third of a saturated shard.
+//! While the shard has producers, its long responses are sent one turn at a time. Before each turn the shard polls for I/O and runs its other
+//! tasks. A turn sends `PIECE_BYTES` of a response, or more if those tasks took long, so responses get about a third of a saturated shard.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// The responses that a connection sends together wait for a turn each time they have sent this much.
+/// A connection calls `SendTurns::wait` each time it has sent this many bytes of the responses that it sends together.
 pub const PIECE_BYTES: usize = 256 * 1024;
 
 /// The shard counts as having producers for this long after a produce request or an append.
 const PRODUCING_FOR: Duration = Duration::from_millis(100);
 
-/// The executor checks its timers when it polls for I/O: once no task is runnable, or at the end of a time slice.
+/// A sleep this short lasts until the executor's next I/O poll, where it checks its timers: once no task is runnable, or a time slice ends.
 const UNTIL_NEXT_POLL: Duration = Duration::from_micros(2);
 
-/// Without this limit, a stall of the whole process would earn a long turn.
+/// The longest time for which responses may send without yielding. Without this limit, a stall of the whole process would earn them a long turn.
 const TURN_MAX: Duration = Duration::from_millis(5);
 
 pub struct SendTurns {
     clock: Clock,
-    /// Set by each produce request and append. A flag saves them from reading the clock.
+    /// Set by each produce request and append. It is a flag and not a timestamp, so that they need not read the clock.
     has_produced: Cell<bool>,
     producing_until: Cell<Option<Monotonic>>,
     turn_ends: Cell<Option<Monotonic>>,

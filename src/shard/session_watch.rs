@@ -14,7 +14,7 @@
 //! | The role ends (new leader epoch, deletion, truncation), the shard stops or the log directory fails | `Replies::dismiss` |
 //! | The log start offset advances | `Retention` |
 //! | The leader has neither a lease nor contact with its ISR | `Polls::report_lost_contact` |
-//! | A follower's subscription ends | `Replica::on_unsubscribed` |
+//! | A follower's replication subscription ends | `Replica::on_unsubscribed` |
 //! | A follower's metadata changes, for example when it leaves the ISR | `ReplicaFetchers::run` |
 //!
 //! If a fetch of the session is waiting at that moment, the watch turns into a waiter of that fetch's long poll. The owner therefore counts
@@ -43,14 +43,14 @@ pub struct Watch {
 }
 
 impl SessionChanges {
-    /// `key` identifies the partition within the session.
+    /// Creates a watch for the partition that `key` identifies within the fetch session.
     pub fn watch(&self, key: usize) -> Arc<Watch> {
         let changes = self.clone();
         Arc::new(Watch { changes, key })
     }
 
-    /// Takes the keys that were reported so far. Later changes count towards `poll`. Both happen under one lock, so each change is either
-    /// returned or counted.
+    /// Takes the keys of the partitions that have changed so far. Later changes count towards the long poll `poll`. Both happen under one
+    /// lock, so each change is either returned or counted.
     pub fn take(&self, poll: Weak<LongPoll>) -> Vec<usize> {
         let mut changes = self.lock();
         changes.poll = poll;

@@ -59,7 +59,7 @@ pub struct TestShard {
     pub metrics: Arc<ShardMetricValues>,
     /// The last metadata update that was sent to the shard.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
-    /// They end with this shard, so that they do not write to the files of the next one.
+    /// The writers' tasks. They end with this shard, so that they do not write to the files of a restarted shard.
     writer_tasks: Vec<executor::Task<()>>,
     directories: &'static str,
 }
@@ -76,7 +76,7 @@ impl TestShard {
         Self::run_in(DATA, test);
     }
 
-    /// The first of `log_dirs` must be `/data`. They share one simulated disk.
+    /// Runs `test` on a shard with the comma-separated `log_dirs`, which share one simulated disk. The first must be `/data`.
     pub fn run_in(log_dirs: &'static str, test: impl AsyncFnOnce(Self) + Copy + 'static) {
         run_alone(async move |disk| {
             dir::create_dir_all(Path::new(DATA)).unwrap();
@@ -424,7 +424,7 @@ pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
         .into()
 }
 
-/// The state after the controller has considered the leader's request.
+/// The partition's state after the controller has granted or rejected the leader's requested change.
 pub fn granted(id: TopicPartition, state: Partition, wish: RequestedChange) -> Partition {
     let request = PartitionRequest {
         partition: id,

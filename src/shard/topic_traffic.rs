@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 use corelog_base::metrics::Traffic;
 use corelog_base::model::TopicId;
 
-/// Shared by the shard's replicas of one topic.
+/// The traffic counters of one topic, shared by the shard's replicas of that topic.
 #[derive(Default)]
 pub struct TopicTraffic {
     bytes_in: Cell<u64>,
@@ -36,12 +36,12 @@ impl TopicTraffic {
     }
 }
 
-/// At most one entry for each topic of the cluster.
+/// The shard's traffic counters by topic. It has at most one entry for each topic of the cluster.
 #[derive(Default)]
 pub struct TrafficTable(RefCell<FxHashMap<TopicId, Rc<TopicTraffic>>>);
 
 impl TrafficTable {
-    /// Called when a replica is opened, never for a request.
+    /// Returns the topic's counters, and creates them if needed. Called when a replica is opened, never for a request.
     pub fn of(&self, topic: TopicId) -> Rc<TopicTraffic> {
         self.0.borrow_mut().entry(topic).or_default().clone()
     }

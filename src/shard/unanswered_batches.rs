@@ -1,16 +1,17 @@
-//! Counts the batches that a shard has taken and not answered yet.
+//! Counts the memory of the batches that a shard has accepted and not answered yet.
 //!
-//! The request budget covers them only while their connection is open. On a disk that hangs, clients that reconnect would pile them up.
+//! The limit on request memory covers these batches only while their connection is open. While a disk hangs, clients that reconnect would
+//! otherwise pile them up.
 
 use std::cell::Cell;
 
-/// The memory of a batch's token and of its place in the response.
+/// The memory for one batch's pending acknowledgement and for its entry in the response.
 const BATCH_OVERHEAD_BYTES: usize = 512;
 
-/// A sweep visits every partition, so the next one waits until this part of the limit has been added.
+/// A sweep for batches of closed connections visits every partition. So the next one waits until `limit_bytes / SWEEP_PART` more bytes are counted.
 const SWEEP_PART: usize = 4;
 
-/// One batch's part of the count.
+/// What one batch adds to the byte counts of `UnansweredBatches`.
 #[derive(Clone, Copy, Default)]
 pub struct BatchCost {
     pub is_of_broker: bool,
@@ -18,11 +19,11 @@ pub struct BatchCost {
 }
 
 pub struct UnansweredBatches {
-    /// For each of the two kinds.
+    /// Applies separately to producers' batches and to the broker's own batches (markers and coordinator records).
     limit_bytes: usize,
     producer_bytes: Cell<usize>,
     broker_bytes: Cell<usize>,
-    /// The lowest `producer_bytes` since the last sweep.
+    /// The lowest `producer_bytes` since the last sweep for batches of closed connections.
     swept_bytes: Cell<usize>,
 }
 
@@ -52,7 +53,7 @@ impl UnansweredBatches {
             .update(|lowest| lowest.min(self.producer_bytes.get()));
     }
 
-    /// At the limit, markers and coordinator records are refused with a retriable error.
+    /// Whether the broker's own batches are below `limit_bytes`. If not, markers and coordinator records are refused with a retriable error.
     pub fn takes_broker_batch(&self) -> bool {
         self.broker_bytes.get() < self.limit_bytes
     }

@@ -42,7 +42,7 @@ impl VerifyRefusal {
 }
 
 pub trait TransactionVerifier {
-    /// Makes one attempt. The future must complete by itself: after a timeout, with `CoordinatorUnavailable`.
+    /// Asks the coordinator once. The future must always complete: after a timeout, it returns `CoordinatorUnavailable`.
     fn verify(
         &self,
         request: VerifyRequest,

@@ -1,7 +1,7 @@
 //! The appender holds the end of a log that is not in its segment yet, and decides what to write next. It never awaits.
 //!
-//! `append` copies a batch into the open chunk, which grows up to `CHUNK_BYTES_MAX`. Readers see the batch there at once. A chunk starts on
-//! a page boundary of its segment. It is frozen, and then written to the segment, for one of three reasons:
+//! `append` copies a batch into the open chunk: an aligned buffer that grows up to `CHUNK_BYTES_MAX`. Readers see the batch there at once. A
+//! chunk starts on a page boundary of its segment. It is frozen, and then written to the segment, for one of three reasons:
 //!
 //! ```text
 //! full         it has reached the largest size
@@ -15,8 +15,9 @@
 //! next write                     |cccddddd|eeeeeeee|     starts with the 3 carried bytes
 //! ```
 //!
-//! A write that starts with carried bytes waits for the write before it, because both cover one page. No other rule restricts which writes
-//! may run concurrently.
+//! The journal (the shard's write-ahead log) and the ack buffer (a mapped file) hold small appends until they are in the segment. A write that
+//! starts with carried bytes waits for the write before it, because both cover one page. No other rule restricts which writes may run
+//! concurrently.
 
 use std::collections::VecDeque;
 
@@ -48,11 +49,11 @@ pub struct TailWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     Awaited,
-    /// The bytes are acknowledged through the journal or from memory.
+    /// No client waits: the bytes are acknowledged through the journal (the shard's write-ahead log) or from memory.
     Background,
 }
 
-/// A chunk that no append will touch again.
+/// A chunk (aligned write buffer) that no append will touch again.
 #[derive(Clone)]
 pub struct FrozenChunk {
     pub segment: Offset,
@@ -101,7 +102,7 @@ struct Unwritten {
     is_done: bool,
 }
 
-/// The fields that end in `_bytes` are places in the log, counted like [`Reach::bytes`], unless they say otherwise. The invariants:
+/// The fields that end in `_bytes` are byte positions in the log, counted like [`Reach::bytes`], unless they say otherwise. The invariants:
 /// - `in_segment <= frozen <= end`, and memory has every byte after `in_segment`: in `unwritten` up to `frozen`, and then in `open`.
 /// - `in_segment`, `journaled` and `awaited` are at most `covered`, which is at most `end`.
 pub struct Appender {
@@ -110,7 +111,7 @@ pub struct Appender {
     open: Option<OpenTail>,
     /// The log's partial last page, kept while there is no open chunk.
     tail_page: Box<[u8]>,
-    /// Oldest first. The first `started_count` were returned by `next_write`.
+    /// The frozen chunks that are not in their segment yet, oldest first. The first `started_count` were returned by `next_write`.
     unwritten: VecDeque<Unwritten>,
     started_count: usize,
     /// The memory of `unwritten`, in bytes.
@@ -122,17 +123,17 @@ pub struct Appender {
     offset_before_tail_page: Offset,
     frozen_bytes: u64,
     in_segment_bytes: u64,
-    /// All bytes below this count were passed to the journal, or are left to segment writes.
+    /// All bytes below this position are covered: they were passed to the journal, or are left to segment writes.
     covered_bytes: u64,
-    /// The end of the last journal entry.
+    /// The position up to which the last journal entry has the log's bytes.
     journaled_bytes: u64,
-    /// Acks wait for the segment writes of the bytes below this count.
+    /// Acks wait for the segment writes of the bytes below this position.
     awaited_bytes: u64,
-    /// The open chunk is frozen early if it holds bytes below this count.
+    /// Write-back is requested up to this position, so the open chunk is frozen early if it holds bytes below it.
     write_back_bytes: u64,
     /// The end of the last chunk that was frozen to bypass the journal.
     bypass_bytes: u64,
-    /// The ack buffer waits for a journal entry with the bytes below.
+    /// The bytes below this position are in the ack buffer, and must now be written to the journal.
     journal_due_bytes: u64,
     /// The length of the last frozen chunk, which the next chunk is expected to reach.
     last_chunk_len: usize,
@@ -303,21 +304,23 @@ impl Appender {
         self.end.bytes - self.covered_bytes
     }
 
-    /// If at least `threshold_bytes` are uncovered, the uncovered bytes in full chunks skip the journal and go straight to the segment.
+    /// If at least `threshold_bytes` are new (see `uncovered_bytes`), those of them in full chunks skip the journal and go straight to the segment.
     pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
         if self.uncovered_bytes() >= threshold_bytes {
             self.await_frozen();
         }
     }
 
-    /// Returns the uncovered bytes, which the caller must write to the journal. If there are `threshold_bytes` or more, returns only the
-    /// partial last page, and the rest goes straight to the segment. While such a segment write is in flight, the next one accumulates bytes.
+    /// Returns the new bytes (see `uncovered_bytes`), which the caller must write to the journal. If there are `threshold_bytes` or more, returns
+    /// only the partial last page, and the rest goes straight to the segment. While such a segment write is in flight, the next one
+    /// accumulates bytes.
     ///
-    /// The range also repeats the covered bytes of its first sector, except bytes that are in the journal or were in the log when it was opened.
-    /// Otherwise replay could leave zeros before the entry in that sector, and recovery would report a torn write as damage.
+    /// The range also repeats the earlier bytes of its first sector, except bytes that are in the journal or were in the log when it was opened.
+    /// Otherwise journal replay could leave zeros before the entry in that sector, and recovery would report a torn write as damage.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalRange> {
         assert!(threshold_bytes >= PAGE_BYTES as u64);
-        // The entry could not be acknowledged yet, and after a kill it would follow a hole that looks like damage.
+        // Wait until the segment writes of the earlier bytes have started. A journal entry could not be acknowledged before them, and after a
+        // kill it would follow a hole that looks like damage.
         if self.awaited_bytes > self.started_bytes() {
             return None;
         }
@@ -343,7 +346,7 @@ impl Appender {
         })
     }
 
-    /// Marks the uncovered bytes as needing neither a journal entry nor an early segment write.
+    /// Marks the new bytes (see `uncovered_bytes`) as needing neither a journal entry nor an early segment write.
     pub fn skip_journal(&mut self) {
         self.covered_bytes = self.end.bytes;
     }
@@ -357,7 +360,8 @@ impl Appender {
 
     // ---- the ack buffer
 
-    /// Leaves the bytes after `durable_bytes` to awaited segment writes, except for a rest of at most `rest_bytes_max`.
+    /// Sends the bytes after `durable_bytes` straight to the segment, so that at most `rest_bytes_max` are left for the ack buffer. Acks wait for
+    /// those segment writes.
     pub(crate) fn bypass_ack_buffer(&mut self, durable_bytes: u64, rest_bytes_max: u64) {
         assert!(rest_bytes_max >= PAGE_BYTES as u64);
         if self.end.bytes - self.frozen_bytes.max(durable_bytes) > rest_bytes_max {
@@ -366,8 +370,8 @@ impl Appender {
         self.await_frozen();
     }
 
-    /// Requests the write of the bytes below `end_bytes`: to the segment if `threshold_bytes` have gathered, and otherwise to the journal.
-    /// Returns false if they are on their way already.
+    /// Requests that the ack buffer's bytes below `end_bytes` be written to disk: to the segment if `threshold_bytes` have gathered, and otherwise
+    /// to the journal. Returns false if that write was already requested.
     pub(crate) fn flush_buffered(&mut self, end_bytes: u64, threshold_bytes: u64) -> bool {
         let taken_bytes = self.covered_bytes.max(self.frozen_bytes);
         if end_bytes
@@ -391,7 +395,7 @@ impl Appender {
 
     // ---- the segment
 
-    /// Makes `next_write` return everything that was appended so far. An awaited write-back replaces the journal for those bytes.
+    /// Makes `next_write` return everything that was appended so far. With `Urgency::Awaited`, those bytes no longer go to the journal.
     pub fn write_back(&mut self, urgency: Urgency) {
         self.write_back_bytes = self.end.bytes;
         if urgency == Urgency::Awaited {
@@ -425,7 +429,7 @@ impl Appender {
         })
     }
 
-    /// The end of the writes that `next_write` has returned.
+    /// The position up to which `next_write` has started segment writes.
     fn started_bytes(&self) -> u64 {
         let last = self.unwritten.range(..self.started_count).next_back();
         last.map_or(self.in_segment_bytes, |write| write.end.bytes)

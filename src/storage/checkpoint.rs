@@ -27,13 +27,13 @@ const FRAME_VERSION_1: ChecksumFrame = ChecksumFrame {
     ..FRAME
 };
 
-/// One page, so that a checkpoint costs one block.
+/// An upper bound on the file's size: one page, so that a checkpoint takes one file system block.
 const FILE_BYTES_MAX: u64 = 4096;
 
 /// The point from which recovery scans the log. Everything below it is synced, including indexes, leader epochs and producer state.
 ///
-/// The writer guarantees this by its order: (1) capture these fields at the log end, in one event-loop iteration; (2) wait until the log
-/// is written and synced up to `offset`; (3) write the index tails, the leader epochs and `<offset>.producers`; (4) write the checkpoint.
+/// The writer guarantees this by its order: (1) capture these fields at the log end, in one event-loop iteration; (2) wait until the log is
+/// written and synced up to `offset`; (3) write the new index entries, the leader epochs and `<offset>.producers`; (4) write the checkpoint.
 /// Before the log is truncated below the recovery point, a lower recovery point is written.
 ///
 /// A clean shutdown needs no marker file: its recovery point is the end of the log, so recovery has nothing to scan. A marker would have
@@ -80,7 +80,7 @@ struct CheckpointBody {
     high_watermark_position: u64,
 }
 
-/// The whole body of version 1.
+/// The fields that both versions of the file have. In version 1 they are the whole body.
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 struct PointBody {
     topic_id: [u8; 16],

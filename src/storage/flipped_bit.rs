@@ -1,13 +1,13 @@
 //! Finds the single flipped bit that explains a wrong CRC. An interrupted write leaves whole sectors wrong, so such a bit shows that the
 //! bytes were once complete.
 //!
-//! Other damage to `n` bytes passes for a flipped bit with a probability of `8 n / 2^32`.
+//! Other damage to `n` bytes is mistaken for a flipped bit with a probability of `8 n / 2^32`.
 
 #[derive(Clone, Copy, Debug)]
 pub enum Crc {
-    /// Of the journal's blocks.
+    /// The CRC of the blocks in the journal (the shard's write-ahead log).
     Crc32,
-    /// Of record batches.
+    /// The CRC of record batches.
     Crc32c,
 }
 
@@ -18,7 +18,7 @@ pub enum FlippedBit {
 }
 
 impl FlippedBit {
-    /// `difference` is the stored CRC xor the CRC computed over `len_bytes`.
+    /// Finds the flipped bit that explains `difference`, if there is one. `difference` is the stored CRC xor the CRC computed over `len_bytes`.
     pub fn locate(crc: Crc, difference: u32, len_bytes: usize) -> Option<Self> {
         if difference.is_power_of_two() {
             return Some(Self::InChecksum);

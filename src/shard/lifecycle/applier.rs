@@ -1,7 +1,8 @@
 //! Applies cluster metadata updates to a shard: creates and deletes partitions, changes their roles and reconfigures them.
 //!
-//! A change is stored before a shard receives it, so a shard never rejects a change. The shard always adopts the new image, and a partition
-//! that cannot be opened becomes pending. After a crash, startup reconciles the directories with the image.
+//! A change is already in the metadata log when a shard receives it, so a shard never rejects a change. The shard always adopts the new
+//! metadata image. A partition that cannot be opened becomes pending: the shard retries it. After a crash, startup reconciles the directories
+//! with the image.
 //!
 //! Roles, and the image that clients see, change as soon as an update arrives. Only the work on directories and configs is queued.
 
@@ -44,7 +45,7 @@ pub struct MetadataApplier {
     deleter: Rc<ReplicaDeleter>,
     queue: MetadataQueue<(MetadataUpdate, ReplyTo<MetadataApplied>)>,
     applied: Cell<MetadataVersion>,
-    /// The newest image is a preview, so the next update's delta does not start from it.
+    /// Whether the newest metadata image came from `preview`. If so, the next update's delta is not relative to that image, and must be recomputed.
     has_preview: Cell<bool>,
 }
 
@@ -83,7 +84,7 @@ impl MetadataApplier {
         self.queue.push((update, report));
     }
 
-    /// Applies the roles of an image whose update has to wait because the queue is full.
+    /// Applies only the leader and follower roles of a metadata image whose full update has to wait because the update queue is full.
     pub fn preview(&self, image: &Arc<MetadataImage>) {
         self.has_preview.set(true);
         self.change_roles(image, &image.delta_since(&self.context.newest_image()));
@@ -134,7 +135,7 @@ impl MetadataApplier {
             if clock.monotonic() >= retry_at {
                 let started = clock.monotonic();
                 self.hosting.open_pending().await;
-                // An attempt may read a whole log, and updates wait meanwhile.
+                // Pause longer after a slow attempt: an attempt may read a whole log, and metadata updates wait meanwhile.
                 let now = clock.monotonic();
                 retry_at = now + (4 * now.since(started)).clamp(retry_after, RETRY_PAUSE_MAX);
             }
@@ -179,7 +180,7 @@ impl MetadataApplier {
     }
 
     async fn take_configs(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
-        // A truncation in flight would reopen its partition with the old config.
+        // Wait for log truncations in flight, because a truncation would reopen its partition with the old config.
         let _no_truncation = self.hosting.lock().await;
         if delta.broker_settings_changed {
             self.take_broker_settings(image);

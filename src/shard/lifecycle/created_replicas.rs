@@ -31,10 +31,10 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// Twice the size of a list in which every partition is a topic of its own.
+/// An upper bound on a file's size: twice the size of a list in which every partition is a topic of its own.
 const FILE_BYTES_MAX: u64 = 64 * PARTITIONS_PER_CLUSTER_MAX as u64;
 
-/// The content of one file.
+/// The content of one `created-replicas` file.
 #[derive(Debug, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub(super) struct TopicList {
     /// The shard count of the process that wrote the file.
@@ -61,7 +61,7 @@ enum Stored {
 }
 
 impl CreatedReplicas {
-    /// Reads the lists in `log_dir`. Blocks the thread.
+    /// Reads the `created-replicas` files in `log_dir`. Does blocking I/O.
     pub fn read(log_dir: &Path) -> Result<Self, FileError> {
         let Stored::List(of_start) = Stored::read(&log_dir.join(FILE_NAME))? else {
             return Ok(Self::Unknown);
@@ -86,12 +86,12 @@ impl CreatedReplicas {
             return true;
         };
         let owner = placement::owner_of(id, lists.of_start.shard_count);
-        // A shard's file from before the last startup lists nothing that the startup file lacks.
+        // A shard's file may predate the last startup. That is harmless: it then lists nothing that the startup file lacks.
         let of_owner = lists.of_shards.get(&owner.0);
         lists.of_start.includes(id) || of_owner.is_some_and(|list| list.includes(id))
     }
 
-    /// Lists all partitions of `image`, once their directories are synced and before the shards start. Blocks.
+    /// Records all partitions of `image` as created. Call this once their directories are synced and before the shards start. Does blocking I/O.
     pub fn write_at_start(
         config: &BrokerConfig,
         image: &MetadataImage,
@@ -100,7 +100,7 @@ impl CreatedReplicas {
         let path = config.log_dir.join(FILE_NAME);
         if let Some(list) = TopicList::of(config, image, shard_count) {
             match list.write(&path) {
-                // The broker must start on a full disk, and the old file would list too little.
+                // The broker must start on a full disk. The old file would list too few replicas, so remove it: all replicas then count as created.
                 Err(error) if error.is_disk_full() => {}
                 written => return written,
             }
@@ -111,7 +111,7 @@ impl CreatedReplicas {
 }
 
 impl TopicList {
-    /// `None` on a node that keeps no list.
+    /// The partition count of each topic in `image`. `None` on a single node, which keeps no `created-replicas` file.
     pub fn of(config: &BrokerConfig, image: &MetadataImage, shard_count: u16) -> Option<Self> {
         let counts = image
             .topics()
@@ -122,7 +122,7 @@ impl TopicList {
         })
     }
 
-    /// Lists the partitions that `shard` owns. Blocks; the file is synced when this returns.
+    /// Writes the `created-replicas.<N>` file of `shard`, and syncs it. Does blocking I/O.
     pub fn write_for_shard(&self, log_dir: &Path, shard: ShardId) -> Result<(), FileError> {
         self.write(&shard_path(log_dir, shard))
     }

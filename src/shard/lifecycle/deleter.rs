@@ -1,4 +1,5 @@
-//! Deletes a shard's replicas of deleted topics, and those that a reassignment has removed. The right column says what a restart does after a crash at that step.
+//! Deletes a shard's replicas of deleted topics, and those that a reassignment has removed. The right column says what a restart does after a
+//! crash at that step.
 //!
 //! ```text
 //! TopicDeleted is stored                                renames the directories to -stray: no topic has their id
@@ -8,8 +9,8 @@
 //!         -> the files are removed gradually
 //! ```
 //!
-//! A reassignment can bring a partition back under the same topic id. So a removed replica's journal entries are revoked before its
-//! directory is renamed. If the broker crashes first, the next start deletes the directory and drops the entries.
+//! A reassignment can bring a partition back under the same topic id. So a removed replica's entries in the journal (the shard's write-ahead
+//! log) are revoked before its directory is renamed. If the broker crashes first, the next start deletes the directory and drops the entries.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -117,7 +118,7 @@ impl ReplicaDeleter {
             return;
         }
         if is_reassigned {
-            // If this fails, the log directory is offline and gets no new replica.
+            // If revoking the journal entries fails, the log directory is offline, so it gets no new replica into which they could be replayed.
             if !Planted::RemovedReplicaNotRevoked.is_here() {
                 ClosedPartition::revoke_all(&locked).await;
             }
@@ -133,7 +134,7 @@ impl ReplicaDeleter {
         let set_aside = blocking::run(move || {
             let mut set_aside = Vec::new();
             for (index, directories) in directories {
-                // The start at which an abandoned directory returns removes what is left in it.
+                // Skip a log directory that is offline and possibly unmounted. The first startup that finds it again removes what is left in it.
                 let log_dir = log_dirs.get(index);
                 if !log_dirs.is_abandoned(log_dir) {
                     set_aside.extend(set_all_aside(&directories, log_dir, reason));
@@ -162,7 +163,7 @@ impl ReplicaDeleter {
     }
 }
 
-/// Renames the directories for their deletion, syncs the log directory, and returns the new paths. Blocks.
+/// Renames the partition directories for their deletion, syncs the log directory, and returns the new paths. Does blocking I/O.
 pub(super) fn set_all_aside(
     directories: &[PartitionDirectory],
     log_dir: &LogDir,
@@ -185,7 +186,8 @@ pub(super) fn set_all_aside(
     set_aside
 }
 
-/// Repeats `work` while something is short. Any other error takes the log directory offline. Blocks.
+/// Retries `work` while it fails for lack of disk space, file descriptors or memory. Any other error takes the log directory offline.
+/// Does blocking I/O.
 pub(super) fn repeat_or_fail(log_dir: &LogDir, mut work: impl FnMut() -> Result<(), FileError>) {
     while let Err(error) = work() {
         if error.shortage().is_none() || log_dir.failure().is_some() {
@@ -196,7 +198,8 @@ pub(super) fn repeat_or_fail(log_dir: &LogDir, mut work: impl FnMut() -> Result<
     }
 }
 
-/// Waits out a shortage of file descriptors or memory, because only the next start would try again. Blocks.
+/// Renames the directory of a replica that a reassignment has removed. Retries while file descriptors or memory are exhausted, because
+/// otherwise only the next startup would try again. Does blocking I/O.
 fn set_aside_reassigned(
     directory: &PartitionDirectory,
     log_dir: &LogDir,
@@ -271,7 +274,7 @@ mod tests {
                     update.await;
                 }
                 assert!(old.is_gone() && shard.parts.table.get(id).unwrap().follower().is_some());
-                // The journal held the old replica's record.
+                // The journal still had the old replica's record. It must not be replayed into the new replica.
                 shard.pass(1).await;
                 shard = shard.restart_after_kill().await;
                 let new = shard.parts.table.get(id).unwrap();

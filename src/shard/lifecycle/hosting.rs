@@ -59,13 +59,13 @@ impl Hosting {
         &self.writers
     }
 
-    /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
-    /// holders must not wait for the disk: a failover may need the next truncation.
+    /// Takes the hosting lock. Log truncations hold it, so that their partitions are not deleted, reconfigured or opened by another task
+    /// meanwhile. Other holders must not wait for the disk: a failover may need the next truncation.
     pub async fn lock(&self) -> FifoLockGuard {
         self.lock.take().await.expect("this lock is never closed")
     }
 
-    /// Adds a recovered partition to the table, in the role that the metadata gives it.
+    /// Adds a recovered partition to the shard's partition table, in the role that the metadata gives it.
     pub fn host(&self, found: RecoveredPartition, open_reason: OpenReason) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let damaged_from = found.damaged_from();
@@ -118,7 +118,8 @@ impl Hosting {
         }
         let wanted = wanted.into_iter().map(|it| {
             let it = it.with_remote_log(&newest_image);
-            // Use the applied image, because later updates are diffs against it. A config that only a preview had would never be reverted.
+            // Take the topic config from the last fully applied image, because later updates are diffs against that image. A config that
+            // existed only in a newer, previewed image would never be reverted.
             let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);
             let topic_config = config.topic_config(&applied.overrides);
             (it, topic_config.map_err(OpenError::from))
@@ -128,7 +129,7 @@ impl Hosting {
         let router = self.context.router();
         let (shard, shard_count) = (router.me(), router.shard_count());
         let opened = blocking::run(move || {
-            // The list has every topic of the cluster, so it is built outside the shard's thread.
+            // The list of created replicas has every topic of the cluster, so it is built outside the shard's thread.
             let created = wanted
                 .iter()
                 .any(|(wanted, _)| matches!(wanted.open_reason, OpenReason::Creation))
@@ -170,7 +171,7 @@ impl Hosting {
 
     /// Opens a partition again that was closed under `_lock`, the lock of [`Self::lock`].
     pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &FifoLockGuard) {
-        // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
+        // Look in both metadata images: the fully applied one may be far behind, and the newest one may lack a replica whose deletion is queued.
         let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
         let images = [self.context.newest_image(), self.context.image()];
         let topic = images
@@ -188,7 +189,7 @@ impl Hosting {
         self.open(vec![wanted]).await;
     }
 
-    /// Has directories removed that an opening or a move has renamed.
+    /// Logs the directories that were renamed to free a partition's name, when it was opened or moved, and schedules their removal.
     pub fn remove_displaced(&self, displaced: Vec<PathBuf>) {
         log_stray_directories(&displaced);
         self.strays.remove_later(displaced);
@@ -214,7 +215,8 @@ impl Hosting {
         if self.table.pending_count() == 0 {
             return;
         }
-        // A partition is also pending while it is truncated. Only open ones are truncated, so the lock is not needed after the choice.
+        // Choose the partitions under the lock, because a partition is also pending while it is truncated. Only open partitions are
+        // truncated, so the lock can be released once the choice is made.
         let lock = self.lock().await;
         if self.context.is_stopping() {
             return;
@@ -246,8 +248,8 @@ impl Hosting {
         }
     }
 
-    /// Ends the service of a partition that has left the table: waiting requests are answered with `why`. The caller must then close
-    /// its writer.
+    /// Stops serving a partition that was removed from the partition table: waiting requests fail with `why`. The caller must then close
+    /// the partition's writer.
     pub fn close(&self, partition: &HostedPartition, why: &PartitionError) {
         partition.set_gone(why.clone());
         self.roles.resign(partition, why);

@@ -25,7 +25,8 @@ pub(super) struct Opened {
     pub displaced: Vec<PathBuf>,
 }
 
-/// The partitions must have been placed. `created` is written when their directories are synced. Blocks.
+/// Opens the partitions, which must already be assigned to log directories. `created`, the list of created replicas, is written once their
+/// directories are synced. Does blocking I/O.
 pub(super) fn open_all(
     wanted: Vec<Wanted>,
     created: Option<(ShardId, TopicList)>,
@@ -69,7 +70,8 @@ pub(super) fn open_all(
 }
 
 impl Opened {
-    /// Returns whether it has changed the directory and synced it. After one partition has met a shortage, the others are not tried.
+    /// Opens the partitions of one log directory. Returns whether it has changed and synced that directory. Once a partition has failed for
+    /// lack of a resource, such as disk space or file descriptors, the remaining ones are not tried.
     fn open_in(&mut self, log_dir: &LogDir, wanted: Vec<Wanted>, now_ns: u64) -> bool {
         let (mut hosted, mut hosted_of) = (Vec::new(), Vec::new());
         let displaced_before = self.displaced.len();
@@ -137,7 +139,7 @@ impl Opened {
         error: &FileError,
         log_dir: Option<&LogDir>,
     ) {
-        // In a shortage nothing was asked of the disk, so the partitions are tried again.
+        // Take the log directory offline, unless a resource was exhausted. The call then never reached the disk, and the partitions are retried.
         if let Some(log_dir) = log_dir.filter(|_| error.shortage().is_none()) {
             log_dir.fail(error);
         }

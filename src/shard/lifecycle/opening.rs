@@ -1,5 +1,5 @@
-//! Opens a partition: claims its directory, replays its journal entries and recovers its log. This work blocks, so it runs outside the
-//! shard's thread.
+//! Opens a partition: claims its directory, replays its entries in the journal (the shard's write-ahead log) and recovers its log. This
+//! does blocking I/O, so it runs outside the shard's thread.
 //!
 //! A replica that has lost its directory, its first segments or synced records at its end is not opened while the cluster still relies on
 //! it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
@@ -53,10 +53,10 @@ use corelog_writer::log_dir::LogDir;
 /// other programs.
 const SYNCED_ONE_BY_ONE_MAX: usize = 256;
 
-/// The same limit for new directories, for which a client waits. The default `__consumer_offsets` stays below it.
+/// Like `SYNCED_ONE_BY_ONE_MAX`, for new directories, for which a client is waiting. The default `__consumer_offsets` stays below this limit.
 const NEW_SYNCED_ONE_BY_ONE_MAX: usize = 64;
 
-/// A partition of the image that is not hosted yet.
+/// A partition in the metadata image that this broker does not host yet.
 #[derive(Clone, Debug)]
 pub struct PartitionToOpen {
     pub topic: Arc<Topic>,
@@ -81,7 +81,7 @@ pub struct RecoveredPartition {
     high_watermark: LogMark,
     active_times: SegmentTimes,
     tail_page: Box<[u8]>,
-    /// The directory may be unsynced: this process has just made it, or an earlier process was killed after making it.
+    /// Whether the directory may be unsynced: this process has just created it, or an earlier process was killed after creating it.
     may_be_new: bool,
 }
 
@@ -97,7 +97,7 @@ pub enum OpenError {
     Settings(#[from] ConfigError),
     #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
-    /// The directory is created only after these entries are revoked. Otherwise recovery from a crash would replay them into it.
+    /// The new replica's directory is created only after those journal entries are revoked. Otherwise crash recovery would replay them into it.
     #[error("the journal may hold entries of a removed replica of the partition")]
     StaleJournal,
 }
@@ -183,7 +183,7 @@ impl PartitionToOpen {
         &self.topic.partitions[self.partition.partition.0 as usize]
     }
 
-    /// What the choice of its log directory needs.
+    /// The facts about this replica that are needed to choose its log directory.
     #[doc(hidden)]
     pub fn placing(&self) -> Placing<'_> {
         let is_new = matches!(
@@ -207,7 +207,7 @@ impl PartitionToOpen {
         }
     }
 
-    /// `None` unless the ring that held the partition's entries is damaged.
+    /// What the partition may have lost through damage to the journal. `None` unless the journal ring file that held its entries is damaged.
     fn lost_entries(&self, journal: &StoredJournal) -> Option<LostEntries> {
         let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
         let mut losses = journal.losses().iter();
@@ -219,7 +219,8 @@ impl PartitionToOpen {
         journal.may_cover(self.partition).then_some(lost)
     }
 
-    /// The expected log start offset, if a replicated log starts later and so has lost segments. Only the first recovery can detect this alone.
+    /// Returns the expected log start offset if a replicated log starts above it, and so has lost its first segments. Without this comparison,
+    /// only the first recovery after the loss could detect it.
     fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
         let state = self.state();
         let start = match self.open_reason {
@@ -232,7 +233,7 @@ impl PartitionToOpen {
             .then_some(start)
     }
 
-    /// If a reassignment has just added this replica, removes what an earlier replica has left on this broker. Blocks.
+    /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker. Does blocking I/O.
     fn clear_earlier_replica(
         &self,
         directory: &PartitionDirectory,
@@ -256,8 +257,8 @@ impl PartitionToOpen {
         Ok(())
     }
 
-    /// Claims the partition's directory and recovers its log. Directories that were renamed to free the name are added to `displaced`. Blocks,
-    /// and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
+    /// Claims the partition's directory and recovers its log. Directories that were renamed to free the name are added to `displaced`. Does
+    /// blocking I/O, and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
     pub fn open(
         &self,
         log_dir: &LogDir,
@@ -327,7 +328,8 @@ impl PartitionToOpen {
         if recovered.bytes_scanned > 0
             && let Ok(file) = fs::File::open(active_path(&directory, &recovered))
         {
-            // The shards never read the page cache. The next partition's scan reuses these pages, which is cheaper than touching new ones.
+            // Free the scanned pages, because the shards never read the page cache. The next partition's scan reuses them, which is cheaper
+            // than touching new memory.
             file.drop_cached_pages();
         }
         Ok(RecoveredPartition {
@@ -347,8 +349,8 @@ impl PartitionToOpen {
     }
 }
 
-/// Replays the journal for all `partitions` in one pass, before they are opened. Opening reports each result, and replays the entries of a
-/// partition whose directory has to be claimed first. Blocks.
+/// Replays the journal for all `partitions` in one pass, before they are opened. `PartitionToOpen::open` later reports each partition's result.
+/// A partition whose directory must be claimed first is skipped here, and replayed by `open`. Does blocking I/O.
 pub fn replay_journal<'a>(
     partitions: impl Iterator<Item = &'a PartitionToOpen>,
     log_dir: &LogDir,
@@ -367,7 +369,7 @@ pub fn replay_journal<'a>(
 }
 
 /// Syncs the files and directories that opening these partitions has created, renamed or recovered. Call this before any of their records is
-/// acknowledged or served. Blocks.
+/// acknowledged or served. Does blocking I/O.
 pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), FileError> {
     let unsynced = opened
         .iter()
@@ -421,7 +423,7 @@ impl RecoveredPartition {
         &self.recovered
     }
 
-    /// Raises the high watermark to the value in the broker's high watermark file, as far as the recovered log matches that entry. Blocks.
+    /// Raises the high watermark to the value in `high-watermarks.checkpoint`, as far as the recovered log matches that entry. Does blocking I/O.
     pub fn restore_high_watermark(&mut self, log_dir: &LogDir) -> Result<(), FileError> {
         if let Some(stored) = log_dir.high_watermarks().get(self.partition)
             && let Some(mark) = stored.locate(&self.directory, &self.recovered)?
@@ -433,7 +435,7 @@ impl RecoveredPartition {
         Ok(())
     }
 
-    /// The replica, without a role yet, and what its writer needs.
+    /// Builds the replica, which is neither leader nor follower yet, and the setup for its writer.
     pub(super) fn into_replica(
         self,
         id: LogId,
@@ -477,8 +479,9 @@ impl RecoveredPartition {
     }
 }
 
-/// Each step of a transaction is synced before the next one begins, so that a power loss leaves no step without the ones before it. The
-/// steps in `__transaction_state` are not transactional batches, so that topic syncs every record.
+/// The topic's effective `flush.messages`. If transactions are synced, each step of a transaction is synced before the next one begins, so
+/// that a power loss leaves no step without the earlier ones. The steps in `__transaction_state` are not transactional batches, so that
+/// topic must sync every record.
 pub(super) fn flush_message_count(
     context: &ShardContext,
     topic: &TopicName,

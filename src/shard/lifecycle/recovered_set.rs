@@ -1,7 +1,7 @@
-//! Collects the partitions that a start recovers, and keeps their producers and indexes within the limits of the running shards.
+//! Collects the partitions that are recovered at startup, and keeps their producer state and indexes within the shards' memory limits.
 //!
-//! The files can hold more than the last process had in memory: an idle partition's snapshot still lists the producers that its shard has
-//! forgotten since, and the index files keep the entries that were thinned out.
+//! The files can hold more than the last process had in memory: an idle partition's producer snapshot still lists the producers that its
+//! shard has forgotten since, and the index files keep the entries that were dropped from memory.
 
 use crate::lifecycle::opening::RecoveredPartition;
 use crate::memory_share::{CacheLoans, MemoryShare};
@@ -15,10 +15,10 @@ use corelog_storage::recovery::recover::ActiveSegmentInfo;
 pub struct RecoveredSet {
     partitions: Vec<RecoveredPartition>,
     producer_count: usize,
-    /// Forgetting leaves this many producers, and begins at a quarter more.
+    /// Once `producer_count` exceeds this by a quarter, the least recent producers are forgotten until this many are left.
     kept_producer_count: usize,
     transactional_count: usize,
-    /// Beyond this many, only the transactional producers that still need fencing are kept.
+    /// Beyond this many transactional producers, only those that still need fencing are kept.
     transactional_count_max: usize,
     fencing_expiry: Expiry,
     index_bytes: usize,
@@ -38,7 +38,7 @@ impl RecoveredSet {
         Self {
             partitions: Vec::new(),
             producer_count: 0,
-            // A running shard may exceed its limit by an eighth between two counts.
+            // Allow an extra eighth, because a running shard may exceed its producer limit by that much between two checks.
             kept_producer_count: shard_count * (limits.producer_count + limits.producer_count / 8),
             transactional_count: 0,
             transactional_count_max: shard_count * limits.transactional_count,
@@ -74,7 +74,8 @@ impl RecoveredSet {
     }
 }
 
-/// Keeps `count` producers, the most recent of each partition, and those with an open transaction. Returns how many of the former are left.
+/// Forgets all but `count` producers, preferring the most recent ones of each partition. Producers with an open transaction always stay and
+/// are not counted. Returns the number of counted producers that are left.
 fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize) -> usize {
     let mut writes: Vec<_> = states
         .iter()
@@ -89,7 +90,7 @@ fn keep_most_recent(states: Vec<&mut ProducerState>, count: usize) -> usize {
     writes.len().min(count)
 }
 
-/// Returns the memory that the indexes still take.
+/// Drops entries from the in-memory indexes of `segments`, to fit them into `target_bytes`. Returns the memory that the indexes still take.
 fn thin(mut segments: Vec<&mut ActiveSegmentInfo>, target_bytes: usize) -> usize {
     let mut memory_bytes = 0;
     for spacing_bytes in spacings_bytes() {
@@ -115,7 +116,7 @@ mod tests {
     use corelog_storage::producers::producer_snapshot;
     use corelog_storage::producers::producer_state::ProducerBatch;
 
-    /// Each producer has written at the time of its id.
+    /// Builds the state of the producers `ids`. Each has written one batch, whose timestamp equals its producer id.
     fn snapshot(ids: Range<i64>) -> ProducerState {
         let mut state = ProducerState::default();
         for (id, offset) in ids.zip((0..).map(Offset)) {

@@ -55,12 +55,12 @@ impl Roles {
         })
     }
 
-    /// The replicated partitions whose metadata has changed, for the replication streams.
+    /// The queue of replicated partitions whose metadata has changed. The replication connections consume it.
     pub fn new_roles(&self) -> &Rc<PartitionQueue> {
         &self.new_roles
     }
 
-    /// The partitions that may need the state at the end of their remote log.
+    /// The queue of tiered partitions that may need a reset, which replaces the local log with the state at the end of the remote log.
     pub fn resets(&self) -> &Rc<PartitionQueue> {
         &self.resets
     }
@@ -97,7 +97,7 @@ impl Roles {
                     self.lead(partition, state);
                 }
             }
-            // Following an unverified leader could truncate the only intact logs.
+            // Do not follow an unverified leader, which may lack committed records: that could truncate the only intact logs.
             Some(leader) if state.is_replicated() && !state.has_unverified_leader() => {
                 self.follow(partition, Follower::new(leader, state.leader_epoch))
             }
@@ -115,7 +115,8 @@ impl Roles {
         eviction::drop_unstored_prefix(partition, &self.context, &self.retention);
     }
 
-    /// A log that lacks records of the remote store would give their offsets to other records.
+    /// Whether this replica must be reset to the end of the remote log before it may lead. A leader that lacks records of the remote store
+    /// would assign their offsets to other records.
     fn must_reset(&self, partition: &HostedPartition, state: &Partition) -> bool {
         let image = self.context.newest_image();
         let pointer = image.remote_pointer(partition.id());
@@ -123,7 +124,7 @@ impl Roles {
         else {
             return false;
         };
-        // A log that has those records may still lack the markers of their transactions.
+        // Queue the partition in any case: a log that has all remote records may still lack the markers of their transactions.
         self.resets.enqueue(partition.id());
         partition.lacks_remote_end(pointer, state)
     }
@@ -163,7 +164,8 @@ impl Roles {
         let continues = partition.leader_epoch() == Ok(state.leader_epoch);
         if !continues {
             self.end_role(partition, &PartitionError::NotLeader);
-            // Parked batches have no epoch yet and stay queued, except in internal topics: a new coordinator does not know the old one's writes.
+            // Batches that still wait to be appended have no leader epoch yet, so they stay queued. In internal topics they are refused,
+            // because a new coordinator does not know the old coordinator's writes.
             if is_internal(partition.topic().as_str()) {
                 self.replies
                     .refuse_parked(partition, &PartitionError::NotLeader);
@@ -186,7 +188,7 @@ impl Roles {
                 tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, "leading after an unclean election; acknowledged records that this replica lacks are lost");
             }
             if state.adding.contains(&self.context.me()) {
-                // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
+                // Sync now: the reassignment completes only once this log is synced, and `flush.ms` may never trigger a sync.
                 partition.writer().sync();
             }
         }

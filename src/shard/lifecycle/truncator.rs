@@ -1,7 +1,7 @@
 //! Truncates the end of a partition's log.
 //!
 //! ```text
-//! the replica has no subscription, so nothing more is appended
+//! the replica has no replication subscription to a leader, so nothing more is appended
 //!   -> a checkpoint is taken: the writes in flight have completed, and everything is synced and sealed
 //!     -> the partition is closed: its appender, cached chunks, open files and read blocks are dropped, and all its tasks end
 //!       -> its journal entries are revoked, and then the files are truncated durably (`storage::recovery::truncation`)
@@ -58,7 +58,8 @@ impl Truncator {
     }
 
     /// Durably truncates the log to `to`, or to the nearest possible offset below it, and returns the new log end offset. If records were
-    /// removed, the table has a new `HostedPartition`, or the partition is pending. `lock` comes from [`Hosting::lock`]. Panics on a leader.
+    /// removed, the partition table has a new `HostedPartition`, or the partition is pending (not open). `lock` comes from [`Hosting::lock`].
+    /// Panics on a leader.
     pub async fn truncate_to(
         &self,
         partition: &Rc<HostedPartition>,
@@ -80,7 +81,7 @@ impl Truncator {
             .await
     }
 
-    /// Like `truncate_to`, but sets the removed records aside. If `to` is `None`, nothing stays and the log begins at 0.
+    /// Like `truncate_to`, but keeps the removed records in `__set_aside/`. If `to` is `None`, all records are removed and the log restarts at 0.
     pub async fn set_aside_from(
         &self,
         partition: &Rc<HostedPartition>,
@@ -142,7 +143,7 @@ impl Truncator {
         .await
     }
 
-    /// Like `truncate_to` at the local start offset, but reads nothing of the segments.
+    /// Removes all local records, like `truncate_to` at the local log start offset, but without reading the segments.
     pub async fn remove_local_records(
         &self,
         partition: &Rc<HostedPartition>,
@@ -156,7 +157,7 @@ impl Truncator {
     }
 
     /// Replaces the log with `start`, the state at the end of a remote segment. `evicted` says what happens to the local records below
-    /// that end. Other segments with committed records that the store lacks are set aside.
+    /// that end. Other segments with committed records that the remote store lacks are kept in `__set_aside/`.
     pub async fn reset(
         &self,
         partition: &Rc<HostedPartition>,
@@ -164,7 +165,7 @@ impl Truncator {
         evicted: Removed,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
-        // In a repair, the leader has read the records that follow.
+        // The repair of a damaged follower sets nothing aside, because the leader has verified that it can read the records after `start`.
         let is_repair = partition.follower().is_some()
             && partition.health().damage().is_some()
             && start.offset < partition.replica().log().end().offset;
@@ -188,7 +189,7 @@ impl Truncator {
         Ok(end)
     }
 
-    /// The first segment with records that may be committed and that the remote log, which ends at `remote`, lacks.
+    /// The base offset of the first segment with possibly committed records that the remote log lacks. The remote log ends at `remote`.
     fn first_unstored_segment(
         &self,
         partition: &HostedPartition,
@@ -204,7 +205,7 @@ impl Truncator {
             let stored = remote.log_start..remote.offset;
             divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
         };
-        // After a crash the high watermark lags, so it does not show all committed records.
+        // After an unclean election any record counts as committed, because the high watermark lags after a crash and may not cover them all.
         let unclean_epoch = image.partition(partition.id())?.unclean_election_epoch();
         let committed_end = if unclean_epoch > Some(end.epoch) {
             end.offset
@@ -234,11 +235,11 @@ impl Truncator {
         };
         let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
         match partition.checkpoint().await {
-            // The log is still synced and sealed, and the truncation may free the space that the checkpoint lacked.
+            // Continue without the checkpoint: the log is still synced and sealed, and the truncation may free the space that was missing.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
-        // A new leader, which may be this replica, may need records that this truncation would remove.
+        // Give up if the leadership has changed: the new leader, which may be this replica, may need records that this truncation would remove.
         if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
             return Err(PartitionError::NotLeader.into());
         }
@@ -437,7 +438,7 @@ mod tests {
             let preview = shard.parts.context.image().apply(&[change]).unwrap();
             shard.parts.applier.preview(&Arc::new(preview));
             assert_eq!(truncate(&shard, &partition, 0).await.unwrap(), Offset(0));
-            // The change was reverted before the next update.
+            // Apply another metadata update. It has no delta for the config change, which was reverted in between.
             shard.create("u", &[]).await;
             let reopened = shard.parts.table.get(partition.id()).unwrap();
             assert_eq!(reopened.config().segment_bytes, segment_bytes);

@@ -1,5 +1,5 @@
-//! Compares the table with the copies that the log directories hold at a start. A crash during a move, a disk that returns and an
-//! operator's `mv` can all leave a copy where the table expects none.
+//! Compares the table of replica locations with the partition directories found at startup. A crash during a move, a disk that returns and
+//! an operator's `mv` can all leave a copy of a replica where the table expects none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,12 +26,13 @@ pub(super) struct Listing {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub directory: LogDirIndex,
-    /// `None` if the directory is another topic's.
+    /// Orders this copy among the partition's copies on this broker. `None` if the directory belongs to another topic.
     pub rank: Option<Rank>,
 }
 
 impl Listing {
-    /// Finishes the moves into this log directory that the table has committed, and discards all other unfinished copies. Blocks.
+    /// Lists the partition directories in one log directory. Also finishes the moves into it that the location table records as done, and
+    /// discards all other `-future` directories. Does blocking I/O.
     pub fn take(
         (index, log_dir): (LogDirIndex, &Path),
         locations: &BTreeMap<TopicPartition, Location>,
@@ -72,7 +73,7 @@ fn is_committed(future: &Path, location: &Location) -> Result<bool, FileError> {
 }
 
 impl Candidate {
-    /// `None` if the directory holds no partition's files. Blocks.
+    /// Inspects the partition's directory in `log_dir`. `None` if it holds no partition's files. Does blocking I/O.
     pub fn read(
         (directory, log_dir): (LogDirIndex, &Path),
         topic: &TopicName,
@@ -97,7 +98,7 @@ impl Candidate {
     }
 }
 
-/// The copy that becomes the replica in place of the one that the table names, if any does. The table's directory must be online.
+/// The copy that should become the replica instead of the one at `location`, if any. The log directory of `location` must be online.
 pub(super) fn successor(
     location: Option<&Location>,
     candidates: &[Candidate],
@@ -109,14 +110,15 @@ pub(super) fn successor(
         return Some(newest);
     };
     let is_present = copies().any(|copy| copy.directory == location.directory);
-    // A rank above the table's shows that the table itself comes from a snapshot, unless the copy's directory was removed and has returned.
+    // A copy with a higher rank than the location table's shows that the table was restored from a disk snapshot, unless the copy's log
+    // directory was removed from `log.dirs` and has returned.
     let is_newer = newest.rank > Some(location.rank)
         && newest.directory != location.directory
         && is_in_table(newest.directory);
     (!is_present || is_newer).then_some(newest)
 }
 
-/// Where the replica is, if an operator has moved it. A move by the broker would have raised its rank.
+/// The log directory to which an operator has moved the replica by hand, if any. A move by the broker would have raised the replica's rank.
 pub(super) fn moved_by_hand(location: &Location, candidates: &[Candidate]) -> Option<LogDirIndex> {
     let copies = || candidates.iter().filter(|copy| copy.rank.is_some());
     let is_present = copies().any(|copy| copy.directory == location.directory);
@@ -124,18 +126,20 @@ pub(super) fn moved_by_hand(location: &Location, candidates: &[Candidate]) -> Op
     (!is_present && !location.is_stale).then_some(same.directory)
 }
 
-/// A copy that is not the replica.
+/// An extra copy of a partition's directory, outside the log directory that holds the replica.
 #[derive(Debug)]
 pub struct Surplus {
     pub id: TopicPartition,
     pub log_dir: LogDirIndex,
     pub(super) directory: PartitionDirectory,
-    /// A move or a reassignment has left it behind. Other copies may have records that the replica lacks, and are kept.
+    /// Whether a move or a reassignment has left this copy over, so it can be deleted. Other copies may have records that the replica lacks,
+    /// and are kept.
     pub(super) is_superseded: bool,
 }
 
 impl Surplus {
-    /// Renames the copy for its deletion or to a stray directory, and returns the new path. Call this only once the replica is open. Blocks.
+    /// Renames the copy for its deletion or to a stray directory, and returns the new path. Call this only once the replica is open.
+    /// Does blocking I/O.
     pub fn remove(&self) -> Result<Option<PathBuf>, FileError> {
         let renamed = if self.is_superseded {
             self.directory.set_aside_reassigned()?

@@ -71,7 +71,7 @@ pub enum LogDirsError {
     },
     #[error("{} has format version {version}, which needs a newer release", path.display())]
     Version { path: PathBuf, version: u32 },
-    /// Each directory with the reason.
+    /// Holds each log directory, with the reason why it is offline.
     #[error("all log directories are offline: {}", list_failures(.0))]
     AllOffline(Vec<(PathBuf, String)>),
     #[error(transparent)]
@@ -89,8 +89,8 @@ impl LogDirsError {
     }
 }
 
-/// Whether the process has run out of something, such as file descriptors. That says nothing about a disk, so it ends a start instead of
-/// taking a directory offline. A lack of space does concern one disk.
+/// Whether the process has run out of a resource, such as file descriptors. That says nothing about a disk, so it aborts startup instead of
+/// taking a directory offline. A lack of disk space does not count, because it concerns one disk.
 pub fn is_process_shortage(error: &(dyn Error + 'static)) -> bool {
     let causes = iter::successors(Some(error), |error| (*error).source());
     let mut shortages = causes.filter_map(|cause| Shortage::of(cause.downcast_ref::<io::Error>()?));

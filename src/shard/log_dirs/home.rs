@@ -8,11 +8,11 @@ use corelog_base::config::BrokerConfig;
 use corelog_controller::{METADATA_DIRECTORY, evidence_of_use};
 use corelog_io::fs;
 
-/// Changes nothing. Blocks.
+/// Returns the directory that holds the metadata log, or will hold it. Does blocking I/O, but changes nothing.
 pub fn find_home(config: &BrokerConfig) -> Result<PathBuf, LogDirsError> {
     if !config.has_several_directories() {
         let only = config.log_dir.clone();
-        // Opening the metadata log reports errors.
+        // Ignore a lookup error here: opening the metadata log will report it.
         let lacks_home = matches!(fs::try_exists(only.join(METADATA_DIRECTORY)), Ok(false));
         if lacks_home && stamp::is_formatted(&only)? {
             return Err(LogDirsError::HomeMissing { used: only });
@@ -34,8 +34,9 @@ pub fn find_home(config: &BrokerConfig) -> Result<PathBuf, LogDirsError> {
     }
 }
 
-/// A node that has been in use gets a new home only on an operator's word, because the old one may just be unmounted. It may be any empty or
-/// unreadable directory, so the declaration of another directory is not enough.
+/// Chooses the home directory when no directory has a metadata log. A node that has been in use gets a new home only after
+/// `corelog log replace-dir`, because the old home may just be unmounted. Any empty or unreadable directory may be the old home, so it is
+/// not enough that some other directory is declared replaced.
 fn new_home(
     all: &[PathBuf],
     configured: Option<PathBuf>,
@@ -58,7 +59,7 @@ fn new_home(
         (Some(used), ..) if !declared.contains(&home) => Err(LogDirsError::HomeMissing { used }),
         (_, Some(error), _) => Err(error.into()),
         (.., Some(path)) if !declared.is_empty() => Err(LogDirsError::Undeclared { path }),
-        // It would found a new cluster, to which the used directories are foreign.
+        // A single node without its metadata log would create a new cluster, and its used directories would belong to the old one.
         (Some(used), ..) if is_single => Err(LogDirsError::TopicsLost { used }),
         _ => Ok(home),
     }

@@ -1,4 +1,4 @@
-//! What preflight and `corelog log verify` ask about log directories. All calls block, and change nothing.
+//! Read-only checks of log directories, for the preflight checks and `corelog log verify`. All functions do blocking I/O.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use super::survey::Survey;
 use corelog_base::config::BrokerConfig;
 use corelog_io::file_error::FileError;
 
-/// The log directories that a start would leave offline without touching them, each with the reason. `config.log_dir` is the home.
+/// The log directories that startup would leave offline and untouched, each with the reason. `config.log_dir` must hold the metadata log.
 pub fn offline_at_start(config: &BrokerConfig) -> Result<Vec<(PathBuf, String)>, LogDirsError> {
     let survey = Survey::take(config, None)?;
     let all = survey.directories.iter();
@@ -16,7 +16,7 @@ pub fn offline_at_start(config: &BrokerConfig) -> Result<Vec<(PathBuf, String)>,
     Ok(offline.collect())
 }
 
-/// The path of the directory's stamp, if that file is damaged.
+/// The path of the log directory's `directory.stamp` file, if that file is damaged.
 pub fn damaged_stamp(log_dir: &Path) -> Result<Option<PathBuf>, FileError> {
     let is_damaged = stamp::is_formatted(log_dir)? && Stamp::read(log_dir)?.is_none();
     Ok(is_damaged.then(|| log_dir.join(stamp::FILE_NAME)))

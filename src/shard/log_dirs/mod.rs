@@ -3,7 +3,7 @@
 //! Owns: the identity of each directory, the location of each replica, the choice for a new replica, and the list of moves.
 //! Must never know: open logs, roles or requests.
 //! Runs on: the thread that starts the broker, and then any shard. All shards share one `LogDirs`.
-//! After a crash: the table says where each replica is. A replica is never served from a directory before the table says so durably.
+//! After a crash: the location table says where each replica is. A replica is served from a directory only after that entry is durable.
 
 mod copies;
 mod error;

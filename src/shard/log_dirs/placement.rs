@@ -1,18 +1,19 @@
 //! Chooses the log directory of a new replica.
 //!
-//! A topic's replicas spread over the directories in proportion to their weights, because its partitions usually have equal loads. Among
-//! the directories that are below their share of the topic, the one with the fewest replicas for its weight wins.
+//! Each directory has a weight, from its free space. A topic's replicas spread over the directories in proportion to the weights, because
+//! its partitions usually have equal loads. Among the directories that are below their share of the topic, the one with the fewest replicas
+//! for its weight wins.
 
 use super::table::LogDirIndex;
 
-/// Weights are this coarse so that disks of nearly equal room get exactly equal shares.
+/// The weight of the directory with the most free space. Weights are this coarse so that disks with similar free space get exactly equal shares.
 const WEIGHT_MAX: u64 = 8;
 
 /// A directory that may get the replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Choice {
     pub index: LogDirIndex,
-    /// Below `log.dirs.high.watermark`.
+    /// The free space until the disk reaches `log.dirs.high.watermark`.
     pub room_bytes: u64,
     pub topic_count: u64,
     pub replica_count: u64,
@@ -37,7 +38,7 @@ pub(super) fn choose(choices: &[Choice]) -> Option<LogDirIndex> {
 mod tests {
     use super::*;
 
-    /// Places topics of these sizes, and returns each directory's counts of the last topic and of all replicas.
+    /// Places topics with these partition counts. Returns each directory's number of replicas: of the last topic, and of all topics.
     fn place(room: &[u64], topics: &[u64]) -> (Vec<u64>, Vec<u64>) {
         let choice = |(position, room_bytes): (usize, &u64)| Choice {
             index: LogDirIndex::new(position),

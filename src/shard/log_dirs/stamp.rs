@@ -1,5 +1,5 @@
-//! The file that identifies a log directory. Its number rises at each start and each clean stop, and the table remembers it. So a
-//! directory that comes back from a snapshot has a lower number than the table.
+//! The file `directory.stamp`, which identifies a log directory. Its number rises at each start and each clean stop, and the table of
+//! replica locations records it. So a directory that is restored from a disk snapshot has a lower number than the table.
 //!
 //! ```text
 //!  0              16       24
@@ -33,7 +33,7 @@ pub(super) struct Stamp {
 }
 
 impl Stamp {
-    /// `None` if the file is missing or damaged. Blocks.
+    /// Reads the stamp file. `None` if it is missing or damaged. Does blocking I/O.
     pub fn read(log_dir: &Path) -> Result<Option<Self>, FileError> {
         let file = atomic_file::read(&log_dir.join(FILE_NAME), FILE_BYTES_MAX)?;
         let body = file.and_then(|file| FRAME.unwrap(&file).ok());
@@ -46,12 +46,12 @@ impl Stamp {
         }))
     }
 
-    /// Writes the stamp file atomically. Blocks the thread.
+    /// Writes the stamp file atomically. Does blocking I/O.
     pub fn create(self, log_dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&log_dir.join(FILE_NAME), &self.encode())
     }
 
-    /// Replaces an intact stamp. The write lies within one sector, and needs no disk space. Blocks.
+    /// Overwrites an intact stamp file in place. The write lies within one sector, and needs no free disk space. Does blocking I/O.
     pub fn overwrite(self, log_dir: &Path) -> Result<(), FileError> {
         atomic_file::overwrite(&log_dir.join(FILE_NAME), &self.encode())
     }
@@ -61,7 +61,7 @@ impl Stamp {
     }
 }
 
-/// Whether a broker with several directories has formatted `log_dir`. Blocks.
+/// Whether a broker with several directories has formatted `log_dir`. Does blocking I/O.
 pub fn is_formatted(log_dir: &Path) -> Result<bool, FileError> {
     exists(&log_dir.join(FILE_NAME))
 }

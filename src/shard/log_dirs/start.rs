@@ -4,7 +4,8 @@
 //! survey -> list the copies -> save the table -> raise the stamps -> place the new replicas -> save the table
 //! ```
 //!
-//! The first save comes before the stamps, because a raised stamp no longer shows that its directory was stale.
+//! The table is the table of replica locations, and a stamp is the counter in each directory's `directory.stamp`. The table is saved before
+//! the stamps are raised, because a raised stamp no longer shows that its directory was restored from an older state.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -35,7 +36,7 @@ const NAMES_PER_LINE: usize = 2_000;
 
 pub struct StartedLogDirs {
     pub log_dirs: LogDirs,
-    /// The replicas that must not be elected for what they had before this start.
+    /// The replicas that may have lost records, and so must not be elected leader on the strength of their state before this startup.
     pub doubtful: Vec<(TopicPartition, Loss)>,
     pub surplus: Vec<Surplus>,
 }
@@ -52,19 +53,20 @@ struct Start<'a> {
     config: &'a BrokerConfig,
     image: &'a MetadataImage,
     survey: Survey,
-    /// In the order of `log.dirs`, as are `failures`.
+    /// The new location table. Its directories and `failures` are in the order of `log.dirs`.
     table: Table,
     failures: Vec<Option<String>>,
     doubtful: Vec<(TopicPartition, Loss)>,
     surplus: Vec<Surplus>,
 }
 
-/// Refuses foreign and duplicate directories, before the node changes anything or joins its cluster. Blocks.
+/// Fails if a log directory is a duplicate or is not this node's. Runs before the node changes anything or joins its cluster. Does blocking I/O.
 pub fn check(config: &BrokerConfig, cluster: Option<ClusterId>) -> Result<(), LogDirsError> {
     Survey::take(config, cluster).map(drop)
 }
 
-/// Directories that it renames are removed with the other leftovers of their log directory. Blocks.
+/// Runs the startup steps for the log directories. Partition directories that it renames are removed later, with the other leftovers of
+/// their log directory. Does blocking I/O.
 pub fn start(
     config: &BrokerConfig,
     image: &MetadataImage,
@@ -85,7 +87,7 @@ pub fn start(
     start.report_losses();
     if start.table != start.survey.table {
         match start.table.write(&config.log_dir) {
-            // The broker must start on a full disk, and the next start can work out new paths again.
+            // The broker must start on a full disk. No replica's location has changed, and the next startup can derive the new paths again.
             Err(error)
                 if error.is_disk_full() && start.table.has_same_locations(&start.survey.table) => {}
             written => written?,
@@ -98,7 +100,7 @@ pub fn start(
     start.finish(now)
 }
 
-/// The stored table in the order of `log.dirs`, without what was in removed directories.
+/// The stored location table in the order of `log.dirs`, without the replicas and moves of directories that were removed from `log.dirs`.
 fn reordered_table(survey: &Survey) -> Table {
     let directories = survey.directories.iter().map(|directory| {
         let entry = survey.entry(directory);
@@ -155,7 +157,8 @@ impl<'a> Start<'a> {
         all.filter(|index| self.is_online(*index)).collect()
     }
 
-    /// An error of the home directory ends the start, as does a shortage in the process. Any other directory goes offline.
+    /// Takes the log directory offline if `result` is an error. Aborts startup instead if the directory holds the metadata log, or if the
+    /// process has run out of a resource such as file descriptors.
     fn offline_if_failed<T>(
         &mut self,
         index: LogDirIndex,
@@ -219,7 +222,8 @@ impl<'a> Start<'a> {
         Ok(())
     }
 
-    /// A journal is replayed only into its own directory, and is then emptied. Each of `moved` has the directory in which it was found.
+    /// Fails if the journal (write-ahead log) of `former` has entries of a replica that was moved out by hand. A journal is replayed only into
+    /// its own log directory and is then emptied, so they would be lost. `moved` has each replica and the directory in which it was found.
     fn check_not_journaled(
         &mut self,
         former: LogDirIndex,
@@ -245,7 +249,7 @@ impl<'a> Start<'a> {
             rank: Some(rank),
         }) = copies::successor(before.as_ref(), candidates, is_in_table)
         {
-            // The stored table also has the replicas of removed directories.
+            // Fall back to the stored location table, which also has the replicas of removed directories.
             let before = before.or(self.survey.table.replicas.get(&own.id).copied());
             let is_older = before.is_some_and(|before| before.is_stale || rank < before.rank);
             let surveyed = &self.survey.directories[directory.position()];
@@ -259,7 +263,7 @@ impl<'a> Start<'a> {
             if before.is_some() {
                 tracing::warn!(partition = own.name(), directory = %surveyed.path.display(), "found a replica in another log directory than before");
             }
-            // The journal of its former directory may have had its newest records.
+            // The replica may have lost its newest records, if they were still in the journal of its former log directory.
             if before.is_some() || self.survey.is_table_lost {
                 self.doubtful.push((own.id, Loss::Something));
             }
@@ -337,7 +341,7 @@ impl<'a> Start<'a> {
         Ok(remove_declaration(path)?)
     }
 
-    /// Two new paths may lead to one directory, through a bind mount.
+    /// Fails if this startup has already formatted `path`. Two new paths in `log.dirs` may lead to the same directory, through a bind mount.
     fn check_not_stamped(&self, path: &Path) -> Result<(), LogDirsError> {
         let id = Stamp::read(path)?.map(|stamp| stamp.id);
         match (self.table.directories.iter()).find(|entry| Some(entry.id) == id) {
@@ -393,7 +397,7 @@ impl<'a> Start<'a> {
         let log_dirs = LogDirs::with_table(directories, &devices, &self.config.log_dir, self.table);
         log_dirs.place(&placings, self.config);
         match log_dirs.save_at_start() {
-            // The broker must start on a full disk. The replicas that were just placed wait for the next save.
+            // The broker must start on a full disk. The replicas that were just placed wait until the location table can be saved.
             Err(error) if error.is_disk_full() => {}
             saved => saved?,
         }

@@ -1,4 +1,4 @@
-//! Looks at each path in `log.dirs` at a start, and decides which of the table's directories it is. Changes nothing.
+//! Inspects each path in `log.dirs` at startup, and matches it to a directory in the stored table of replica locations. Changes nothing.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use corelog_storage::journal::guard::META_PROPERTIES;
 pub(super) struct Survey {
     /// In the order of `log.dirs`.
     pub directories: Vec<Surveyed>,
-    /// As the last process left it. Empty if there is none.
+    /// The location table as the last process left it. Empty if there is none.
     pub table: Table,
     pub is_table_lost: bool,
 }
@@ -25,15 +25,15 @@ pub(super) struct Survey {
 pub(super) struct Surveyed {
     pub path: PathBuf,
     pub found: Found,
-    /// Its place in the stored table. `None`: the directory is new, replaces another, or returns after it was removed.
+    /// The directory's index in the stored location table. `None`: it is new, replaces another, or returns after it was removed from `log.dirs`.
     pub known: Option<LogDirIndex>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// It belongs to this node. It has no stamp if it has been the node's only directory, or if the stamp is lost.
+    /// The directory belongs to this node. It has no stamp file if it has been the node's only directory, or if that file is lost.
     Own(Option<Stamp>),
-    /// It is empty or missing.
+    /// The directory is empty or missing. `is_declared`: an operator has run `corelog log replace-dir` on it.
     Blank {
         is_declared: bool,
     },
@@ -41,7 +41,7 @@ pub(super) enum Found {
 }
 
 impl Survey {
-    /// `cluster` is `None` while the node has not joined one. Blocks.
+    /// Inspects all log directories. `cluster` is `None` while the node has not joined a cluster. Does blocking I/O.
     pub fn take(config: &BrokerConfig, cluster: Option<ClusterId>) -> Result<Self, LogDirsError> {
         let stored = Table::read(&config.log_dir)?;
         let has_table = stored.is_some();
@@ -69,7 +69,8 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Without a table, the replicas of an offline directory are unknown, and would be created again elsewhere.
+    /// Fails if the location table is lost and a directory is offline. That directory's replicas are then unknown, and would be created again
+    /// elsewhere.
     pub fn check_all_listed(&self, failures: &[Option<String>]) -> Result<(), LogDirsError> {
         let mut all = self.directories.iter().zip(failures);
         let offline = all.find_map(|(directory, why)| Some((directory.path.clone(), why.clone()?)));
@@ -79,8 +80,8 @@ impl Survey {
         }
     }
 
-    /// A mistyped path looks like one removed and one added directory, and so does a new mount point whose disk is not mounted. Each
-    /// directory that is declared replaced accounts for one removal.
+    /// Fails if a directory with replicas has left `log.dirs` while an empty or unreadable one was added. A mistyped path looks like that, and
+    /// so does a new mount point whose disk is not mounted. Each directory that is declared replaced accounts for one removal.
     fn check_removals(&self) -> Result<(), LogDirsError> {
         let new = || self.directories.iter().filter(|at| at.known.is_none());
         let is_unexplained =
@@ -108,19 +109,19 @@ impl Survey {
         }
     }
 
-    /// The table's entry for a surveyed directory.
+    /// The stored location table's entry for a surveyed directory.
     pub fn entry(&self, directory: &Surveyed) -> Option<&Directory> {
         Some(&self.table.directories[directory.known?.position()])
     }
 
-    /// The place in `log.dirs` of a directory of the stored table. `None` if it was removed or replaced.
+    /// Maps a directory's index in the stored location table to its index in `log.dirs`. `None` if the directory was removed or replaced.
     pub fn place_of(&self, stored: LogDirIndex) -> Option<LogDirIndex> {
         let mut all = self.directories.iter();
         let place = all.position(|directory| directory.known == Some(stored));
         place.map(LogDirIndex::new)
     }
 
-    /// Whether the directory may lack what this broker has synced in it.
+    /// Whether the directory may lack data that this broker has synced in it, for example because it was restored from a disk snapshot.
     pub fn is_stale(&self, directory: &Surveyed) -> bool {
         let number = directory.stamp().map_or(0, |stamp| stamp.number);
         match (&directory.found, self.entry(directory)) {
@@ -132,7 +133,7 @@ impl Survey {
         }
     }
 
-    /// In the order of `log.dirs`.
+    /// For each directory in the order of `log.dirs`: why it must stay offline, if it must.
     pub fn failures(&self) -> Vec<Option<String>> {
         let all = self.directories.iter();
         all.map(|directory| self.failure(directory)).collect()
@@ -160,7 +161,7 @@ impl Survey {
         cluster: Option<ClusterId>,
     ) -> Result<Found, LogDirsError> {
         if path == config.log_dir {
-            // Opening the metadata log has checked its identity.
+            // This directory holds the metadata log, and opening that log has already checked the directory's identity.
             return Ok(Found::Own(Stamp::read(path)?));
         }
         match self.identify(path, config, cluster) {
@@ -181,7 +182,8 @@ impl Survey {
         let stamp = Stamp::read(path)?;
         let is_listed = stamp.is_some_and(|stamp| self.stored_place(stamp.id).is_some());
         match check_identity(path, config.node_id, cluster) {
-            // The start writes the file again. Without a cluster, it is checked once the node has joined.
+            // Tolerate a bad `meta.properties` in two cases. If the location table lists the directory, startup rewrites the file. If the node
+            // has no cluster yet, the file is checked once the node has joined.
             Err(DataDirectoryError::MetaProperties { .. }) if is_listed || cluster.is_none() => {}
             checked => checked?,
         }
@@ -218,8 +220,8 @@ impl Survey {
         Ok(())
     }
 
-    /// Gives the table's directories that were not found to the paths without an id: first each to its last path. If another disk has taken
-    /// that path, the mounts were swapped, and the directory belongs to one of the empty paths.
+    /// Matches the location table's directories whose ids were not found to the paths without a stamp file. Each is matched to its last path.
+    /// If another disk has taken that path, the mounts were swapped, and the directory is matched to one of the empty paths.
     fn match_missing(&mut self) {
         let paths: Vec<_> = (self.directories.iter())
             .map(|directory| absolute_path(&directory.path))

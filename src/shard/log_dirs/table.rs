@@ -21,10 +21,10 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// More than a table has in which every partition of the cluster is moving.
+/// An upper bound on the file's size. It is enough even if every partition of the cluster is moving.
 const FILE_BYTES_MAX: u64 = 256 * PARTITIONS_PER_CLUSTER_MAX as u64;
 
-/// A position in the table's directories. While the broker runs, that is also the position in `log.dirs`.
+/// An index into `Table::directories`. While the broker runs, that is also the index in `log.dirs`.
 #[derive(
     Clone,
     Copy,
@@ -54,9 +54,9 @@ impl LogDirIndex {
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub(super) struct Directory {
     pub id: DirectoryId,
-    /// Absolute, as of the last start.
+    /// The directory's absolute path at the last startup.
     pub path: String,
-    /// The directory's stamp has at least this number. 0: it may not be formatted yet, and holds no replica.
+    /// A lower bound of the number in the directory's `directory.stamp`. 0: the directory may not be formatted yet, and holds no replica.
     pub stamp_number: u64,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct Location {
     pub is_stale: bool,
 }
 
-/// Orders the copies that a partition has had on this broker.
+/// Orders the directories that a partition has had on this broker. The one with the higher rank is newer.
 #[derive(
     Clone,
     Copy,
@@ -90,7 +90,7 @@ pub(super) struct Rank {
 pub(super) struct Table {
     pub directories: Vec<Directory>,
     pub replicas: BTreeMap<TopicPartition, Location>,
-    /// The target of each move in progress.
+    /// The target log directory of each move in progress.
     pub moves: BTreeMap<TopicPartition, LogDirIndex>,
 }
 
@@ -102,7 +102,7 @@ struct Stored {
 }
 
 impl Table {
-    /// `None` if the file is missing or damaged. Blocks.
+    /// Reads the table from the directory that holds the metadata log. `None` if the file is missing or damaged. Does blocking I/O.
     pub fn read(home: &Path) -> Result<Option<Self>, LogDirsError> {
         let path = path(home);
         let Some(file) = atomic_file::read(&path, FILE_BYTES_MAX)? else {
@@ -128,7 +128,7 @@ impl Table {
         Ok(table)
     }
 
-    /// Durable when it returns. Blocks.
+    /// Replaces the table's file atomically and durably. Does blocking I/O.
     pub fn write(&self, home: &Path) -> Result<(), FileError> {
         assert!(self.is_consistent(), "the table is inconsistent");
         let stored = Stored {

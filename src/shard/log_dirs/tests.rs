@@ -1,4 +1,4 @@
-//! Starts on real directories, which the tests change as an operator or a crash would.
+//! Tests startup on real log directories, which the tests change as an operator or a crash would.
 
 use std::fs;
 use std::path::PathBuf;
@@ -115,7 +115,7 @@ impl Node {
         fs::write(self.path(name).join(REPLACED_FILE), "").unwrap();
     }
 
-    /// What a move of partition 1 to `a` has written before its commit.
+    /// Writes the `-future` directory of a move of partition 1 to `a`, as it is just before the location table records the move.
     fn copy_for_move(&self) {
         let future = FutureDirectory::new(&self.path("a"), &topic(), id(1));
         self.copy("b/t-1", future.path().to_str().unwrap());

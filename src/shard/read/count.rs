@@ -29,7 +29,7 @@ impl Count {
         self.is_refused = true;
     }
 
-    /// Whether an estimate is good enough, although it may be too high by one index interval.
+    /// Whether an estimate of a partition's available bytes is good enough for `min_bytes`. An estimate may be too high by one index interval.
     pub fn takes_estimates(&self) -> bool {
         self.min_bytes <= 1
     }

@@ -7,9 +7,9 @@
 //! | At the high watermark | The fetch waits |
 //! | Above the high watermark | The fetch waits, and then the offset is reported as not available |
 //!
-//! Only the leader knows where the log ends, so a follower never rejects an offset as too high. A follower that is out of sync or has no
-//! subscription sends the consumer to the leader in the last two cases, because the leader may have later records. It does the same with a
-//! `read_committed` consumer that has reached its last stable offset.
+//! Only the leader knows where the log ends, so a follower never rejects an offset as too high. A follower that is out of sync, or is not
+//! replicating from the leader, sends the consumer to the leader in the last two cases, because the leader may have later records. It does
+//! the same with a `read_committed` consumer that has reached its last stable offset.
 
 use crate::command::{PartitionError, ReadClient, ReadItem};
 use crate::context::ShardContext;

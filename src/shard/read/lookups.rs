@@ -23,7 +23,7 @@ use corelog_io::semaphore::Semaphore;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 
-/// The lookups of one request that wait for the remote store at the same time.
+/// The most lookups of one ListOffsets request that may wait for the remote store at the same time.
 const REMOTE_LOOKUPS_MAX: usize = 64;
 
 /// Why a lookup failed.
@@ -42,7 +42,7 @@ impl From<PartitionError> for LookUpError {
 pub struct Lookups {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    /// Limits concurrent timestamp lookups. Each decompresses batches, and holds a codec window and its largest record in memory.
+    /// Limits concurrent timestamp lookups. Each decompresses batches, and holds a decompression window and its largest record in memory.
     slots: Semaphore,
     objects: Rc<RemoteObjects>,
     remote: RemoteLookups,
@@ -64,7 +64,7 @@ impl Lookups {
         })
     }
 
-    /// Lookups that may need the remote store run concurrently, and together wait for it for at most `timeout`.
+    /// Answers ListOffsets. Lookups that may need the remote store run concurrently, and share one deadline from `timeout`.
     pub async fn list_offsets(
         self: &Rc<Self>,
         items: Vec<ListOffsetsItem>,
@@ -161,19 +161,19 @@ impl Lookups {
             timestamp: TimestampMs::NONE,
             offset,
         };
-        // As in Kafka, a debugging client gets the end of this replica's log instead of the high watermark.
+        // As in Kafka, a debugging client (replica id -2) gets the end of this replica's log instead of the high watermark.
         let latest = if is_debugging {
             Some(partition.replica().durable_end())
         } else {
             partition.replica().settled_high_watermark()
         };
         let settled = knows_end.and(latest.ok_or(PartitionError::OffsetNotAvailable));
-        // `None` means that only the high watermark limits the result.
+        // The last stable offset, for `read_committed`. `None` means that only the high watermark limits the result.
         let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
             .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
-            // A new consumer does not wait for a replica that may never return.
+            // The first records may exist only on a replica that is down. Skip them, so that a new consumer does not wait for that replica.
             OffsetAt::Earliest if partition.is_prefix_unavailable(&self.context) => {
                 Some(without_time(partition.evicted_end()))
             }
@@ -242,7 +242,7 @@ impl Lookups {
         if !partition.is_unverified_leader() {
             return own;
         }
-        // Its log may end below the log start offset.
+        // An unverified leader may have lost records, so its log may end below the log start offset in the metadata.
         let image = self.context.newest_image();
         image
             .partition(partition.id())
@@ -294,7 +294,7 @@ impl Lookups {
         }
     }
 
-    /// Followers answer too: `kafka-transactions find-hanging --broker-id` asks about every replica of a broker.
+    /// Answers DescribeProducers. Followers answer too: `kafka-transactions find-hanging --broker-id` asks about every replica of a broker.
     pub fn active_producers(&self, id: TopicPartition) -> ProducersReply {
         let partition = match self.table.led(id) {
             Err(PartitionError::NotLeader) => self.table.get(id).ok_or(PartitionError::NotLeader),

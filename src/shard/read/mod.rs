@@ -1,6 +1,6 @@
 //! The read path: fetches, long polls and queries about a log.
 //!
-//! Owns: how much a fetch reads, and how that work is sliced.
+//! Owns: how much a fetch reads, and how that work is split into slices between which the task yields.
 //! Must never know: how a log is written. A reader never takes a directory lock, and waits only while its segment is being replaced.
 //! Runs on: the shard's core.
 //! After a crash: nothing to recover, because reads change nothing.

@@ -1,4 +1,4 @@
-//! Registers long polls and the watches of fetch sessions with the partitions that this shard owns.
+//! Registers long polls (delayed fetches) with the partitions that this shard owns, and also watches, which notify a fetch session of a change.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -62,7 +62,7 @@ impl Polls {
         .detach();
     }
 
-    /// Keeps the watch until the partition changes. Returns false if the partition has changed since the session saw it idle.
+    /// Registers a fetch session's watch until the partition changes. Returns false if the partition has changed since the session saw it idle.
     pub fn watch(&self, watched: WatchItem) -> bool {
         let item = &watched.item;
         let Some(partition) = self.table.get(item.partition) else {
@@ -80,7 +80,7 @@ impl Polls {
         true
     }
 
-    /// Keeps the watch until the partition's next change. If a read at the high watermark would fail, the watch reports that at once.
+    /// Registers a fetch session's watch until the partition's next change. If a read at the high watermark would fail, the watch fires at once.
     pub fn watch_changes(&self, item: &ReadItem, watch: Weak<Watch>) {
         let mut waiter = DataWaiter::Watch(watch);
         let is_valid = |partition: &Rc<HostedPartition>| {
@@ -101,8 +101,8 @@ impl Polls {
             .wait_for_data(waiter, room_bytes, item.isolation);
     }
 
-    /// Ends the watches on leaders that are cut off, so that their consumers look for a successor. A lease expires without an event, so
-    /// this runs on every tick. It looks at partitions only while the shard has no lease.
+    /// Fires the fetch sessions' watches on leaders that have lost contact with the cluster, so that their consumers look for a new leader. The
+    /// broker's lease expires without an event, so this runs on every tick. It looks at partitions only while the shard has no lease.
     pub fn report_lost_contact(&self) {
         let context = &self.context;
         if !self.has_had_watches.get() || context.no_election_possible() || context.holds_lease() {
@@ -133,7 +133,8 @@ impl Polls {
                         counted_bytes(replica.ahead(offset, item.isolation), item.max_bytes)
                     }
                     Supply::Ready(unread) => unread.bytes,
-                    // The download counts for the whole partition. The replica only ends the poll when its role ends.
+                    // The finished download counts as all of the partition's `max_bytes`, which leaves `room_bytes` at 0. So the wait on the
+                    // replica below ends the poll only if the replica loses its role.
                     Supply::Downloading => {
                         self.cursors.wait(
                             &replica,

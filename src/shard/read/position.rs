@@ -39,7 +39,7 @@ pub fn check_position(
     let epoch = leader.epoch();
     check_epoch(epoch, item.current_epoch)?;
     let (offset, last_epoch) = (item.offset, item.last_fetched_epoch);
-    // An unverified leader may have lost the consumer's position, so it must not reject the position.
+    // An unverified leader (restarted after an unclean stop) may have lost the records at this position, so it must not reject the position.
     if leader.is_unverified() && offset >= replica.high_watermark() {
         partition.check_in_contact(context)?;
         return Err(PartitionError::OffsetNotAvailable);
@@ -54,7 +54,7 @@ pub fn check_position(
     {
         return Err(PartitionError::OffsetOutOfRange { offset, start, end });
     }
-    // Otherwise an isolated leader would keep its consumers waiting while the new leader accepts records.
+    // Fail if this leader has lost contact with the cluster. Otherwise it would keep its consumers waiting while a new leader accepts records.
     if offset >= replica.visible_end(item.isolation).offset && !context.no_election_possible() {
         partition.check_in_contact(context)?;
     }
@@ -75,8 +75,8 @@ pub fn check_position(
     })
 }
 
-/// Whether the replica has evicted the position and the store lacks it too. That lasts until a replica with the position
-/// leads, or the log start offset has passed it.
+/// Whether the fetch offset is below the local log start offset and the remote store lacks it too. That lasts until a replica that has the
+/// offset becomes leader, or the log start offset has passed it.
 pub fn is_in_no_tier(replica: &HostedReplica, item: &ReadItem, context: &ShardContext) -> bool {
     item.offset < replica.log().local_start()
         && remote_log(&context.newest_image(), item.partition)
@@ -88,7 +88,7 @@ pub fn needs_recheck(reply: &ReadReply) -> bool {
     is_rejection(reply) || matches!(reply, Err(PartitionError::OffsetNotAvailable))
 }
 
-/// Waits for the high watermarks of leaders that were just elected. Returns whether one has settled, so that another read is worthwhile.
+/// Waits briefly until newly elected leaders know their final high watermarks. Returns whether one now does, so that another read is worthwhile.
 pub async fn await_new_leaders(
     context: &ShardContext,
     table: &PartitionTable,
@@ -121,8 +121,8 @@ pub async fn await_new_leaders(
     has_settled
 }
 
-/// A consumer resets its position when the leader rejects it, but the position may be valid in a successor's log. So a rejection stands only if
-/// the leader knows where the log ends.
+/// Replaces OFFSET_OUT_OF_RANGE and diverging epochs in `replies` with another error, unless the leader is sure to know where the log ends.
+/// A consumer resets its position after such a rejection, but the position may be valid in a newer leader's log.
 pub async fn verify_rejections(
     context: &ShardContext,
     table: &PartitionTable,
@@ -145,7 +145,7 @@ pub async fn verify_rejections(
     }
 }
 
-/// Checks the position again, because the first rejection may have come from this replica while it was still the leader.
+/// Whether this replica rejects the fetch position as a follower too. The first rejection may have come while it was still the leader.
 fn is_rejected_by_follower(
     context: &ShardContext,
     table: &PartitionTable,

@@ -28,7 +28,7 @@ use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
 
-/// The cost of looking up one partition, in the steps that limit a slice of work.
+/// The cost of looking up one partition, in `ReadSteps`: the unit that limits how much work a read does before it yields.
 const READ_STEPS_PER_ITEM: usize = 4;
 
 /// The state of a read of several partitions.
@@ -77,7 +77,7 @@ struct ReadProgress {
 struct PendingRead {
     partition: Rc<HostedPartition>,
     item: ReadItem,
-    /// The removal count of the aborted-transaction index when the read was planned.
+    /// How many removals the aborted-transaction index had seen when the read was planned. A change makes a `read_committed` result unsafe.
     removal_count: u64,
     wanted: Wanted,
     plan: ReadPlan,
@@ -259,7 +259,7 @@ impl Reader {
         };
         let at_once_bytes = match first_batch {
             Some(_) => item.max_bytes,
-            // A batch may be larger than a block, and is then read whole.
+            // The first batch is not in memory. A disk read returns one block, or one whole batch if that is larger.
             None => READ_BLOCK_BYTES.max(partition.config().max_message_bytes),
         };
         reporting(Unread {
@@ -395,7 +395,7 @@ impl Reader {
                         _ => break Ok(()),
                     }
                 }
-                // With the index, the batches may be found among the recent writes.
+                // Load the segment's index and plan again: with the index, the batches may be found in the cache of recent writes.
                 ReadPlan::Disk(read)
                     if std::mem::take(&mut may_load_index)
                         && self.context.read_ahead().load_index(&read.floor).await =>
@@ -424,7 +424,7 @@ impl Reader {
                                 self.context
                                     .metrics()
                                     .count(Counter::CacheBlockReadBytes, run.len() as u64);
-                                // `with_records` does this for compacted topics. Others may have been compacted or salvaged.
+                                // Hide the empty batches of past compaction or salvage. `with_records` does this for compacted topics.
                                 let is_compacted = partition.config().cleanup_policy.compact;
                                 got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
@@ -467,7 +467,7 @@ impl Reader {
                 .record_stage(FETCH, Stage::Disk, read_ns);
         }
         match end {
-            // The role has ended during the read, so there is no high watermark to report.
+            // The replica has lost its leader or follower role during the read, so there is no high watermark to report.
             Ok(()) if !partition.serves(item.client) => {
                 progress.add(Err(PartitionError::NotLeader))
             }
@@ -499,7 +499,7 @@ impl Reader {
         }
     }
 
-    /// Frees what was downloaded ahead of a position that its reader has left.
+    /// Frees the data that was prefetched from the remote store for a fetch position that its reader has left.
     pub fn abandon(&self, partition: &HostedPartition, item: &ReadItem) {
         self.cursors.abandon(&partition.replica(), item);
     }
@@ -517,7 +517,7 @@ impl Reader {
     }
 }
 
-/// Plans a read that has waited: meanwhile the partition may have gone, or retention or eviction may have passed the offset.
+/// Plans a read again after a wait. Meanwhile the partition may have closed, or retention or local eviction may have passed the offset.
 fn plan_again(
     partition: &HostedPartition,
     wanted: Wanted,
@@ -536,7 +536,7 @@ fn plan_again(
             end: replica.high_watermark(),
         });
     }
-    // The consumer's next fetch goes to the remote store.
+    // The offset is no longer local. Return nothing: the consumer's next fetch goes to the remote store.
     if wanted.offset < replica.log().local_start() {
         return Ok(ReadPlan::Nothing);
     }

@@ -1,5 +1,5 @@
-//! Serves fetches below the local start offset, and those of damaged segments. A fetch never waits for the store here: it takes what the
-//! cursor at its position has ready. The cursor's own task downloads and checks the batches, and wakes the long polls.
+//! Serves fetches from the remote store: below the local log start offset, and for damaged segments. Each fetch position has a cursor, whose
+//! task downloads and checks the batches and wakes the long polls. A fetch never waits for the store here: it takes what its cursor has ready.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -26,33 +26,33 @@ use corelog_storage::log::LogId;
 use corelog_storage::reading::batch_selection::{Selection, Wanted, select};
 use corelog_storage::reading::read_steps::ReadSteps;
 
-/// At the limit, further positions get no records until a cursor has ended.
+/// The most cursors on one shard. At this limit, further fetch positions get no records until a cursor has ended.
 const CURSORS_MAX: usize = 16 * 1024;
 
 /// A cursor that no fetch has used for this long is dropped.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// The same while fetches wait for the budget or for a cursor.
+/// Replaces `IDLE_MAX` while other fetches wait for download memory, or `CURSORS_MAX` is reached.
 const IDLE_UNDER_PRESSURE_MAX: Duration = Duration::from_secs(3);
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After a fetch has taken an error. Many clients fetch again at once.
+/// The pause before a cursor retries a download, after a fetch has returned its error. Many clients fetch again at once after an error.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The log, whether the consumer is `read_committed`, and the offset of its next fetch.
+/// The key of a cursor: the log, whether the consumer is `read_committed`, and the offset of its next fetch.
 type Position = (LogId, bool, Offset);
 
-/// Dropping the task cancels it.
+/// A cursor and its download task. Dropping the task cancels it.
 type RunningCursor = (Rc<Cursor>, Task<()>);
 
-/// What there is for a fetch.
+/// Where the records at a fetch position come from, and whether they are ready.
 pub enum Supply {
-    /// The local log answers, from this offset on.
+    /// Read the local log, starting at this offset.
     Local(Offset),
     Downloading,
     Ready(Unread),
-    /// [`RemoteCursors::without_records`] returns the error.
+    /// The download has failed. [`RemoteCursors::without_records`] returns the error.
     Failed,
 }
 
@@ -60,11 +60,11 @@ pub struct RemoteCursors {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     objects: Rc<RemoteObjects>,
-    /// The bytes that readers hold from the start of a download until they have passed them on. The cache may evict those bytes, but their
-    /// reader keeps them, so every download serves at least one read.
+    /// Limits the bytes that readers hold, from the start of a download until they have passed them on. The cache may evict those bytes, but
+    /// their reader keeps them, so every download serves at least one read.
     budget: Semaphore,
     cursors: RefCell<BTreeMap<Position, RunningCursor>>,
-    /// An upper bound of the cursors that were used recently. They share the budget.
+    /// An upper bound on the number of recently used cursors. They share `budget`.
     active_count: Cell<usize>,
     is_sweeping: Cell<bool>,
 }
@@ -74,16 +74,16 @@ struct Cursor {
     ready_bytes: Cell<usize>,
     /// The offset at which the batches after `ready` begin.
     scanned: Cell<Offset>,
-    /// Follows `ready`. The first fetch that reaches it takes it.
+    /// The error that the download met after the batches in `ready`. The first fetch that reaches that point returns it.
     failure: RefCell<Option<PartitionError>>,
-    /// Each with the bytes that this partition counts for.
+    /// The long polls that wait for this cursor, each with the bytes that this partition will count towards its `fetch.min.bytes`.
     polls: RefCell<Vec<(DataWaiter, u64)>>,
-    /// Where the local log serves again, as the last fetch saw it.
+    /// The offset from which the local log has the records again, as of the last fetch.
     local_start: Cell<Offset>,
     used_at: Cell<Monotonic>,
     asked_bytes: usize,
     taken_bytes: Cell<usize>,
-    /// Tells the task that a fetch has changed one of the fields.
+    /// Wakes the cursor's download task when a fetch has changed one of these fields.
     used: Signal,
 }
 
@@ -104,7 +104,7 @@ impl RemoteCursors {
         })
     }
 
-    /// Starts the downloads that a valid fetch position needs.
+    /// Decides where the records at a valid fetch position come from, and starts downloading them if they are remote.
     #[inline]
     pub fn supply(self: &Rc<Self>, partition: &HostedPartition, item: &ReadItem) -> Supply {
         let replica = partition.replica();
@@ -118,7 +118,7 @@ impl RemoteCursors {
             .map_or(Supply::Downloading, |cursor| cursor.supply(item))
     }
 
-    /// Counts `bytes` for `poll` when the position stops being [`Supply::Downloading`].
+    /// Makes `poll` wait for the download. It counts `bytes` towards its `fetch.min.bytes` once the position is no longer [`Supply::Downloading`].
     pub fn wait(&self, replica: &HostedReplica, item: &ReadItem, poll: DataWaiter, bytes: u64) {
         if let Some((cursor, _)) = self.cursors.borrow().get(&position(replica, item)) {
             let mut polls = cursor.polls.borrow_mut();
@@ -154,7 +154,8 @@ impl RemoteCursors {
         let cursor = self.cursors.borrow()[&from].0.clone();
         let mut ready = cursor.ready.borrow_mut();
         let first_segment = ready[0].segment;
-        // The producer ids of a restored topic may repeat in later segments, so aborted transactions must not reach into those.
+        // With `read_committed`, stay within one segment. The producer ids of a restored topic may repeat in later segments, where the
+        // consumer would wrongly apply this segment's aborted transactions.
         let may_add = |batches: &&mut Batches| {
             batches.segment == first_segment || item.isolation != IsolationLevel::ReadCommitted
         };
@@ -213,7 +214,7 @@ impl RemoteCursors {
         }
     }
 
-    /// The cursor ends at the local log, and where another consumer's cursor already is.
+    /// Moves a cursor to `offset`. Drops it instead if the local log has that offset, or if another consumer's cursor is already there.
     fn move_cursor(&self, from: Position, offset: Offset) {
         let mut cursors = self.cursors.borrow_mut();
         if let Some((cursor, task)) = cursors.remove(&from)
@@ -271,7 +272,7 @@ impl RemoteCursors {
         Some(cursor)
     }
 
-    /// Half of the budget is for the scans' windows, and the rest for the ready batches and for new cursors.
+    /// How far the cursor may prefetch. The active cursors share half of `budget` for that. The rest is for ready batches and new cursors.
     fn window_of(&self, cursor: &Cursor) -> Window {
         let active_count = self.active_count.get().min(self.cursors.borrow().len());
         let share_bytes = self.budget.limit() / 2 / active_count.max(1);
@@ -295,7 +296,8 @@ impl RemoteCursors {
         self.is_sweeping.set(false);
     }
 
-    /// A slow consumer whose own partitions wait for each other causes no pressure, so it keeps what was downloaded for it.
+    /// Drops idle cursors, sooner if other fetches are waiting for memory. A slow consumer whose partitions only wait for each other does not
+    /// count as such a fetch, so it keeps what was downloaded for it.
     fn sweep(&self) {
         let (now, mut cursors) = (self.context.clock().monotonic(), self.cursors.borrow_mut());
         let idle = |cursor: &Cursor| {
@@ -365,7 +367,7 @@ fn position(replica: &HostedReplica, item: &ReadItem) -> Position {
     )
 }
 
-/// A cursor's task. It keeps half a window of batches ready.
+/// A cursor's download task. It keeps half of the cursor's prefetch window ready as checked batches.
 async fn fill(owner: Weak<RemoteCursors>, cursor: Rc<Cursor>, mut scan: Scan) {
     while let Some(window) = owner.upgrade().map(|owner| owner.window_of(&cursor)) {
         if cursor.has_reached_local_log() || cursor.ready_bytes.get() >= window.bytes() / 2 {

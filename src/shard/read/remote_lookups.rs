@@ -16,10 +16,10 @@ use corelog_storage::reading::reader::TimestampedOffset;
 use corelog_storage::reading::record_steps::decompress_next;
 use corelog_tiering::{Manifest, SegmentEntry};
 
-/// Lookups have a budget of their own, which is this part of the consumers'. So they never wait for a consumer.
+/// Lookups have their own download memory, the consumers' limit divided by this number. So a lookup never waits for a consumer.
 const BUDGET_PART: usize = 4;
 
-/// The first download. The index locates a timestamp to within 64 KiB and one batch.
+/// The size of a lookup's first download. The segment's index locates a timestamp to within 64 KiB and one batch.
 const FIRST_READ_BYTES: usize = 128 * 1024;
 
 type Found = Result<Option<TimestampedOffset>, PartitionError>;
@@ -28,7 +28,7 @@ pub struct RemoteLookups {
     context: Rc<ShardContext>,
     objects: Rc<RemoteObjects>,
     budget: Semaphore,
-    /// Shared with local lookups, and held only while a batch is decompressed.
+    /// Limits concurrent decompression. It is shared with local lookups, and a permit is held only while a batch is decompressed.
     slots: Semaphore,
 }
 
@@ -109,7 +109,8 @@ impl RemoteLookups {
         {
             return Ok(best);
         }
-        // That segment's newest record is deleted, or a header is wrong. Starting with the best later segment lets the loop skip most others.
+        // `first` has no record with its max timestamp: that record is deleted, or a batch header is wrong. So search the other segments.
+        // Starting with the later segment that has the largest timestamp lets the loop skip most of them.
         let mut candidate = self.newest_segment(partition, first.span.end).await?;
         let mut from = start;
         loop {

@@ -11,7 +11,7 @@ pub fn preferred_replica(
     rack_of: NodeId,
     offset: Offset,
 ) -> Option<NodeId> {
-    // Below this level a follower may run a release that would send the consumer straight back.
+    // Below this cluster level (metadata version), a follower may run an older release that would send the consumer straight back.
     if !image.level().allows(ClusterLevel::Reassignment) {
         return None;
     }

@@ -1,4 +1,4 @@
-//! What a replica checks in its own store before it drops its copy of uploaded records.
+//! Checks that the remote store really has a segment, before a replica deletes its local copy of those records.
 
 use corelog_tiering::{Damage, Location, SegmentEntry, Store, StoreError};
 

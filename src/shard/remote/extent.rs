@@ -1,4 +1,4 @@
-//! A byte range of a data object that a reader holds. Its block is also in the shard's cache, where other readers find it.
+//! A downloaded byte range of a remote segment's data object, held by a reader. It is also a block in the shard's cache, for other readers.
 
 use std::cell::OnceCell;
 use std::ops::Range;
@@ -16,13 +16,13 @@ use corelog_writer::Background;
 
 pub(super) struct Extent {
     pub block: Rc<Block>,
-    /// Set only if this reader started the download.
+    /// The error of a failed download. It is set only if this reader started the download.
     pub failure: OnceCell<StoreError>,
     _permit: Permit,
 }
 
 impl Extent {
-    /// The cached block that contains the start of `wanted`, or else a new download. That ends early where a cached block begins.
+    /// Returns the cached block that contains the start of `wanted`, or else starts a download. The download stops where a cached block begins.
     pub fn containing(
         objects: &RemoteObjects,
         budget: &Semaphore,
@@ -62,7 +62,7 @@ impl Extent {
         self.block.start().plus(self.block.len_bytes() as u64)
     }
 
-    /// Continues when its reader has left, and keeps the permit until it ends.
+    /// Downloads the block. The download continues if its reader is dropped, and holds the memory permit until it ends.
     async fn download(self: Rc<Self>, context: Rc<ShardContext>, store: Store, key: Key) {
         let (metrics, size_bytes) = (context.metrics(), self.block.len_bytes() as u64);
         context

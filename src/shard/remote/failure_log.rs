@@ -9,7 +9,7 @@ use corelog_tiering::StoreError;
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Within one interval. Further objects are logged in a later interval.
+/// The most objects that are logged within one `REPEAT_INTERVAL`. Further objects are logged in a later interval.
 const LOGGED_OBJECTS_MAX: usize = 256;
 
 /// When each missing or damaged object was last logged. All other failures share the key `None`.

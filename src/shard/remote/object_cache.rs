@@ -1,4 +1,4 @@
-//! Keeps the most recently used of the decoded objects within a memory limit, and lets callers share a load.
+//! An LRU cache of decoded remote objects (manifests, manifest pages and indexes), with a memory limit. Concurrent callers share one load.
 
 use std::any::Any;
 use std::cell::{OnceCell, RefCell};
@@ -11,7 +11,7 @@ use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_tiering::{Object, StoreError};
 
-/// The heap memory that describes one entry.
+/// The heap memory for the bookkeeping of one cache entry.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 pub type ObjectKey = (TopicPartition, Object);
@@ -28,9 +28,9 @@ struct Contents {
     used_bytes: usize,
     last_stamp: u64,
     entries: BTreeMap<ObjectKey, Entry>,
-    /// The least recently used first.
+    /// The keys by their last use, least recently used first.
     order: BTreeMap<u64, ObjectKey>,
-    /// The store's queue bounds them.
+    /// The loads in flight. The request queue of the remote store's client limits their number.
     loads: BTreeMap<ObjectKey, Rc<Load>>,
     metrics: ShardMetrics,
 }
@@ -41,7 +41,7 @@ struct Entry {
     stamp: u64,
 }
 
-/// Its callers get the result from here, so an eviction cannot take it from them.
+/// A load in flight. Its callers get the result from here and not from the cache, so an eviction cannot take it from them.
 #[derive(Default)]
 struct Load {
     result: OnceCell<Result<Rc<dyn Any>, StoreError>>,
@@ -123,7 +123,7 @@ impl Contents {
         Some(entry.value.clone())
     }
 
-    /// The newest entry stays even if it alone exceeds the limit.
+    /// Inserts an entry, and evicts the least recently used ones. The new entry stays even if it alone exceeds `limit_bytes`.
     fn insert(&mut self, key: ObjectKey, value: Rc<dyn Any>, size_bytes: usize) {
         self.remove(key);
         self.remove_superseded(key);
@@ -149,7 +149,7 @@ impl Contents {
             .set_gauge(Gauge::RemoteIndexCacheBytes, self.used_bytes as u64);
     }
 
-    /// Each commit writes a manifest, and no new read uses the earlier ones. Their keys sort directly before the new key.
+    /// If `key` is a manifest, removes the partition's earlier manifests, which no new read uses. Their keys sort directly before `key`.
     fn remove_superseded(&mut self, key: ObjectKey) {
         while let (partition, Object::Manifest(_)) = key
             && let Some((&earlier @ (other, Object::Manifest(_)), _)) =
@@ -187,7 +187,7 @@ mod tests {
     }
 
     impl Fixture {
-        /// Has room for two objects.
+        /// Creates a cache with room for two objects.
         fn new() -> Self {
             let metrics = MetricsRegistry::new(1).shard(ShardId(0));
             Self {

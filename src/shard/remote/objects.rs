@@ -1,4 +1,4 @@
-//! The manifests, pages and indexes of the shard's partitions. Each is loaded when it is first needed.
+//! Loads the manifests, manifest pages and segment indexes of the shard's tiered partitions from the remote store, each when it is first needed.
 
 use std::any::Any;
 use std::rc::Rc;
@@ -41,7 +41,7 @@ impl RemoteObjects {
         &self.context
     }
 
-    /// The newest pointer. `None` if the store has no records of the partition.
+    /// The partition's pointer to its manifest, from the newest metadata. `None` if the remote store has no records of the partition.
     pub fn pointer(&self, partition: TopicPartition) -> Option<RemotePointer> {
         remote_log(&self.context.newest_image(), partition)
     }
@@ -88,8 +88,8 @@ impl RemoteObjects {
             .await
     }
 
-    /// Runs `search` on the newest manifest. A commit lets its leader delete the earlier manifest and its pages, so a missing object starts
-    /// the search again if the pointer has moved. `None` if the store has no records of the partition.
+    /// Runs `search` on the newest manifest. After publishing a new manifest, the leader may delete the earlier one and its pages. So if an object
+    /// is missing and the manifest pointer has changed, the search starts again. `None` if the store has no records of the partition.
     pub async fn search<T>(
         &self,
         partition: TopicPartition,

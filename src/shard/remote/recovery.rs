@@ -1,4 +1,5 @@
-//! Reads a manifest, a page or an index, and recovers it in memory if it is lost. `tiering::manifests` writes it again.
+//! Reads a manifest, a manifest page or a segment index from the remote store. If the object is lost, rebuilds it in memory from other
+//! objects. `tiering::manifests` later writes it back.
 
 use std::time::Duration;
 
@@ -13,12 +14,12 @@ use corelog_tiering::{
     StoreError, TopicDescription,
 };
 
-/// A rebuild that has failed for lack of objects is repeated after this multiple of its duration, within these limits.
+/// A rebuild that failed because other objects are lost too is retried after this multiple of its duration, between `PAUSE_MIN` and `PAUSE_MAX`.
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 
-/// For this long, further tasks that miss the object get the same result.
+/// How long a rebuilt object is kept, so that other tasks that miss the same object need not rebuild it.
 const SHARED_FOR: Duration = Duration::from_secs(5);
 
 pub struct Recovery<'a> {
@@ -28,7 +29,7 @@ pub struct Recovery<'a> {
 
 pub struct Loaded<T> {
     pub value: T,
-    /// Set if the store does not have the value.
+    /// Set if the object was missing or damaged in the remote store, and `value` was rebuilt.
     pub loss: Option<Loss>,
 }
 
@@ -100,7 +101,7 @@ impl<'a> Recovery<'a> {
         .await
     }
 
-    /// For a reader, which does not wait for the repair.
+    /// Returns the loaded value. If it was rebuilt, queues the repair of the remote object, so that the reader does not wait for the upload.
     pub fn repair_later<T>(&self, loaded: Loaded<T>) -> T {
         if let Some(Loss { lost, error, .. }) = loaded.loss {
             tracing::warn!(%error, "recovered a lost object of the remote store in memory");
@@ -111,7 +112,8 @@ impl<'a> Recovery<'a> {
         loaded.value
     }
 
-    /// Returns the error of `read` if the object cannot be recovered, or if a later commit may have deleted it.
+    /// Returns the result of `read`, or runs `recover` if the object is lost. Returns the error of `read` if the object cannot be rebuilt, or if it
+    /// may have been deleted because a newer manifest no longer needs it.
     async fn or_recover<T: Clone + 'static>(
         &self,
         read: Result<T, StoreError>,

@@ -22,15 +22,15 @@ use corelog_storage::reading::reader::intact_end;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_tiering::{Damage, IndexPoint, SegmentEntry, StoreError};
 
-/// The sizes of one download.
+/// The smallest and the largest size of one download.
 const EXTENT_BYTES_MIN: usize = 64 * 1024;
 const EXTENT_BYTES_MAX: usize = 8 << 20;
 
-/// What one scan holds ahead of its position. With 30 ms for each request, that is enough for about 4 GB/s.
+/// The most that one scan prefetches ahead of its position. With 30 ms for each request, that is enough for about 4 GB/s.
 const WINDOW_BYTES_MAX: usize = 128 << 20;
 const WINDOW_EXTENTS_MAX: usize = 32;
 
-/// The window is this multiple of what the reader has taken, so a reader that seeks wastes little.
+/// The prefetch window is this multiple of the bytes that the reader has consumed, so a reader that seeks wastes little.
 const WINDOW_GROWTH: usize = 4;
 
 /// How many bytes a scan may hold ahead of its position.
@@ -38,7 +38,7 @@ const WINDOW_GROWTH: usize = 4;
 pub struct Window(usize);
 
 impl Window {
-    /// For a reader that asks for `asked_bytes` at once, has taken `taken_bytes`, and has `share_bytes` of the budget.
+    /// The window for a reader that asks for `asked_bytes` at once, has consumed `taken_bytes`, and may use `share_bytes` of the download memory.
     pub fn new(asked_bytes: usize, taken_bytes: usize, share_bytes: usize) -> Self {
         let wanted_bytes = asked_bytes
             .min(READ_BLOCK_BYTES)
@@ -54,14 +54,14 @@ impl Window {
         self.0
     }
 
-    /// A power of two, which is how the cache counts a block.
+    /// The size of one download. It is a power of two, because the cache accounts for its blocks in powers of two.
     fn extent_bytes(self) -> usize {
         let size_bytes = (self.0 / 4).clamp(self.0.min(READ_BLOCK_BYTES), EXTENT_BYTES_MAX);
         1 << size_bytes.ilog2()
     }
 }
 
-/// Whole, checked batches. They count against the budget until this is dropped.
+/// Whole, checked batches. They count against the download memory limit until this is dropped.
 pub struct Batches {
     pub run: ByteRun,
     /// The start offset of their segment.
@@ -84,24 +84,24 @@ pub struct Scan {
     budget: Semaphore,
     partition: TopicPartition,
     isolation: IsolationLevel,
-    /// All batches below it were returned.
+    /// The next offset to read. All batches below it have been returned.
     offset: Offset,
     /// The segment of `offset`, and those that are being prefetched. Only the last one may have bytes left to download.
     open: VecDeque<OpenSegment>,
-    /// A part of the manifest, so that a new commit does not interrupt the prefetching.
+    /// A copy of some of the manifest's segment entries, so that a new manifest does not interrupt the prefetching.
     listed: Vec<SegmentEntry>,
-    /// The unused part of the permit that the scan last waited for. Without it, each small segment would cost a wait for the budget.
+    /// The unused part of the memory permit that the scan last waited for. Without it, the scan would wait for `budget` at each small segment.
     spare: Option<Permit>,
 }
 
 struct OpenSegment {
     entry: SegmentEntry,
-    /// A batch boundary.
+    /// The position of the next batch in the segment's data object.
     position: FilePosition,
     order: OffsetOrder,
-    /// They cover the bytes from `position` on without a gap.
+    /// The downloaded or downloading byte ranges. They cover the bytes from `position` on without a gap.
     extents: VecDeque<Rc<Extent>>,
-    /// False once the index has shown that there is nothing to look up in it.
+    /// False once the segment's index has shown that no aborted transaction overlaps the rest of the segment, or without `read_committed`.
     may_have_aborted: bool,
 }
 
@@ -129,8 +129,8 @@ impl Scan {
         self.offset
     }
 
-    /// The next batches, about a block of them. `None`: the scan has passed offsets without batches. Segments from `until` on are not
-    /// prefetched. After an error the scan holds nothing, and the next call tries again.
+    /// Returns the next batches, about `READ_BLOCK_BYTES` of them. `None`: the scan has only passed offsets without batches. Segments from `until`
+    /// on are not prefetched. After an error the scan holds no memory, and the next call tries again.
     pub async fn next(
         &mut self,
         window: Window,
@@ -154,7 +154,7 @@ impl Scan {
         })
     }
 
-    /// Returns whether the store has the offset.
+    /// Opens the segment that contains `self.offset`, unless it is open. Returns false if the remote store lacks that offset.
     async fn open_current(&mut self) -> Result<bool, StoreError> {
         if !self.open.is_empty() {
             return Ok(true);
@@ -177,7 +177,7 @@ impl Scan {
     async fn open_at(&mut self, entry: SegmentEntry, point: IndexPoint) {
         let may_have_aborted = self.isolation == IsolationLevel::ReadCommitted;
         if may_have_aborted {
-            // The load continues beside the download.
+            // Only start loading the index, which lists the aborted transactions. The load continues in parallel with the data download.
             poll_once(self.objects.index(self.partition, &entry)).await;
         }
         self.open.push_back(OpenSegment {
@@ -205,7 +205,7 @@ impl Scan {
             self.download_up_to(needed_end, window).await?;
             self.prefetch(window, until).await;
             let Some((run, extents)) = self.open[0].downloaded(needed_end).await? else {
-                // Another reader's download has failed. This scan gets its error from a download of its own.
+                // A shared download that another reader started has failed. Retry with a download of our own, which reports its error to this scan.
                 self.release_extents();
                 continue;
             };
@@ -290,14 +290,14 @@ impl Scan {
         })
     }
 
-    /// A damaged length must not cause a huge download. The index knows where the batch ends at the latest.
+    /// Checks a batch's length against the segment's index, so that a damaged length cannot cause a huge download.
     async fn check_length(&self, needed_end: FilePosition) -> Result<(), StoreError> {
         let current = &self.open[0];
         if needed_end <= current.position.plus(EXTENT_BYTES_MAX as u64) {
             return Ok(());
         }
         let index = self.objects.index(self.partition, &current.entry).await?;
-        // After a gap from compaction, the check of the offsets also needs the following header.
+        // Allow one more batch header: after a gap from compaction, checking the offset order also needs the next batch's header.
         let end_max = index
             .ceiling(self.offset)
             .position
@@ -308,7 +308,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Also drops the segment's blocks from the cache, so that the next attempt sees an object that was restored.
+    /// Builds the error for a damaged batch. Also drops the segment's blocks from the cache, so that the next attempt sees a restored object.
     fn damaged(&self, position: FilePosition) -> StoreError {
         let (current, context) = (&self.open[0], self.objects.context());
         for extent in &current.extents {
@@ -324,7 +324,7 @@ impl Scan {
         }
     }
 
-    /// Compaction may have left the last offsets of a segment without a batch.
+    /// Moves the scan to the end offset of the current segment. Compaction may have left the segment's last offsets without a batch.
     fn pass_segment(&mut self) {
         let passed = self.open.pop_front().expect("a segment is open");
         self.offset = passed.entry.span.end;
@@ -335,8 +335,8 @@ impl Scan {
         self.open[0].extents.clear();
     }
 
-    /// Starts the downloads that the next batch needs. Scans that waited for the budget with a part of a batch could block each other, so a
-    /// scan gives up that part first.
+    /// Starts the downloads that the next batch needs. Before it waits for `budget`, a scan releases the part of the batch that it holds.
+    /// Otherwise several waiting scans could deadlock.
     async fn download_up_to(
         &mut self,
         needed_end: FilePosition,
@@ -371,7 +371,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Fills the window as far as the budget allows. It never waits, and leaves errors to the read that needs the bytes.
+    /// Starts downloads to fill the prefetch window, as far as `budget` allows. It never waits, and leaves errors to the read that needs the bytes.
     async fn prefetch(&mut self, window: Window, until: Offset) {
         while let room_bytes @ 1.. = self.room_in(window) {
             let last_index = self.open.len() - 1;
@@ -450,8 +450,8 @@ impl OpenSegment {
         self.extents.retain(|extent| extent.end() > position);
     }
 
-    /// Waits for the bytes from `position` to `needed_end`, and returns all that their extents have from there on. `None`: a download failed
-    /// that another reader had started.
+    /// Waits until the bytes from `position` to `needed_end` are downloaded. Returns them together with the rest of their last extent. `None`: a
+    /// download that another reader had started has failed.
     async fn downloaded(
         &self,
         needed_end: FilePosition,

@@ -1,5 +1,5 @@
-//! Reads batches from memory or disk, in the gapless form that a follower appends. The blocks that it reads from disk do not stay in the
-//! cache.
+//! Reads older batches from memory or disk, for catch-up, repair and scrubbing. Offset gaps are filled with empty batches, because a follower
+//! appends only contiguous offsets. The blocks that this module reads from disk do not stay in the cache.
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
@@ -135,7 +135,7 @@ fn first_header(run: &ByteRun) -> Option<RecordBatchHeader> {
         .ok()
 }
 
-/// Returns the stored batches and the end offset of their segment. The run is empty if the log is damaged at `from`.
+/// Returns the stored batches and the end offset of their segment. The returned `ByteRun` is empty if the log is damaged at `from`.
 async fn read_stored(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -188,8 +188,8 @@ async fn read_stored(
 
 /// Whether compaction explains a gap in the segment that holds `offset`.
 ///
-/// Without the cleaner's checkpoint the segment itself decides: earlier releases left logs with gaps and no checkpoint when a first
-/// cleaning was interrupted, and a truncation on a full disk removes the file.
+/// If `cleaner.checkpoint` is missing, the segment itself is scanned. Earlier releases left logs with gaps and no such file when their first
+/// compaction was interrupted, and a truncation on a full disk removes the file.
 async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bool, Unreadable> {
     let health = partition.health();
     if partition.config().cleanup_policy.compact || health.is_known_compacted() {

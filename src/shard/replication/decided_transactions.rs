@@ -1,4 +1,4 @@
-//! Ends the transactions whose markers were lost with the part of the log that followed the remote log.
+//! Rewrites lost transaction markers of a tiered partition: those that were in the local log after the end of the remote log.
 //!
 //! Only records below the last stable offset are uploaded, so every transaction that begins in the remote log was decided, and the index of
 //! the last remote segment has its outcome. The coordinator has finished with such a transaction, and sends no marker again. If it stayed
@@ -17,8 +17,8 @@ use corelog_base::model::{
 };
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
-/// The producers of a leader's open transactions that lie wholly below `remote_end`. A later batch may belong to the producer's next
-/// transaction, whose marker then ends both.
+/// The producers whose open transactions on this leader lie wholly below `remote_end`. A producer with a later batch is left out: that
+/// batch may belong to its next transaction, whose marker then ends both.
 pub fn of(partition: &HostedPartition, remote_end: Offset) -> Vec<(ProducerId, ProducerEpoch)> {
     let replica = partition.replica();
     let transactions = replica.producers().transactions();
@@ -33,7 +33,7 @@ pub fn of(partition: &HostedPartition, remote_end: Offset) -> Vec<(ProducerId, P
         .collect()
 }
 
-/// Appends their markers. `aborted` has the aborted transactions that span the last offset of the remote log.
+/// Appends a marker for each transaction that `of` returns. `aborted` has the aborted transactions that span the last offset of the remote log.
 pub async fn end(
     partition: &HostedPartition,
     remote_end: Offset,
@@ -57,7 +57,7 @@ pub async fn end(
             marker: Marker {
                 producer_id,
                 producer_epoch,
-                // An operator's marker is lowered to the coordinator epoch that the partition knows.
+                // The maximum is never fenced, and for `MarkerSender::Operator` it is lowered to the coordinator epoch that the partition knows.
                 coordinator_epoch: CoordinatorEpoch(i32::MAX),
                 outcome,
             },

@@ -1,4 +1,5 @@
-//! Resets replicas to the end of a remote segment. `hosted::remote_end` decides which replicas need a reset.
+//! Resets replicas of tiered partitions: empties the local log, and continues it at the end of a remote segment. `hosted::remote_end` decides
+//! which replicas need a reset.
 //!
 //! ```text
 //! download the log start offset, the epochs and the producer snapshot, without holding any lock
@@ -7,7 +8,7 @@
 //!     -> the log is reopened: a follower subscribes at its end, and a leader begins to lead
 //! ```
 //!
-//! A failed reset is retried in the next round.
+//! A failed reset is retried after `ROUND`.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -38,7 +39,7 @@ use corelog_tiering::{Manifest, Object, SegmentEntry, Store, StoreError};
 
 const ROUND: Duration = Duration::from_secs(1);
 
-/// Further partitions wait in the queue, which holds each of them once.
+/// The most resets that download from the remote store at the same time. Further partitions wait in the queue, which holds each of them once.
 const DOWNLOADS_AT_ONCE_MAX: usize = 16;
 
 #[derive(Debug, thiserror::Error)]
@@ -136,7 +137,7 @@ impl Resets {
             && let Err(error) = self.work(&partition, tried).await
         {
             if pointer() != Some(tried) {
-                // A later commit may have deleted the objects.
+                // Retry at once: a newer manifest was published meanwhile, and the objects of the old one may have been deleted.
                 self.queue.enqueue(id);
             } else if partition.reset().is_first_failure() {
                 let is_leader = partition.follower().is_none();
@@ -187,7 +188,8 @@ impl Resets {
         let Some(WantedReset { from, .. }) = wanted else {
             return Ok(());
         };
-        // A topic that evicts relies on the store anyway, and copying its whole local tier could take hours.
+        // Skip to the end of the remote log, unless the topic keeps its whole log locally. A topic that evicts relies on the remote store
+        // anyway, and replicating its whole local tier could take hours.
         let keeps_whole_log = partition.config().keeps_whole_log();
         let end = if keeps_whole_log { from } else { pointer.end };
         let nearest = async {
@@ -204,7 +206,7 @@ impl Resets {
         let dropped = partition.local_offsets_in(start.log_start..start.offset);
         let evicted = match self.find_copies(partition, &manifest, dropped).await {
             Ok(()) => Removed::Discard,
-            // Unless retention has deleted the object meanwhile.
+            // An object is lost, so keep the local segments. If the remote log's start has moved, retention may have deleted the object instead.
             Err(error)
                 if error.is_lost()
                     && self
@@ -261,7 +263,7 @@ impl Resets {
         last: &SegmentEntry,
     ) -> Result<LocalStart, ResetError> {
         let (location, offset) = (self.context.store_location(partition.id()), last.span.end);
-        // A restored topic has no producers.
+        // A segment of a restored topic has no producer snapshot.
         let mut producers = no_producers(offset);
         if last.producers_bytes > 0 {
             producers = self.store.read_producers(location, last).await?.to_vec();
@@ -272,7 +274,7 @@ impl Resets {
         }
         let mut log_start = manifest.log_start.max(manifest.start());
         if !partition.replication().is_replicated() {
-            // Only its checkpoint may know of the last deletion.
+            // Without other replicas, the last deletion may be recorded only in the partition's local checkpoint.
             log_start = log_start.max(partition.replica().log().start());
         }
         let mut epochs = manifest.epochs.clone();

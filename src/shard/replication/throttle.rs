@@ -1,9 +1,9 @@
-//! Decides which replication throttles apply to the stream from a leader to a follower (KIP-73). The disk scheduler has their budgets.
+//! Decides which replication throttles apply to the stream from a leader to a follower (KIP-73). The disk scheduler tracks their rates.
 //!
 //! | Side | Applies if the topic lists | Enforced by |
 //! |---|---|---|
-//! | Leader | the leader's replica | the leader, which pays for each run before it sends the run |
-//! | Follower | the follower's replica | the follower, which pays for each run before it acknowledges the run |
+//! | Leader | the leader's replica | the leader, which waits for the throttle before it sends batches |
+//! | Follower | the follower's replica | the follower, which waits for the throttle before it acknowledges batches |
 //!
 //! No throttle applies to a follower that the high watermark may wait for, or to records above the high watermark. So a throttle never
 //! delays a producer.
@@ -13,17 +13,18 @@ use corelog_base::config::{Overrides, ThrottleSide};
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_metadata::{ImageVersion, MetadataImage};
 
-/// The throttles of one subscription. They are looked up again when the metadata image has changed.
+/// The throttles between one leader and one follower of a partition. They are looked up again when the metadata image has changed.
 pub struct Throttles {
     partition: TopicPartition,
     leader: NodeId,
     follower: NodeId,
     known: Option<(ImageVersion, Throttled)>,
-    /// Every completed move changes the image. The lists are as long as the whole reassignment, so they are parsed only when they change.
+    /// Caches what the `*.replication.throttled.replicas` lists say. They are as long as the whole reassignment, and every completed move changes
+    /// the image, so they are parsed only when the topic's configs change.
     listed: Option<Listed>,
 }
 
-/// Whether a topic with these configs lists the leader's replica and the follower's replica.
+/// Whether the `*.replication.throttled.replicas` configs in `overrides` list the leader's replica and the follower's replica.
 struct Listed {
     overrides: Overrides,
     leader: bool,
@@ -34,7 +35,7 @@ struct Listed {
 pub struct Throttled {
     pub on_leader: bool,
     pub on_follower: bool,
-    /// The follower's rate, if it applies and is a dynamic config. The leader sizes its runs by it.
+    /// `follower.replication.throttled.rate`, if it applies and is a dynamic config. The leader uses it to decide how much to send at once.
     pub follower_bytes_per_second: Option<f64>,
 }
 

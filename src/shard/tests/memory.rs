@@ -35,13 +35,13 @@ fn held_bytes(partition: &HostedPartition) -> usize {
     partition.replica().log().held_bytes()
 }
 
-/// The limit for producers' batches, and the chunks of the last append below it.
+/// An upper bound on the log's memory: the limit for producers' batches, plus two chunks for the last append that began below that limit.
 fn held_bytes_max(shard: &TestShard) -> usize {
     let memory = shard.parts.context.memory();
     memory.write_back_bytes + memory.request_bytes / 2 + 2 * CHUNK_BYTES_MAX
 }
 
-/// Dropping the call is what a closed connection does.
+/// Sends one batch. Dropping the returned call simulates a closed connection.
 fn send(shard: &TestShard, partition: &HostedPartition) -> Call<Vec<AppendReply>> {
     let (reply, call) = shard.parts.context.router().open_call();
     let request = AppendRequest {
@@ -146,7 +146,7 @@ fn unsent_records_pin_no_more_than_the_limit_and_further_reads_are_still_served(
                 .await
                 .unwrap();
         }
-        // After a restart the batches come from a block of 1 MiB.
+        // After a restart, the batches are read from disk into a 1 MiB cache block.
         let fixture = fixture.restart().await;
         let context = &fixture.shard.parts.context;
         let item = ReadItem {
@@ -255,7 +255,7 @@ fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fen
                     coordinator_epoch: CoordinatorEpoch(5),
                     outcome: Abort,
                 };
-                // A marker at the end of the empty log would void the verifications below.
+                // Use offset -1: a marker at the end of the empty log would invalidate the transaction verifications below.
                 state.on_marker(&marker, Offset(-1), at);
             }
             state.on_committed(Offset::ZERO);

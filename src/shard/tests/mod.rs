@@ -44,7 +44,7 @@ use IsolationLevel::{ReadCommitted, ReadUncommitted};
 use TransactionFlow::{Classic, V2};
 use TransactionOutcome::{Abort, Commit};
 
-/// Answers after 100 ms: with its refusals, in order, and then with success.
+/// A stub transaction coordinator. It answers each verification after 100 ms: first with its `refusals`, in order, and then with success.
 #[derive(Default)]
 struct Coordinator {
     refusals: RefCell<VecDeque<VerifyRefusal>>,
@@ -213,7 +213,7 @@ impl Fixture {
         let mut kept = Vec::new();
         loop {
             let mut done = self.fetch(item).await;
-            // A fetch is empty if the index lost entries while it was reading from disk.
+            // Fetch again: a fetch is empty if the aborted-transaction index lost entries while the fetch was reading from disk.
             if done.records.is_empty() {
                 done = self.fetch(item).await;
             }

@@ -14,7 +14,7 @@ use corelog_tiering::{
 
 use super::*;
 
-/// The store has the offsets below it. The local log has this one offset.
+/// The remote store has the offsets below this one. The local log has only this offset.
 const LOCAL_START: i64 = 200;
 
 const KIB: usize = 1024;
@@ -175,7 +175,7 @@ impl Tiered {
         replies.await.unwrap()
     }
 
-    /// A long poll, which must be woken, and then a read.
+    /// Waits in a long poll, which must be woken, and then reads.
     async fn fetch(&self, items: &[ReadItem]) -> Vec<ReadReply> {
         let (reply, woken) = ReplyTo::outside();
         let poll = Arc::new(LongPoll::new(1, reply));
@@ -212,7 +212,7 @@ impl Tiered {
         (offsets, None)
     }
 
-    /// Reads up to the local log. Another consumer may take the batches that woke this one.
+    /// Reads all remote records up to `LOCAL_START`. A fetch may be empty, because another consumer may take the batches that woke this one.
     async fn follow(&self, mut item: ReadItem) {
         while item.offset.0 < LOCAL_START {
             let records = self
@@ -355,7 +355,7 @@ fn a_hanging_store_delays_no_local_read_and_a_download_outlives_its_fetch() {
 fn a_damaged_or_missing_object_is_named_and_never_skipped_and_can_be_restored() {
     const VALUE_BYTES: usize = 100;
     let batch_bytes = record(0, 1, VALUE_BYTES).len();
-    // The third batch's base offset twice, its length twice, its magic, its CRC, its last offset and its value.
+    // The byte to damage in the third batch: its base offset (twice), length (twice), magic, CRC, last offset delta and value.
     for byte in [
         Some(7),
         Some(6),
@@ -435,7 +435,7 @@ fn more_positions_than_the_budget_and_the_cache_hold_all_get_their_records() {
         let mut items: Vec<_> = (0..LOCAL_START)
             .map(|offset| tiered.item(offset, 100 * KIB))
             .collect();
-        // The consumer leaves each position after its first batch, so the others need the memory of abandoned cursors.
+        // The consumer abandons each position after its first batch, so the other positions need the memory of those abandoned cursors.
         while !items.is_empty() {
             let mut replies = tiered.fetch(&items).await.into_iter();
             items.retain(|_| replies.next().unwrap().unwrap().records_bytes == 0);
@@ -530,7 +530,7 @@ fn a_committed_read_lists_the_aborted_transactions_of_its_batches_and_stays_in_o
 #[test]
 fn lookups_by_time_search_both_tiers_from_the_log_start() {
     TestShard::run(async |shard| {
-        // The timestamps fall on the whole, with ties, and end below the local record's.
+        // The timestamps mostly decrease, with ties. The last remote ones are lower than the local record's.
         let timestamp_at = |offset: i64| match offset {
             LOCAL_START => 500,
             _ => 1_000 - offset / 20 * 100 + offset * 7 % 11,

@@ -1,4 +1,4 @@
-//! Eviction and resets, with a stub for the uploader.
+//! Tests the eviction of uploaded segments, and resets of a log to the end of the remote log. A stub replaces the uploader.
 
 use std::path::PathBuf;
 
@@ -39,7 +39,7 @@ impl Fixture {
         log
     }
 
-    /// Commits a remote log up to `end`. It has no data object, because nothing here reads one.
+    /// Publishes a remote log up to `end`. It has no data object, because these tests never read one.
     async fn upload(&self, end: i64) {
         let (context, id) = (&self.shard.parts.context, self.partition.id());
         let (store, location) = (context.store().unwrap(), context.store_location(id));
@@ -262,7 +262,7 @@ fn an_only_replica_evicts_damage_that_the_store_can_replace() {
         let log = log
             .restart_without(|name| name.ends_with("03.log") || name.ends_with("index"))
             .await;
-        // The lost segment became a hole at the end of the first one, and its successor begins at the remote end.
+        // The lost segment became an offset gap at the end of the first segment, and the next segment begins where the remote log ends.
         assert_eq!(log.bounds(), [0, 4, 8]);
     });
 }

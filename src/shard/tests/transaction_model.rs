@@ -1,4 +1,4 @@
-//! Random histories, checked against a list of the log's batches.
+//! Runs random sequences of transactional operations, and checks the log against a model: a plain list of its batches.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -36,7 +36,7 @@ struct Model {
 }
 
 impl Model {
-    /// `None` while the batch's transaction is open.
+    /// Whether the batch was committed or aborted. `None` while its transaction is open.
     fn outcome(&self, batch: &Batch) -> Option<TransactionOutcome> {
         let mut later = self
             .batches
@@ -128,7 +128,8 @@ async fn write(log: &Fixture, model: &mut Model, random: &mut StdRng) {
             model.push(offset, None, Content::Record { key });
         }
         1..=3 => {
-            // No producer has this sequence, so the refusal names the next one. An unknown producer may start with it.
+            // Find the producer's next sequence: send one that no producer has, and read the expected one from the out-of-order error. An
+            // unknown producer may start with any sequence.
             model.sent_count += 1;
             let mut sequence = 1_000 * model.sent_count;
             let send =

@@ -45,7 +45,7 @@ fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
         shard.produce(&partition, 100_000).await.unwrap();
         let _ack = shard.produce(&partition, 10_000);
         let views = {
-            // The whole pages complete, and the journal entry of the last page does not.
+            // Complete the segment write of the whole pages, but not the journal (write-ahead log) write of the partial last page.
             let mut replica = partition.replica_mut();
             let (end, log) = (replica.committed_mark(), replica.log_mut());
             log.take_for_journal(8192).unwrap();

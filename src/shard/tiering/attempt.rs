@@ -1,4 +1,4 @@
-//! The work towards one commit of a partition: its sequence number, the objects that it has written, and its failures.
+//! One attempt to commit a partition's next manifest to the remote log: its sequence number, the objects it has written, and its failures.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use corelog_io::executor;
 use corelog_metadata::{ManifestId, RemotePointer};
 use corelog_tiering::{Key, Object, ObjectId, StoreError, fresh_id};
 
-/// For how long an attempt keeps what it has sent while the store fails. The partition's retention waits meanwhile.
+/// How long an attempt keeps its uploaded data and retries while the remote store fails. The partition's retention waits meanwhile.
 pub const OUTAGE_MAX: Duration = Duration::from_secs(300);
 
 /// How often an attempt that waits for the store checks whether it may continue.
@@ -21,7 +21,7 @@ pub const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, thiserror::Error)]
 pub enum UploadError {
-    /// The role, the topic, the log or the right to write has changed. That is no failure of the upload.
+    /// The leadership, the topic, the log or this broker's permission to write to the store has changed. This does not count as a failed upload.
     #[error("the attempt is out of date")]
     Stale,
     #[error(transparent)]
@@ -44,10 +44,10 @@ impl UploadError {
 pub struct Attempt {
     pub access: Rc<StoreAccess>,
     pub log: Rc<LedLog>,
-    /// The commit on top of which this one is made.
+    /// The pointer to the current manifest, on which this attempt builds.
     pub previous: Option<RemotePointer>,
     pub sequence: u64,
-    /// Includes writes that failed, because those may still take effect.
+    /// The objects that this attempt has written. It includes writes that failed, because those may still take effect.
     written: RefCell<Vec<Object>>,
     has_failed_upload: Cell<bool>,
     has_segment_to_commit: Cell<bool>,
@@ -73,7 +73,7 @@ impl Attempt {
         fresh_id(self.log.epoch, self.sequence)
     }
 
-    /// Whether the metadata still allows this commit.
+    /// Whether the cluster metadata still allows this attempt to commit its manifest.
     pub fn is_allowed(&self) -> bool {
         let context = &self.access.context;
         let manifest = ManifestId {
@@ -92,7 +92,8 @@ impl Attempt {
             .ok_or(UploadError::Stale)
     }
 
-    /// An outage also fails the check of the store's identity. That pauses the uploads, and does not discard them.
+    /// Waits up to `OUTAGE_MAX` until the store's identity check allows writes. An outage also fails that check, and should only pause the
+    /// uploads instead of discarding them.
     pub async fn await_right_to_write(&self) -> Result<(), UploadError> {
         let mut waited = Duration::ZERO;
         while self.check().is_err() && self.log.is_led() && self.is_allowed() && waited < OUTAGE_MAX
@@ -103,8 +104,8 @@ impl Attempt {
         self.check()
     }
 
-    /// Objects may have gone to the directory below a mount that was missing for a moment. Looks for the pages and
-    /// manifests, and for the objects of the `committed` segments.
+    /// For a store that is a local directory, checks that the written pages and manifests and the `committed` segments' objects exist. If its
+    /// mount was missing for a moment, objects may have gone to the directory underneath the mount point.
     pub async fn find_objects(&self, committed: &[Object]) -> Result<(), UploadError> {
         if !self.access.store.is_directory() {
             return Ok(());
@@ -118,7 +119,7 @@ impl Attempt {
         Ok(())
     }
 
-    /// The key of an object that is about to be written.
+    /// Records that `object` is about to be written, and returns its key.
     pub fn begin_object(&self, object: Object) -> Key {
         self.written.borrow_mut().push(object);
         self.log.location.key(object)
@@ -156,8 +157,8 @@ impl Attempt {
         tracing::warn!(%topic, partition = %index, %error, "cannot update the remote log; segments stay on disk, retrying");
     }
 
-    /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the uploads before it. Without
-    /// such uploads it fails at once, so that the next round can apply retention.
+    /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the segments already uploaded. If no
+    /// segment is uploaded yet, it fails at once, so that the uploader's next round can apply retention.
     pub async fn persist<T>(
         &self,
         call: impl AsyncFn() -> Result<T, StoreError>,
@@ -172,7 +173,7 @@ impl Attempt {
                 Err(error) if !self.has_segment_to_commit.get() => return Err(error.into()),
                 Err(error) => self.report(&error.into()),
             }
-            // A write that failed may have left an unfinished upload.
+            // A write that failed may have left an unfinished upload in the store, which a sweep for unreferenced objects will delete.
             self.log.request_sweep();
             self.failure_count.update(|count| count.saturating_add(1));
             executor::sleep(self.access.backoff(self.failure_count.get())).await;

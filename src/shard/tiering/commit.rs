@@ -1,4 +1,4 @@
-//! Writes a partition's next manifest, and has the controller point to it.
+//! Commits a change to a partition's remote log: writes the next manifest, and has the controller store a pointer to it in the metadata.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use corelog_io::executor;
 use corelog_metadata::{ManifestId, RemotePointer, RemoteRequest};
 use corelog_tiering::{Manifest, Object, Page, StoreError, TopicDescription};
 
-/// After the controller's reply, the shard's image is checked after each of these waits. Then the request is repeated.
+/// After the controller's reply, the shard checks its metadata image for the outcome after each of these waits. Then it repeats the request.
 const IMAGE_WAITS_MS: [u64; 7] = [1, 4, 15, 30, 150, 300, 500];
 
 /// The previous manifest. `None` if there is none, or if it is lost and all of its records are deleted anyway.
@@ -34,8 +34,8 @@ pub async fn load_previous(
     }
 }
 
-/// Commits the previous manifest without the segments below the log start offset, and with `uploaded`. `written` gets the manifest before
-/// the controller does.
+/// Writes and commits a new manifest: the previous one, minus the segments below the log start offset, plus `uploaded`. `written` is called
+/// with the new manifest before the controller is asked to point to it.
 pub async fn commit(
     attempt: &Attempt,
     topic: TopicDescription,
@@ -75,7 +75,7 @@ pub async fn commit(
     written(&manifest);
     drop((manifest, slot));
 
-    // From here on the objects may be referenced, unless the metadata proves otherwise.
+    // From here on the objects may be referenced by a committed manifest, so they must not be deleted unless the commit is known to be refused.
     let objects = attempt.take_written();
     match propose(attempt, pointer).await {
         Outcome::Committed => {
@@ -113,7 +113,7 @@ async fn write_manifest(attempt: &Attempt, manifest: &Manifest) -> Result<(), Up
     original.and(mirror)
 }
 
-/// The next manifest before any segment is added, and what it no longer refers to.
+/// Builds the next manifest from the previous one, without the segments below the log start offset. Also returns the objects that it drops.
 async fn trimmed(
     attempt: &Attempt,
     topic: &TopicDescription,
@@ -139,7 +139,7 @@ async fn trimmed(
     Ok((manifest, garbage))
 }
 
-/// Returns the pages that have filled up.
+/// Appends `segments` and their leader epochs to the manifest. Returns the manifest pages that have filled up and must be uploaded.
 fn extend(manifest: &mut Manifest, segments: &[Uploaded], page_segments_max: usize) -> Vec<Page> {
     let mut pages = Vec::new();
     for Uploaded { entry, epochs } in segments {
@@ -165,7 +165,7 @@ enum Outcome {
     Unknown,
 }
 
-/// Repeats the request until the metadata has decided. A request is granted at most once.
+/// Asks the controller to store `pointer`, and repeats that until the metadata shows the outcome. The request is granted at most once.
 async fn propose(attempt: &Attempt, pointer: RemotePointer) -> Outcome {
     let context = &attempt.access.context;
     let (partition, from) = (attempt.log.partition.id(), context.me());
@@ -196,7 +196,7 @@ async fn propose(attempt: &Attempt, pointer: RemotePointer) -> Outcome {
     Outcome::Unknown
 }
 
-/// `current` is from an image in which `proposed` can no longer be committed.
+/// Decides whether `proposed` was committed. `current` is the manifest in a metadata image in which `proposed` can no longer be committed.
 fn outcome(proposed: ManifestId, current: Option<ManifestId>) -> Outcome {
     match current {
         Some(current) if current == proposed => Outcome::Committed,

@@ -1,4 +1,4 @@
-//! Deletes the objects of topics that were deleted or are no longer tiered. One shard of each broker takes part.
+//! Deletes the remote objects of topics that were deleted or are no longer tiered. One shard of each broker takes part.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,14 +14,14 @@ use corelog_io::semaphore::Semaphore;
 use corelog_metadata::RemoteRequest;
 use corelog_tiering::{Key, StoreError};
 
-/// The topics whose objects are deleted at a time. Further topics wait.
+/// The most topics whose remote objects are deleted at the same time. Further topics wait.
 const TOPICS_MAX: usize = 4;
 
-/// The time between the two passes over a topic. Uploads are cancelled when their broker learns of the deletion, so this covers only
-/// the requests that have left by then.
+/// The time before a second deletion pass over a topic, which catches late uploads. Uploads are cancelled when their broker learns of the
+/// deletion, so this needs to cover only the requests that were already sent by then.
 const LATE_UPLOAD_MAX: Duration = Duration::from_secs(300);
 
-/// Each further broker joins in this much later, in case those before it cannot reach the store.
+/// Brokers start a topic's deletion one after another, at most this far apart, in case the earlier ones cannot reach the remote store.
 const TAKEOVER_MAX: Duration = Duration::from_secs(30);
 
 /// A topic, and the sequence number below which its objects are garbage.
@@ -30,7 +30,7 @@ type Deletion = (TopicId, u64);
 pub struct TopicDeletions {
     access: Rc<StoreAccess>,
     slots: Semaphore,
-    /// A task is cancelled when the metadata forgets its deletion.
+    /// One task for each pending deletion in the metadata. A task is cancelled when the metadata no longer lists its deletion.
     tasks: RefCell<BTreeMap<Deletion, Task<()>>>,
 }
 
@@ -67,7 +67,7 @@ impl TopicDeletions {
     }
 }
 
-/// The number of brokers that try before `me`.
+/// The number of brokers that start the deletion of `topic` before `me`.
 fn rank(topic: TopicId, me: NodeId, serving: &[NodeId]) -> u32 {
     let Some(place) = serving.iter().position(|node| *node == me) else {
         return serving.len() as u32;
@@ -113,7 +113,8 @@ async fn run(
     }
 }
 
-/// A partition's manifests are listed before its segments, so a restore finds a manifest without segments only if its deletion failed.
+/// Deletes the topic's objects below `below_sequence`, in listing order. A partition's manifests are listed before its segments, so a
+/// restore finds a manifest without its segments only if deleting that manifest failed.
 async fn delete_objects(
     access: &StoreAccess,
     (topic, below_sequence): Deletion,
@@ -136,7 +137,7 @@ async fn delete_objects(
         result = result.and(access.delete(&keys).await);
         after = listing.next;
         if after.is_none() {
-            // Another store would have no objects either.
+            // Check the store's identity again, because a wrong store would list no objects either.
             return result.and(access.verify_identity().await);
         }
     }

@@ -1,4 +1,5 @@
-//! Before a replica evicts segments, it looks for their records in its own store. A pointer only proves that the leader's store had them.
+//! Before a replica evicts local segments, it checks that the remote store, as this broker sees it, has their records. The manifest pointer
+//! in the metadata only proves that the leader's store had them.
 
 use std::ops::Range;
 

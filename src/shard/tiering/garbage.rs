@@ -1,4 +1,4 @@
-//! Deletes the objects that a commit has made garbage. Whatever this misses, a sweep finds.
+//! Deletes the remote objects that a new manifest no longer refers to. The periodic sweep (`sweep`) finds any that this misses.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub const READERS_GRACE: Duration = Duration::from_secs(3);
 /// Objects that no manifest will refer to again.
 #[derive(Default)]
 pub struct Garbage {
-    /// Deleted first, so that a manifest among them never outlives its segments.
+    /// These are deleted before `dropped`, so that an old manifest among them never outlives its segments.
     pub objects: Vec<Object>,
     pub dropped: Dropped,
 }
@@ -28,7 +28,7 @@ impl Garbage {
         let Some(slot) = access.garbage_lists.try_acquire(1) else {
             return log.request_sweep();
         };
-        // The task must not keep a deleted partition's memory.
+        // Hold the log only weakly, so that the task does not keep a deleted partition in memory.
         let (access, location, log) = (access.clone(), log.location, Rc::downgrade(log));
         executor::spawn_background(async move {
             let _slot = slot;

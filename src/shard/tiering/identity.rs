@@ -1,4 +1,4 @@
-//! Runs the check of the store's identity on a broker's first shard, and logs and exports its result.
+//! Periodically checks that the remote store belongs to this cluster, and logs and exports the result. Runs on a broker's first shard.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use corelog_tiering::identity::{Broker, IdentityCheck};
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-/// A check whose result is open is repeated this many times in each interval.
+/// While the identity check has no result yet, it is repeated this many times in each interval.
 const ATTEMPTS_PER_INTERVAL: u32 = 10;
 
 /// A fault that lasts is logged again after this time.
@@ -32,7 +32,7 @@ pub async fn run(access: Rc<StoreAccess>) {
         );
     }
     let interval = (access.config().sweep_interval / 4).clamp(INTERVAL_MIN, INTERVAL_MAX);
-    // Not the data directory itself, which may be a mount point.
+    // Take the creation stamp from `__metadata`, and not from the log directory itself, which may be a mount point.
     let path = context.log_dirs().home().join(METADATA_DIRECTORY);
     let stamp =
         blocking::run(move || fs::metadata(path).map_or(0, |found| found.creation_stamp())).await;

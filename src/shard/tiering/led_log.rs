@@ -14,10 +14,10 @@ use corelog_metadata::RemotePointer;
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_tiering::Location;
 
-/// The latest time after an election or a failure at which a partition is swept.
+/// After an election or a failure, the partition's sweep for unreferenced remote objects runs within this time.
 const EARLY_SWEEP_MAX: Duration = Duration::from_secs(60);
 
-/// What the partition's uploader and the shard's sweep share.
+/// The state of a tiered partition that this broker leads. Its uploader and the shard's sweep for unreferenced objects share it.
 pub struct LedLog {
     context: Rc<ShardContext>,
     pub partition: Rc<HostedPartition>,
@@ -25,7 +25,7 @@ pub struct LedLog {
     pub location: Location,
     is_uploader_running: Cell<bool>,
     sweep_at: Cell<Monotonic>,
-    /// The sequence number under which a sweep has found objects that only a commit can turn into garbage.
+    /// A manifest sequence number under which the sweep has found leftover objects. They can be deleted only after a commit has used that number.
     unsettled_sequence: Cell<Option<u64>>,
 }
 
@@ -33,12 +33,12 @@ pub struct LedLog {
 #[derive(Default)]
 pub struct Backlog {
     pub size_bytes: u64,
-    /// The first of them, as far as they are synced and below the last stable offset.
+    /// The oldest of these segments, as far as they are ready for upload: synced and below the last stable offset.
     pub ready: Vec<Rc<SealedSegment>>,
 }
 
 impl LedLog {
-    /// `None` unless this replica is a leader that knows its log to be complete.
+    /// The leader epoch. `None` unless this replica is a usable leader that knows its log to be complete.
     pub fn epoch_of(partition: &HostedPartition) -> Option<LeaderEpoch> {
         let is_sound = partition.check_usable().is_ok() && !partition.is_unverified_leader();
         partition.leader_epoch().ok().filter(|_| is_sound)
@@ -84,7 +84,7 @@ impl LedLog {
         (end > self.start()).then_some(end)
     }
 
-    /// `ready` has at most `count_max` segments.
+    /// The segments that wait for upload. `Backlog::ready` has at most `count_max` of them.
     pub fn backlog(&self, count_max: usize) -> Backlog {
         let (config, mut backlog) = (self.partition.config(), Backlog::default());
         if config.tiering.is_copy_disabled {
@@ -110,7 +110,7 @@ impl LedLog {
         backlog
     }
 
-    /// Leaves out a segment that is partly below `offset`, so that retention counts no record twice.
+    /// The size of the local log from `offset` on. It leaves out a segment that is partly below `offset`, so retention counts no record twice.
     pub fn bytes_above(&self, offset: Offset) -> u64 {
         let replica = self.partition.replica();
         let log = replica.log();
@@ -135,7 +135,8 @@ impl LedLog {
         now >= self.sweep_at.get()
     }
 
-    /// The sweeps of many partitions are spread out, and come after what a deposed leader still had in flight.
+    /// Schedules an early sweep for unreferenced remote objects, after a random delay. The delay spreads out the sweeps of many partitions, and
+    /// lets the uploads that a previous leader still had in flight complete first.
     pub fn request_sweep(&self) {
         let half = self
             .context
@@ -165,7 +166,7 @@ impl LedLog {
     }
 }
 
-/// A timestamp in the future holds nothing back, or it would stop all later uploads too.
+/// Whether `remote.copy.lag.*` allows a segment's upload. A timestamp in the future counts as old, or it would block all later uploads too.
 fn is_copy_due(
     config: &TopicConfig,
     newest: TimestampMs,

@@ -25,10 +25,10 @@ use corelog_tiering::{Failure, StoreError};
 /// producer of old timestamps would get a segment for each check.
 const IDLE_MS_MAX: u64 = 5_000;
 
-/// The replicas that look for their records in the store at a time. Further replicas wait.
+/// The most replicas that check the remote copies of their segments at the same time. Further replicas wait.
 const SEARCHES_MAX: usize = 16;
 
-/// A missing copy is reported until this long after the next search for it is due.
+/// A segment that is missing from the remote store is reported as a fault until this long after the next check for it is due.
 const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 pub struct LocalRetention {
@@ -83,7 +83,8 @@ impl LocalRetention {
         }
     }
 
-    /// The offset up to which this broker finds the due records in its store, and why it finds no more.
+    /// Checks that the remote store has the records that are due for eviction. Returns the offset up to which it has them, and the error that
+    /// ended the check, if any.
     async fn stored_end(
         &self,
         partition: &HostedPartition,
@@ -110,7 +111,7 @@ impl LocalRetention {
         };
         let location = self.context.store_location(partition.id());
         match find_copies(&self.access, location, pointer, &mut offsets).await {
-            // A later commit has deleted the object.
+            // Not an error: the manifest has changed meanwhile, and the new one no longer needs the missing object.
             Err(error) if error.is_not_found() && current_pointer() != Some(pointer) => {
                 (Some(offsets.start), Ok(()))
             }
@@ -118,7 +119,8 @@ impl LocalRetention {
         }
     }
 
-    /// The identity check reports a store that fails as a whole.
+    /// Reports a failed check of remote copies. Only a missing, damaged or forbidden object becomes a fault here, because the store's identity
+    /// check already reports a store that fails as a whole.
     fn report(&self, partition: &HostedPartition, error: &StoreError) {
         let (topic, index) = (partition.topic(), partition.id().partition);
         if !is_lost(error) && !matches!(error.failure, Failure::Denied(_)) {
@@ -150,7 +152,8 @@ impl LocalRetention {
         (!due.bases().is_empty() && due.start() > replica.log().start()).then_some(due.start())
     }
 
-    /// Only if no sealed segment is left, so that a store that is down causes no rolls.
+    /// Whether local retention should roll the idle active segment. It does so only if no sealed segment is left, so that a remote store that
+    /// is down causes no rolls.
     fn is_roll_due(&self, partition: &HostedPartition) -> bool {
         let (replica, now) = (partition.replica(), self.context.judging_time());
         let log = replica.log();

@@ -1,5 +1,5 @@
-//! Loads a partition's manifest, pages and indexes for uploads, evictions and sweeps, and writes a lost one again. They bypass the
-//! consumers' cache, which a sweep would flush.
+//! Loads a partition's manifest, manifest pages and indexes for uploads, evictions and sweeps, and rewrites any that are lost. These loads
+//! bypass the consumers' object cache, because a sweep would evict everything else from it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use corelog_tiering::{
     Failure, Location, Manifest, Object, Page, PageEntry, SegmentEntry, SegmentIndex, StoreError,
 };
 
-/// Whatever it returns is intact in the store.
+/// Loads remote objects, and first rewrites any that are lost. So every object that it returns is intact in the remote store.
 pub struct ManifestLoader<'a> {
     access: &'a StoreAccess,
     location: Location,
@@ -38,7 +38,7 @@ impl<'a> ManifestLoader<'a> {
         self.repaired(self.recovery.manifest(pointer).await?).await
     }
 
-    /// Also writes the manifest's mirror, if it is lost or an earlier release has made the commit.
+    /// Loads the manifest. Also writes its mirror (backup copy) if that is lost, or if an earlier release committed the manifest without one.
     pub async fn mirrored_manifest(&self, pointer: RemotePointer) -> Result<Manifest, StoreError> {
         let manifest = self.manifest(pointer).await?;
         if has_mirrors(self.access) {
@@ -48,7 +48,7 @@ impl<'a> ManifestLoader<'a> {
                 .store
                 .read_committed_manifest(self.location, Object::Mirror(manifest.id), pointer)
                 .await;
-            // A store that is full must still be swept.
+            // Only log a failed mirror write, because a full store must still be swept for unreferenced objects.
             if mirror.is_err_and(|error| error.is_lost())
                 && let Err(error) = self
                     .write(
@@ -96,7 +96,8 @@ impl<'a> ManifestLoader<'a> {
         Ok(loaded.value)
     }
 
-    /// Returns false if the remote log no longer has `part`. Only current metadata can tell a loss from a later commit's deletion.
+    /// Rewrites a lost object, unless the remote log no longer has `part`; then returns false. It asks the controller for current metadata
+    /// first, because only that shows whether the object was lost or was deleted on purpose after a later commit.
     async fn write(
         &self,
         part: &Derived,
@@ -144,12 +145,12 @@ pub async fn run_repairs(access: Rc<StoreAccess>) {
     }
 }
 
-/// An earlier release would never delete a mirror.
+/// Whether each manifest gets a mirror (backup copy). That needs all brokers upgraded, because an earlier release would never delete a mirror.
 pub fn has_mirrors(access: &StoreAccess) -> bool {
     access.context.newest_image().level() >= ClusterLevel::StoreIdentity
 }
 
-/// Whether no retry will read the object.
+/// Whether the object is missing or damaged, so that no retry can read it.
 pub fn is_lost(error: &StoreError) -> bool {
     error.is_not_found() || error.is_damage()
 }

@@ -27,7 +27,7 @@ pub struct Tiering {
     table: Rc<PartitionTable>,
     retention: Rc<Retention>,
     local_retention: Rc<LocalRetention>,
-    /// Of the tiered partitions that this shard leads.
+    /// The uploaders of the tiered partitions that this shard leads.
     uploaders: RefCell<BTreeMap<TopicPartition, Rc<Uploader>>>,
 }
 
@@ -49,7 +49,7 @@ impl Tiering {
         }))
     }
 
-    /// Runs until the shard stops, which never waits for the store.
+    /// Runs the periodic tiering work until the shard stops. Stopping never waits for the remote store.
     pub async fn run(self: Rc<Self>) {
         let context = &self.access.context;
         let _sweeps = executor::spawn_background(self.clone().run_sweeps());
@@ -113,7 +113,7 @@ impl Tiering {
         )
     }
 
-    /// Sweeps one partition at a time.
+    /// Runs the due sweeps for unreferenced remote objects, one partition at a time.
     async fn run_sweeps(self: Rc<Self>) {
         loop {
             executor::sleep(self.access.config().task_interval).await;

@@ -1,4 +1,4 @@
-//! Uploads one sealed segment, or its rest, as a data object and an index object.
+//! Uploads one sealed segment, or the part of it that the remote log lacks, as a data object and an index object.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -19,17 +19,17 @@ use corelog_storage::reading::byte_run::ByteRun;
 use corelog_tiering::{Object, SegmentEntry, SegmentIndexBuilder, Store};
 use corelog_writer::Background;
 
-/// The wait before a read is repeated that lacked a file descriptor or memory.
+/// The wait before retrying a local read that failed for lack of file descriptors or memory.
 const READ_RETRY: Duration = Duration::from_millis(100);
 
 /// A segment whose objects are in the store.
 pub struct Uploaded {
     pub entry: SegmentEntry,
-    /// The log's history up to the segment's end.
+    /// The log's leader epochs up to the segment's end.
     pub epochs: LeaderEpochs,
 }
 
-/// `offsets` begins at a batch and ends with a sealed segment. `written_at` stands in for missing timestamps.
+/// Uploads `offsets`, which must begin at a batch and end where a sealed segment ends. `written_at` stands in for missing timestamps.
 pub async fn upload(
     attempt: &Attempt,
     offsets: Range<Offset>,
@@ -52,8 +52,8 @@ pub async fn upload(
         .await
 }
 
-/// Reports the failures that the store's client retries. Returns when the upload must be cancelled: a transfer has no deadline, and must not
-/// complete long after its topic's deletion.
+/// Runs beside an upload, and reports the failures that the store's client retries. Returns when the upload must be cancelled: an upload
+/// has no deadline, and must not complete long after its topic's deletion.
 async fn watch(attempt: &Attempt, store: &Store, is_worth_keeping: &Cell<bool>) -> UploadError {
     loop {
         executor::sleep(WATCH_INTERVAL).await;
@@ -74,7 +74,7 @@ fn is_wanted(attempt: &Attempt) -> bool {
         && !attempt.log.partition.config().tiering.is_copy_disabled
 }
 
-/// Sets `is_worth_keeping` once a new start would cost more than the retry of one request.
+/// Uploads the data and the index. Sets `is_worth_keeping` once starting over would cost more than retrying one request.
 async fn transfer(
     attempt: &Attempt,
     store: &Store,
@@ -99,7 +99,7 @@ async fn transfer(
         add_headers(&read.run, &mut index);
         let size_bytes = read.run.len() as u64;
         unpaced_bytes += size_bytes;
-        // Whole parts wait, so that the parts of concurrent uploads do not leave together.
+        // Wait for the rate limit once for each whole upload part, so that the parts of concurrent uploads are not sent in a burst.
         if unpaced_bytes > part_bytes || next == offsets.end {
             let paced_bytes = if next == offsets.end {
                 unpaced_bytes
@@ -134,7 +134,7 @@ async fn transfer(
     })
 }
 
-/// Batches come from the cache's recent writes if they are still there. Those from the disk have their checksums verified.
+/// Reads the next batches to upload, from the cache's recent writes if they are still there. Batches from disk have their CRCs verified.
 async fn read(attempt: &Attempt, from: Offset) -> Result<Gapless, UploadError> {
     let (context, partition) = (&attempt.access.context, &attempt.log.partition);
     loop {

@@ -14,20 +14,20 @@ use corelog_io::{executor, random};
 use corelog_tiering::identity::is_own_store;
 use corelog_tiering::{Failure, Key, Store, StoreError};
 
-/// Each upload holds one read beside the store's upload memory. Further uploads wait.
+/// The most concurrent segment uploads. Each holds one block read from disk, in addition to the store's upload memory. Further uploads wait.
 const UPLOADS_MAX: usize = 16;
 
-/// The manifests that are being loaded or written. Further partitions wait.
+/// The most manifests that are loaded or written at the same time. Further partitions wait.
 const MANIFESTS_MAX: usize = 16;
 
-/// The commits whose garbage waits for its deletion. Beyond this, the garbage is left to a sweep.
+/// The most manifest commits whose unreferenced objects wait for deletion. Beyond this, such objects are left to the periodic sweep.
 const GARBAGE_LISTS_MAX: usize = 4096;
 
-/// The objects that one task deletes at a time.
+/// The most objects that one task deletes at the same time.
 const DELETIONS_IN_FLIGHT_MAX: usize = 16;
 
-/// The waits between attempts to verify the store's identity. Another broker's new claim can reach the store before it reaches this
-/// broker's metadata.
+/// The waits between attempts to verify that the remote store belongs to this cluster. Retries are needed because another broker's new claim
+/// on the store can appear in the store before it reaches this broker's metadata.
 const IDENTITY_RETRY_WAITS_MS: [u64; 3] = [50, 250, 1_000];
 
 pub struct StoreAccess {
@@ -77,7 +77,7 @@ impl StoreAccess {
         }
     }
 
-    /// Counts an object that was written.
+    /// Adds an uploaded object to the upload metrics.
     pub fn count_upload(&self, size_bytes: u64) {
         let metrics = self.context.metrics();
         metrics.count(Counter::RemoteUploadBytes, size_bytes);
@@ -94,7 +94,7 @@ impl StoreAccess {
         Ok(())
     }
 
-    /// Checks that the store is the cluster's right now, since a mount can disappear between two periodic checks.
+    /// Checks right now that the remote store belongs to this cluster, because a mount can disappear between two periodic checks.
     pub async fn verify_identity(&self) -> Result<(), StoreError> {
         for wait_ms in IDENTITY_RETRY_WAITS_MS {
             if self.store.standing().may_write() && is_own_store(&self.store, self).await? {
@@ -106,14 +106,14 @@ impl StoreAccess {
         Err(self.store.error("use", &Key::default(), failure))
     }
 
-    /// The wait has no limit. The health check reports its reason.
+    /// Waits until the store's identity check allows deletions. The wait has no timeout, and the cluster health check reports its reason.
     pub async fn await_right_to_delete(&self) {
         while !self.store.standing().may_delete() {
             executor::sleep(self.config().task_interval).await;
         }
     }
 
-    /// Tries every key, and returns the first failure. Pauses while the identity check allows no deletions, as in an outage.
+    /// Tries to delete every key, and returns the first failure. Pauses while the store's identity check allows no deletions, as in an outage.
     pub async fn delete(&self, keys: &[Key]) -> Result<(), StoreError> {
         let mut result = Ok(());
         for together in keys.chunks(DELETIONS_IN_FLIGHT_MAX) {

@@ -1,4 +1,4 @@
-//! Lists a partition's objects, and deletes those that no manifest refers to or ever will.
+//! The sweep: lists a partition's objects in the remote store, and deletes those that no manifest refers to or ever will.
 
 use crate::tiering::garbage::READERS_GRACE;
 use crate::tiering::led_log::LedLog;
@@ -10,7 +10,7 @@ use corelog_io::planted::Planted;
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, ObjectId, StoreError};
 
-/// Judges by one metadata image. That is safe however old the image has become, because what it shows to be garbage stays garbage.
+/// Sweeps one partition, based on a single metadata image. That is safe however old the image becomes: an unreferenced object stays garbage.
 pub async fn sweep(access: &StoreAccess, log: &LedLog) {
     log.postpone_sweep();
     let (pointer, image) = (log.pointer(), access.context.newest_image());
@@ -24,7 +24,7 @@ pub async fn sweep(access: &StoreAccess, log: &LedLog) {
     drop(image);
     match delete_garbage(access, log, pointer, next).await {
         Ok(()) => return,
-        // A later commit has deleted the manifest or one of its pages.
+        // Not an error: a newer manifest was committed meanwhile, and the old one or one of its pages was deleted.
         Err(error) if error.is_not_found() && log.pointer() != pointer => {}
         Err(error) => access.report_delete_failure(&error),
     }
@@ -65,7 +65,7 @@ async fn delete_garbage(
             let Some(found) = listed.key.parse() else {
                 continue;
             };
-            // Manifests are listed first, so nothing is deleted before this.
+            // Stop if the store has a manifest that is newer than the metadata allows. Manifests are listed first, so nothing is deleted yet.
             if let Object::Manifest(id) = found.object
                 && id.sequence
                     > access

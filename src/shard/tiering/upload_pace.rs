@@ -8,16 +8,16 @@ use corelog_io::clock::Monotonic;
 /// Uploads run at this multiple of the shard's append rate, so a backlog shrinks as fast as it has grown.
 const APPEND_RATE_FACTOR: f64 = 2.0;
 
-/// The lowest rate, so that a few appends do not hold up a large backlog.
+/// The lowest upload rate, so that a low append rate does not hold up a large backlog.
 const BYTES_PER_SECOND_MIN: f64 = 64e6;
 
 /// The append rate is an average over at least this long.
 const AVERAGE_TIME_MIN: Duration = Duration::from_secs(1);
 
 pub struct UploadPace {
-    /// When the current average began, and what the shard had appended until then.
+    /// When the current averaging period began, and the shard's total of appended bytes at that time.
     sampled: (Monotonic, u64),
-    /// `None`: the shard has appended nothing, and uploads do not wait.
+    /// The upload rate limit. `None`: the shard appended nothing in the last period, so uploads do not wait.
     bytes_per_second: Option<f64>,
     next_start: Monotonic,
 }
@@ -31,7 +31,7 @@ impl UploadPace {
         }
     }
 
-    /// Takes the shard's total of appended bytes. Call it regularly.
+    /// Updates the upload rate from the shard's total of appended bytes. Call this regularly.
     pub fn observe(&mut self, appended_bytes: u64, now: Monotonic) {
         let (since, before_bytes) = self.sampled;
         let elapsed = now.since(since);
@@ -44,7 +44,7 @@ impl UploadPace {
         self.sampled = (now, appended_bytes);
     }
 
-    /// Reserves the time for `size_bytes`, and returns the wait until it begins.
+    /// Reserves the time to upload `size_bytes` at the current rate, and returns how long the caller must wait before it starts.
     pub fn reserve(&mut self, size_bytes: u64, now: Monotonic) -> Duration {
         let Some(rate) = self.bytes_per_second else {
             return Duration::ZERO;

@@ -1,4 +1,5 @@
-//! Keeps one led partition's remote log up to date. Each round applies retention, uploads the next segments, and makes one commit.
+//! Keeps the remote log of one partition that this broker leads up to date. Each round applies retention, uploads the next segments, and
+//! commits one new manifest.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -22,10 +23,10 @@ use corelog_metadata::ManifestId;
 use corelog_storage::retention::SegmentAge;
 use corelog_tiering::{Manifest, Span, TopicDescription};
 
-/// Small segments share a commit and are uploaded together, so that a partition's rate does not depend on the store's latency.
+/// The most segments for each manifest commit. Small segments are uploaded together, so that a partition's rate does not depend on store latency.
 const COMMIT_SEGMENTS_MAX: usize = 32;
 
-/// No further segment joins a commit that has this many bytes.
+/// No further segment joins a manifest commit that already has this many bytes.
 const COMMIT_BYTES_MAX: u64 = 64 << 20;
 
 pub struct Uploader {
@@ -33,14 +34,14 @@ pub struct Uploader {
     retention: Rc<Retention>,
     log: Rc<LedLog>,
     known: RefCell<Option<KnownManifest>>,
-    /// Failed rounds in a row.
+    /// The number of consecutive upload rounds that have failed.
     failure_count: Cell<u32>,
     retry_at: Cell<Monotonic>,
-    /// Since when a segment has been ready without any being committed.
+    /// Since when a segment has been ready for upload without any segment being committed to the remote log.
     waiting_since: Cell<Option<Monotonic>>,
 }
 
-/// As much of a manifest as it takes to see that nothing is due. Its size does not depend on the number of segments.
+/// A summary of the current manifest, enough to see that no work is due without loading it. Its size does not depend on the number of segments.
 struct KnownManifest {
     id: ManifestId,
     topic: TopicDescription,
@@ -50,7 +51,7 @@ struct KnownManifest {
 #[derive(Clone, Copy)]
 enum Oldest {
     Segment(Span),
-    /// It is in a page that has not been loaded.
+    /// The oldest remote segment is in a manifest page that has not been loaded.
     Unknown,
     None,
 }
@@ -87,7 +88,7 @@ impl Uploader {
                 || self.is_outdated(&attempt)
             {
                 self.log.set_uploader_running(true);
-                // Not in the background, where a saturated shard would let the lag grow without bound.
+                // Do not use the background task queue, where a saturated shard would let the upload lag grow without bound.
                 executor::spawn_local(self.clone().run()).detach();
             }
         }
@@ -99,7 +100,7 @@ impl Uploader {
         loop {
             let attempt = Attempt::new(&self.access, &self.log);
             let result = self.round(&attempt).await;
-            // A commit has taken the objects that it may refer to.
+            // Delete the written objects that are left over. `commit` has already taken those that a manifest may refer to.
             let objects = attempt.take_written();
             Garbage {
                 objects,
@@ -132,12 +133,12 @@ impl Uploader {
             self.expire(attempt).await?;
         }
         let (uploaded, result) = self.upload_next(attempt).await;
-        // Also after a failed upload, because a full store gets room only from the deletions that follow a commit.
+        // Commit even after a failed upload, because a full store gets free space only from the deletions that follow a commit.
         if !uploaded.is_empty() || self.is_outdated(attempt) {
             let topic = self.description().ok_or(UploadError::Stale)?;
             let remember = |manifest: &Manifest| self.remember(manifest);
             commit(attempt, topic, &uploaded, remember).await?;
-            // The commit has turned what failed uploads have left into garbage.
+            // After this commit, the leftovers of failed uploads count as garbage, so a sweep can delete them.
             if result.is_err() || self.log.is_commit_requested(attempt.sequence) {
                 self.log.request_sweep();
             }
@@ -148,7 +149,7 @@ impl Uploader {
         result
     }
 
-    /// The segments that were uploaded before the first failure, and that failure.
+    /// Uploads the next segments. Returns those that were uploaded before the first failure, and that failure.
     async fn upload_next(&self, attempt: &Rc<Attempt>) -> (Vec<Uploaded>, Result<(), UploadError>) {
         let (mut uploads, mut uploaded) = (Vec::new(), Vec::new());
         let started = self.start_uploads(attempt, &mut uploads).await;
@@ -180,18 +181,18 @@ impl Uploader {
         };
         let mut size_bytes = 0;
         for segment in ready {
-            // Retention has passed `next`, or this replica has evicted records that the store no longer has.
+            // Give up if `next` is not in this segment: retention has passed it, or this replica has evicted records that the store no longer has.
             if !(segment.base_offset()..segment.next_offset()).contains(&next) {
                 return Err(UploadError::Stale);
             }
             let slot = self.access.uploads.acquire(1).await;
             attempt.check()?;
-            // The segments after a failed one could not be committed.
+            // Stop after a failed upload: the remote log has no gaps, so the segments after the failed one could not be committed.
             if attempt.has_failed_upload() {
                 break;
             }
             let (offsets, written_at) = (next..segment.next_offset(), segment.newest());
-            // One at a time, because a missing producer snapshot is rebuilt from the previous one.
+            // Get the state for one segment at a time, because a missing producer snapshot is rebuilt from the previous one.
             let state =
                 sealed_state::of(&self.access.context, &self.log.partition, offsets.clone())
                     .await?;
@@ -216,7 +217,7 @@ impl Uploader {
         batch.map_err(|_| UploadError::Stale)
     }
 
-    /// Whether the manifest is unknown, or has a segment that retention deletes.
+    /// Whether the manifest must be loaded: its oldest segment is not known yet, or is due for deletion.
     fn needs_manifest(&self, attempt: &Attempt) -> bool {
         let Some(pointer) = attempt.previous else {
             return false;
@@ -254,7 +255,7 @@ impl Uploader {
             return Ok(());
         };
         let load = async |entry| loader.page(entry).await;
-        // A lost page expires as a whole, so that it stops neither uploads nor retention for ever.
+        // If the first manifest page is lost, let its segments expire together, so that it blocks neither uploads nor retention for ever.
         let (oldest, is_readable) = match manifest.segment_at(manifest.start(), load).await {
             Err(error) if is_lost(&error) => {
                 (manifest.pages().first().map(|page| page.span), false)
@@ -286,14 +287,15 @@ impl Uploader {
         drop((manifest, slot));
         attempt.check()?;
         if start > self.log.start() {
-            // If this fails, the next round repeats it.
+            // If raising the log start offset fails, the next round tries again.
             let deletion = (self.log.partition.id(), DeleteBefore::Offset(start));
             self.retention.delete_each_before(vec![deletion]).await;
         }
         Ok(())
     }
 
-    /// Whether a restore from the committed manifest would revive records or miss a change of the topic, or a sweep needs a commit.
+    /// Whether a new manifest is needed even without new segments: a restore from the current one would bring deleted records back or miss a
+    /// change to the topic, or the sweep for unreferenced objects has asked for a commit.
     fn is_outdated(&self, attempt: &Attempt) -> bool {
         let stored_start = attempt
             .previous

@@ -21,7 +21,7 @@ use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::{Request, Response, ShareState};
 use corelog_peer::transaction_message::{Verification, Verify};
 
-/// The requests for high watermarks that one caller has in flight.
+/// The most high watermark requests that one caller has in flight.
 const HIGH_WATERMARKS_IN_FLIGHT_MAX: usize = 256;
 
 /// Clones share the same connections.
@@ -32,7 +32,7 @@ struct Routes {
     context: Rc<ShardContext>,
     local: Rc<LocalShards>,
     server: Rc<TransactionServer>,
-    /// A link is removed when its connection ends, so there is at most one for each shard of the cluster.
+    /// The connections to other brokers' shards. Each is removed when it ends, so there is at most one for each shard of the cluster.
     links: RefCell<BTreeMap<Destination, Rc<Link>>>,
     connection_count: Cell<u64>,
 }
@@ -56,7 +56,7 @@ impl TransactionCalls {
         }))
     }
 
-    /// `execute` runs a command on this shard. Requests for this broker fail until it is set.
+    /// Sets the function that runs a command on this shard. Requests for this broker fail until it is set.
     pub fn set_executor(&self, execute: impl Fn(Command) + 'static) {
         self.0.local.set_executor(Box::new(execute));
     }
@@ -88,10 +88,10 @@ impl TransactionCalls {
                 Sent::Failed
             };
         }
-        // The broker's registration may be from before a restart, with a different shard count.
+        // Do not use `to.shard`: it comes from the broker's registration, which may predate a restart with a different shard count.
         let shard = context.router().owner_of(partition);
         if shard == context.router().me() {
-            // A new task runs inside the call that spawns it, whose caller may hold a borrow that the command needs.
+            // Yield first: a new task starts running inside the call that spawns it, whose caller may hold a borrow that the command needs.
             executor::yield_now().await;
         } else {
             context.router().ready().await;
@@ -162,7 +162,7 @@ impl TransactionCalls {
         }
     }
 
-    /// `None` for a partition whose leader does not answer.
+    /// Asks each partition's leader for its high watermark. `None` for a partition whose leader does not answer.
     pub async fn high_watermarks(&self, partitions: &[TopicPartition]) -> Vec<Option<Offset>> {
         let mut offsets = Vec::new();
         for chunk in partitions.chunks(HIGH_WATERMARKS_IN_FLIGHT_MAX) {
@@ -181,7 +181,7 @@ impl TransactionCalls {
         offsets
     }
 
-    /// `None` if the coordinator is unknown or has not answered.
+    /// Asks the transaction coordinator to verify or add the partition. `None` if the coordinator is unknown or has not answered.
     async fn ask_coordinator(&self, request: VerifyRequest) -> Option<Response> {
         let image = self.context().newest_image();
         let id = request.transactional_id.as_str();

@@ -50,11 +50,11 @@ impl Destination {
 pub struct Link {
     context: Rc<ShardContext>,
     to: Destination,
-    /// See `Requests::connection`.
+    /// The connection's number, which is sent as `Requests::connection`. The other broker accepts requests only on this shard's newest connection.
     connection: u64,
     request_count: Cell<u64>,
     unsent: RefCell<VecDeque<(RequestNumber, Request)>>,
-    /// Includes the unsent requests. Removing an entry fails its request.
+    /// The requests that wait for a response, including the unsent ones. Removing an entry fails its request.
     unanswered: RefCell<BTreeMap<RequestNumber, Unanswered>>,
     used_at: Cell<Monotonic>,
     is_heartbeat_due: Cell<bool>,
@@ -84,7 +84,7 @@ impl Link {
         })
     }
 
-    /// Queues a request for the leader of `partition`. If the receiver fails, the request may or may not have been executed.
+    /// Queues a request for the leader of `partition`. If the returned channel fails, the request may or may not have been executed.
     pub fn push(&self, partition: TopicPartition, request: Request) -> OneshotReceiver<Response> {
         assert!(request.is_valid());
         let (reply, response) = oneshot();

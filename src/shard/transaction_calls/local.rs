@@ -59,7 +59,7 @@ impl LocalShards {
         self.execute.get().is_some()
     }
 
-    /// Requests for one shard start in the order of these calls. For another shard, the router must be ready.
+    /// Dispatches `request` to `shard`. Requests for one shard start in the order of these calls. For another shard, `Router::is_ready` must hold.
     pub fn start(&self, shard: ShardId, request: Request) -> LocalCall {
         match request {
             Request::Verify(verify) => {
@@ -93,8 +93,8 @@ impl LocalShards {
         }
     }
 
-    /// Leaves out a partition whose leader has changed since the request was sent. The coordinator may have sent the marker again since,
-    /// and under the classic flow the late duplicate would end the producer's next transaction.
+    /// Writes the markers, except to partitions whose leader has changed since the request was sent. The coordinator may have resent the marker
+    /// since, and without transactions V2 (KIP-890) the late duplicate would end the producer's next transaction.
     fn write_markers(&self, shard: ShardId, request: WriteMarkers) -> LocalCall {
         let marker = Marker {
             producer_id: ProducerId(request.producer_id),

@@ -116,7 +116,7 @@ impl Round {
                 match result {
                     MarkerResult::Replicated => {}
                     MarkerResult::Retry => missing.push(partition),
-                    // The transaction has ended in this partition, and no retry could succeed.
+                    // Do not retry: the transaction has already ended in this partition, and no retry could succeed.
                     MarkerResult::ProducerFenced => tracing::warn!(
                         %partition,
                         producer_id = %marker.producer_id,
@@ -152,8 +152,8 @@ fn warn_of_missing(context: &ShardContext, marker: Marker, missing: &[TopicParti
 
 /// Removes the partitions of deleted topics.
 ///
-/// A topic is also missing from metadata that is older than the topic. Every topic of the transaction existed at `began_at`, and a lease
-/// that holds one session timeout later proves that this broker's metadata is newer than that.
+/// A topic is also missing from metadata that is older than the topic, so this first makes sure that the metadata is recent. Every topic of
+/// the transaction existed at `began_at`. If the broker holds its lease one session timeout later, its metadata is newer than `began_at`.
 fn drop_deleted(context: &ShardContext, partitions: &mut Vec<TopicPartition>, began_at: Monotonic) {
     if partitions.is_empty() {
         return;

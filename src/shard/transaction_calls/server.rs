@@ -18,14 +18,14 @@ use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Unti
 pub struct TransactionServer {
     context: Rc<ShardContext>,
     local: Rc<LocalShards>,
-    /// The newest connection of each shard of each registered broker.
+    /// For each calling broker and shard, the broker epoch and the number of its newest connection.
     newest: RefCell<BTreeMap<(NodeId, u16), (BrokerEpoch, u64)>>,
 }
 
 struct CallerConnection {
     server: Rc<TransactionServer>,
     caller: Identity,
-    /// The requests whose responses have not been sent. At `REQUESTS_IN_FLIGHT_MAX` the connection is not read.
+    /// The number of requests whose responses have not been sent. At `REQUESTS_IN_FLIGHT_MAX` the connection is not read.
     open_count: Cell<usize>,
     unsent: RefCell<VecDeque<(RequestNumber, Response)>>,
     is_heartbeat_due: Cell<bool>,
@@ -71,8 +71,8 @@ impl TransactionServer {
 
     /// Whether requests on this connection may be executed.
     ///
-    /// A caller that has given up a connection sends its markers again on a new one. A marker that the old connection delivers after that
-    /// could end the producer's next transaction, because the classic flow keeps the producer epoch.
+    /// Only a caller's newest connection qualifies. A caller that has given up a connection resends its markers on a new one. A marker that the
+    /// old connection delivers after that could end the producer's next transaction, because only transactions V2 (KIP-890) bump the epoch.
     fn admits(&self, caller: &Identity, from_shard: u16, connection: u64) -> bool {
         let image = self.context.newest_image();
         let registered = image.nodes().broker(caller.node).filter(|broker| {

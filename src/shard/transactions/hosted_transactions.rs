@@ -32,7 +32,7 @@ use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// How long a coordinator waits after a partition has refused its epoch. Normally it resigns before it tries again.
+/// How long a coordinator waits before it resends markers that a partition has rejected for an old coordinator epoch. It usually resigns first.
 const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);
 
 type Slot = ReplySlot<TransactionReply>;
@@ -50,7 +50,7 @@ pub struct HostedTransactions {
 }
 
 impl HostedTransactions {
-    /// The coordinator serves at once if the log is empty, and otherwise after `load`.
+    /// Starts the coordinator. It serves requests at once if its log is empty, and otherwise after `load`.
     pub fn start(
         context: &Rc<ShardContext>,
         intake: &Rc<Intake>,
@@ -102,7 +102,8 @@ impl HostedTransactions {
         }
     }
 
-    /// The marker of a deleted topic is skipped, so a topic joins a transaction only if every later coordinator knows it too.
+    /// Rejects a request to add partitions that are not in the current metadata. Markers for unknown topics are skipped as deleted, so a topic
+    /// may join a transaction only if every later coordinator will know it too.
     fn check_topic_ids(&self, request: &TransactionRequest) -> Result<(), TransactionError> {
         if let TransactionRequest::Add { partitions, .. } = request {
             let image = self.tenure.current_image()?;
@@ -124,7 +125,7 @@ impl HostedTransactions {
             wall: context.append_time(),
         };
         let mut coordinator = self.coordinator.borrow_mut();
-        // Transactions may use what the groups leave of the coordinators' memory, and at most half of that memory.
+        // Transactions may use the coordinator memory that consumer groups leave free, but at most half of all coordinator memory.
         let total_bytes = context.coordinator_bytes_max();
         let left_bytes = total_bytes.saturating_sub(context.budgets().groups.bytes());
         coordinator.set_memory(Memory {
@@ -196,7 +197,8 @@ impl HostedCoordinator for HostedTransactions {
         &self.tenure
     }
 
-    /// An error from outdated state, such as an unknown producer id, would be fatal for the producer.
+    /// Whether the broker must verify that it still leads before it returns `error`. An error from outdated state, such as an unknown producer
+    /// id, would be fatal for the producer.
     fn needs_leader_check(error: &TransactionError) -> bool {
         use TransactionError::{Concurrent, Loading, NotCoordinator, Unavailable};
         !matches!(error, Concurrent | Loading | NotCoordinator | Unavailable)

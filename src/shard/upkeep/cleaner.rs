@@ -1,8 +1,8 @@
 //! Schedules log compaction: chooses which log to compact next. A shard compacts one log at a time, in the
 //! background task queue.
 //!
-//! A pass begins with the shard's share of the dedupe buffer and of the decompression memory, so that shards compact in parallel. If the
-//! keys or a batch do not fit, the pass waits for the broker's whole memory of that kind and begins again.
+//! A compaction pass begins with the shard's share of `log.cleaner.dedupe.buffer.size` and of the decompression memory, so that shards compact in
+//! parallel. If the keys or a batch do not fit, the pass waits for the whole broker's memory of that kind and begins again.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -36,7 +36,8 @@ use corelog_writer::Background;
 /// How long the cleaner skips a log after its compaction has failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
 
-/// A round that lasts longer is not keeping up, for example because each pass rewrites a large log. It stops slowing down for clients.
+/// A compaction round that lasts longer than this is not keeping up, for example because each pass rewrites a large log. It then stops slowing
+/// down in favour of client traffic.
 const ROUND_OVERDUE_AFTER: Duration = Duration::from_secs(60);
 
 /// The cleaner's state for one partition.
@@ -86,7 +87,7 @@ impl Cleaner {
         }
     }
 
-    /// Completes when no log needs cleaning.
+    /// Runs one round of compaction: cleans the logs that are due, until none is left.
     pub async fn round(&self) {
         self.round_started.set(self.context.clock().monotonic());
         let mut has_cleaned = true;
@@ -100,7 +101,8 @@ impl Cleaner {
                     if self.has_expired(&partition, &dirtiness)
                         && !self.is_dirty_enough(&partition, &dirtiness).await
                     {
-                        // New delete horizons in the dirty segments would make another such pass due.
+                        // This pass only removes expired tombstones and markers, so leave the dirty segments out. Cleaning them would set new
+                        // delete horizons, which would make another such pass due.
                         dirtiness.first_uncleanable = dirtiness.first_dirty;
                         dirtiness.dirty_bytes = 0;
                     }
@@ -295,7 +297,7 @@ impl Cleaner {
         self.state(partition).retry_at.set(retry_at);
     }
 
-    /// Cleans up to where `dirtiness` says, in as many passes as the keys need, and at least one.
+    /// Compacts the log up to `dirtiness.first_uncleanable`, in as many passes as its keys need, and at least one.
     async fn clean_log(
         &self,
         partition: &Rc<HostedPartition>,
@@ -319,7 +321,7 @@ impl Cleaner {
         let mut first_dirty = dirtiness.first_dirty;
         let mut supervisor = async |work: Work| self.supervise(partition, work).await;
         'passes: loop {
-            // Always in this order, and neither is held from the pass before.
+            // To avoid a deadlock, always reserve the decompression memory before the key memory, and keep neither from the previous pass.
             let _large = if needs_large_bounds {
                 Some(budgets.large_compaction.reserve_all().await)
             } else {
@@ -401,8 +403,8 @@ impl Cleaner {
         }
     }
 
-    /// Drops the aborted transactions that have no batch left, and gives the merged segments their `.txnindex` files. The next pass may
-    /// remove the markers, so it must not begin before this has completed.
+    /// Removes the aborted transactions that have no batch left from the index, and writes the merged segments' `.txnindex` files. The next
+    /// compaction pass may remove those transactions' markers, so it must not begin before this has completed.
     async fn update_aborted(
         &self,
         partition: &Rc<HostedPartition>,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
 
-/// Ordered by due time. If the broker exits first, its next startup removes the files.
+/// The segments that wait for removal, ordered by due time. If the broker exits first, its next startup removes their files.
 #[derive(Debug, Default)]
 pub struct DeletedFiles {
     waiting: BTreeMap<(Monotonic, u64), DeletedSegment>,
@@ -37,7 +37,7 @@ impl DeletedFiles {
         self.waiting.retain(|_, it| it.directory != directory);
     }
 
-    /// All in this log directory, because their space is needed now.
+    /// Takes all segments in this log directory, due or not, because their disk space is needed now.
     pub fn take_all(&mut self, log_dir: &Path) -> Vec<DeletedSegment> {
         let waiting = std::mem::take(&mut self.waiting).into_iter();
         let taken: BTreeMap<_, _>;

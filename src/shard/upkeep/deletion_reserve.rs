@@ -1,7 +1,7 @@
 //! Finds disk space for the checkpoint that must precede a deletion, when the file system has no free block.
 //!
-//! The space comes first from the indexes of the segments that are about to be deleted, and then from a preallocated file in the log
-//! directory. That file has no content. It is released in steps, because other checkpoints and other programs compete for what is freed.
+//! The space comes first from the indexes of the segments that are about to be deleted, and then from the reserve: a preallocated file
+//! without content in the log directory. It is released in steps, because other checkpoints and other programs compete for what is freed.
 
 use std::io;
 use std::path::Path;
@@ -19,10 +19,10 @@ use corelog_writer::log_dir::LogDir;
 
 const RESERVE_FILE: &str = ".deletion-reserve";
 
-/// Holds the producer snapshot of a partition with the most producers.
+/// The full size of the reserve file. It is enough for the producer snapshot of a partition with the maximum number of producers.
 const RESERVE_BYTES_MAX: u64 = 4 << 20;
 
-/// On a small file system, the reserve takes one in this many bytes.
+/// On a small file system, the reserve file is limited to the file system's size divided by this number.
 const FILE_SYSTEM_DIVISOR: u64 = 256;
 
 const RELEASE_STEP_BYTES: u64 = 128 << 10;
@@ -63,7 +63,7 @@ pub async fn checkpoint(
     }
 }
 
-/// Frees one step of the reserve in the partition's log directory. Returns whether it had space left.
+/// Shrinks the reserve file in the partition's log directory by `RELEASE_STEP_BYTES`. Returns false if it had nothing left to free.
 pub async fn release(partition: &HostedPartition) -> bool {
     let path = partition.writer().log_dir().path().join(RESERVE_FILE);
     matches!(blocking::run(move || release_step(&path)).await, Ok(true))
@@ -77,7 +77,7 @@ fn grow(path: &Path, size_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns whether the reserve had space left.
+/// Truncates the reserve file by `RELEASE_STEP_BYTES`. Returns false if it was already empty.
 fn release_step(path: &Path) -> io::Result<bool> {
     let file = File::options().write(true).open(path)?;
     let size_bytes = file.metadata()?.size_bytes();
@@ -87,7 +87,7 @@ fn release_step(path: &Path) -> io::Result<bool> {
     Ok(size_bytes > 0)
 }
 
-/// Nothing is lost, because recovery would rebuild the indexes of these segments.
+/// Frees space by removing the index files of the segments `bases`. Nothing is lost, because recovery would rebuild those indexes.
 async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
     // Once the partition is closed, its path may belong to another partition.
     let Some(lock) = partition.directory().lock().await else {

@@ -1,5 +1,5 @@
-//! Measures the log directories' file systems periodically, to notice deletions and the writes of other programs. One shard does this for the
-//! whole broker, makes the disk report when the controller asks for one, and reports offline directories and a missing remote store.
+//! Measures the log directories' free space periodically, to notice deletions and the writes of other programs. One shard does this for the
+//! whole broker. It also reports disk usage when the controller asks for it, and reports offline directories and a missing remote store.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use corelog_writer::Writer;
 /// How often the free space of the log directory's file system is measured.
 const DISK_GUARD_MS: u64 = 500;
 
-/// Once in this many measurements, the set-aside files are counted and the reserve for deletions is restored.
+/// Once in this many measurements, the files in `__set_aside/` are counted and `.deletion-reserve` is restored to its size.
 const FILE_CHECK_INTERVAL: u64 = 10;
 
-/// How long a report waits for the other shards. The disk guard is not refreshed meanwhile.
+/// How long the disk usage report waits for the other shards' replica sizes. The free space is not measured meanwhile.
 const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
 
 pub struct DiskWatch {
@@ -50,7 +50,7 @@ impl DiskWatch {
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
             {
-                // Self-healing must not count on the room of a cordoned directory.
+                // Leave out cordoned directories: the controller's self-healing must not count on their free space.
                 let config = self.context.config();
                 let is_open = |index| {
                     !log_dirs.has_table() || !config.is_log_dir_cordoned(log_dirs.get(index).path())
@@ -64,7 +64,7 @@ impl DiskWatch {
                 let total_bytes = total(FileSystemSpace::total_bytes);
                 healing.set_report(DiskReport::new(total_bytes, used_bytes, sizes));
             }
-            // With a store, the identity check sets this gauge.
+            // With a remote store, the check of the store's identity sets this gauge instead.
             if self.context.store().is_none() {
                 let is_needed = self.context.committed_image().needs_store();
                 self.context
@@ -76,14 +76,14 @@ impl DiskWatch {
                 for (index, space) in spaces {
                     deletion_reserve::restore(log_dirs.get(index), space).await;
                 }
-                // Deletions and cancelled moves do not wait for a save.
+                // Save the table of replica locations here, because deletions and cancelled moves change it without waiting for a save.
                 let _repeated_later = log_dirs.save().await;
             }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
         }
     }
 
-    /// Leaves out the directories that could not be measured.
+    /// Measures the space of each log directory in use. Leaves out the directories that could not be measured.
     async fn measure(&self) -> Vec<(LogDirIndex, FileSystemSpace)> {
         let log_dirs = self.context.log_dirs();
         if log_dirs.has_table() {
@@ -107,7 +107,7 @@ impl DiskWatch {
         }
     }
 
-    /// After an error the gauge keeps its value.
+    /// Updates the gauge of the files in `__set_aside/`. After an error the gauge keeps its value.
     async fn count_set_aside_files(&self) {
         let log_dirs = self.context.log_dirs().clone();
         let count = move || -> std::io::Result<u64> {

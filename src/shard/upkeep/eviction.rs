@@ -1,7 +1,7 @@
 //! Deletes local segments that have been uploaded to the remote store. The log start offset does not change.
 //!
 //! ```text
-//! the recovery point has left the segments
+//! the recovery point has advanced past the segments
 //!   -> local-start.checkpoint stores the new local start offset, with its epochs and producers; a restart removes what lies below it
 //!     -> the segments leave the log: new reads go to the store, reads in flight continue
 //!       -> their files are deleted like those of expired segments
@@ -36,7 +36,8 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     let Some((pointer, state)) = remote_log(&image, id).zip(image.partition(id)) else {
         return Offset::ZERO;
     };
-    // A leader has the end of the remote log, so a prefix of its log agrees with the store.
+    // A follower whose log the leader has accepted needs no check: the leader has the end of the remote log, so a prefix of the leader's log
+    // agrees with the store.
     let is_accepted = partition.follower().is_some_and(|role| role.is_accepted());
     if !is_accepted && partition.lacks_remote_end(&pointer, state) {
         return Offset::ZERO;
@@ -49,8 +50,8 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     held_from.map_or(end, |held_from| held_from.min(end))
 }
 
-/// Raises an only replica's log start offset to its local start offset, if the store does not have all the records in between. That
-/// happens when tiered storage is switched off. `hosted::local_starts` has the rules for several replicas.
+/// For a partition with one replica, raises the log start offset to the local log start offset if the remote store lacks records in between.
+/// That happens when tiered storage is switched off. `hosted::local_starts` has the rules for several replicas.
 pub fn drop_unstored_prefix(
     partition: &Rc<HostedPartition>,
     context: &ShardContext,
@@ -116,7 +117,8 @@ impl Evictor {
         Ok(evicted.len())
     }
 
-    /// `None` if no segment can go, or if those that can are below the log start offset and left to retention.
+    /// The local log start offset after evicting the segments below `below`. `None` if no segment can be evicted, or if all that can are below
+    /// the log start offset, where retention deletes them.
     fn new_local_start(&self, partition: &HostedPartition, below: Offset) -> Option<Offset> {
         let below = below.min(evictable_end(partition, &self.context));
         let replica = partition.replica();

@@ -1,4 +1,4 @@
-//! Tells the controller which of this broker's log directories and replicas are offline, whenever the metadata says otherwise.
+//! Reports this broker's offline log directories and replicas to the controller, whenever they differ from what the metadata says.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ impl LogDirReporter {
         }
     }
 
-    /// Does not wait for the controller. At most one report is in flight.
+    /// Sends a report if the metadata is out of date. It does not wait for the controller, and at most one report is in flight.
     pub fn report_if_due(&self) {
         if self.is_in_flight.get() {
             return;
@@ -62,7 +62,7 @@ impl LogDirReporter {
             is_cordoned_in_file: is_cordoned_in_file(dir),
         });
         let mut offline_replicas = log_dirs.offline_replicas();
-        // The table keeps a replica until its shard has deleted it.
+        // Drop replicas that are no longer assigned here: the table of replica locations keeps a replica until its shard has deleted it.
         offline_replicas.retain(|id| {
             (image.partition(*id)).is_some_and(|state| state.replicas.contains(&node))
         });

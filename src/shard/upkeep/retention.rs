@@ -79,7 +79,8 @@ impl Retention {
         })
     }
 
-    /// Followers delete only what their leader has found due, so the leader must check as often as if its own disk were full.
+    /// Records whether a follower's disk is nearly full. Followers delete only what their leader has found expired, so the leader must then run
+    /// retention as often as if its own disk were full.
     pub fn set_follower_short_of_space(&self, is_so: bool) {
         self.is_follower_short_of_space.set(is_so);
     }
@@ -117,7 +118,7 @@ impl Retention {
         self.delete_due_segments(partition);
     }
 
-    /// [`Self::delete_before`] for each item. One request gives the controller the new offsets of all single replicas.
+    /// Runs [`Self::delete_before`] for each item. Then one request gives the controller the new log start offsets of all unreplicated partitions.
     pub(crate) async fn delete_each_before(
         self: &Rc<Self>,
         items: Vec<(TopicPartition, DeleteBefore)>,
@@ -134,7 +135,7 @@ impl Retention {
         replies
     }
 
-    /// DeleteRecords. Completes when the new log start offset would survive a crash.
+    /// Executes DeleteRecords for one partition. Completes when the new log start offset would survive a crash.
     pub async fn delete_before(
         self: &Rc<Self>,
         id: TopicPartition,
@@ -209,14 +210,15 @@ impl Retention {
             .ok_or(PartitionError::NotLeader)
     }
 
-    /// Of several replicas only the leader judges what is due.
+    /// On the leader of a replicated partition, asks the controller to raise the log start offset past the expired records. Followers never
+    /// decide this.
     fn ask_for_due_start(&self, partition: &HostedPartition) {
         let replica = partition.replica();
         if !partition.replication().is_replicated() || replica.leader().is_err() {
             return;
         }
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
-        // The high watermark may never leave its segment, so that segment expires up to the high watermark.
+        // If full followers block the high watermark, it may never leave its segment. So let that segment expire too, up to the high watermark.
         let below = if self.is_blocked(partition) {
             log.end().offset
         } else {
@@ -239,8 +241,8 @@ impl Retention {
                 .is_ok_and(|leader| leader.followers().are_too_few())
     }
 
-    /// Whether a blocked leader has committed and uncommitted records in its active segment. The leader rolls that segment, because
-    /// further records with `acks=1` would keep the committed records from expiring.
+    /// Whether the leader `is_blocked` and has both committed and uncommitted records in its active segment. The leader rolls that segment,
+    /// because further records with `acks=1` would keep the committed records from expiring.
     fn is_roll_overdue(&self, partition: &HostedPartition) -> bool {
         let replica = partition.replica();
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
@@ -274,7 +276,7 @@ impl Retention {
         }
     }
 
-    /// The partition has just lost its other replicas. From now on only its checkpoint remembers the log start offset.
+    /// Adopts `start` as the log start offset of a partition with no other replica, and checkpoints it. From now on only the checkpoint stores it.
     pub fn take_over_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
         self.follow_start(partition, start);
         let partition = partition.clone();
@@ -291,7 +293,7 @@ impl Retention {
         if partition.leader_epoch().is_err() {
             return;
         }
-        // Below cluster level 4 this is the only record.
+        // Below cluster level 4 (the metadata version), `deleted_end` is missing, so only `log_start` records a deletion before the shrink.
         let at_shrink = state
             .last_removal_epoch()
             .filter(|_| !state.is_replicated())
@@ -348,7 +350,8 @@ impl Retention {
         }
     }
 
-    /// While the oldest records are in the remote store, the partition's uploader applies the limits.
+    /// The segments below `below` that are due for deletion. While the oldest records are in the remote store, `retention.ms` and
+    /// `retention.bytes` are ignored here, because the partition's uploader applies them.
     fn due_below(&self, partition: &HostedPartition, below: Offset) -> DueSegments {
         let (replica, mut rules) = (partition.replica(), topic_rules(partition));
         let remote = remote_log(&self.context.newest_image(), partition.id());
@@ -379,7 +382,8 @@ impl Retention {
         true
     }
 
-    /// Checkpoints the planned log start offset, and retries during a shortage. Returns whether it succeeded. `bases` are the segments below it.
+    /// Checkpoints the planned log start offset, and retries while disk space or another resource is exhausted. Returns whether it succeeded.
+    /// `bases` are the base offsets of the segments below that offset.
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
         loop {
             match deletion_reserve::checkpoint(partition, bases.to_vec()).await {
@@ -435,7 +439,7 @@ impl Retention {
         if let Err(error) = renamed {
             tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
-        // The disk may lack the space for a new segment although the disk guard still reports free space.
+        // Skip the delay if the writer has no space for a new segment. That can happen before the disk counts as full.
         let delay = match partition.writer().status().is_out_of_space {
             true => Duration::ZERO,
             false => Duration::from_millis(partition.config().file_delete_delay_ms),

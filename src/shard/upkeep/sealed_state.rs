@@ -1,7 +1,7 @@
-//! What a tiered log knows at the end of a sealed segment, for an upload or an eviction.
+//! The state of a tiered log at the end of a sealed segment (producers, aborted transactions and leader epochs), for an upload or an eviction.
 //!
-//! The producers come from the snapshot that the roll took. A segment has none if it was sealed before tiered storage was enabled, or just
-//! before a crash. Then the log is replayed from the previous snapshot, and the new snapshots are stored.
+//! The producers come from the producer snapshot that was taken at the roll. A segment has none if it was sealed before tiered storage was
+//! enabled, or just before a crash. Then the log is replayed from the previous snapshot, and the new snapshots are stored.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,11 +27,11 @@ use corelog_storage::transactions::aborted_index::AbortedTransaction;
 use corelog_writer::Background;
 
 pub struct SealedState {
-    /// The producer snapshot at the end of the range.
+    /// The producer snapshot at the end of the requested offsets.
     pub producers: Vec<u8>,
-    /// The aborted transactions that overlap the range, even if their markers follow it.
+    /// The aborted transactions that overlap the requested offsets, even if their markers come later.
     pub aborted: Vec<AbortedTransaction>,
-    /// From the log start offset to the end of the range.
+    /// The leader epochs from the log start offset to the end of the requested offsets.
     pub epochs: LeaderEpochs,
 }
 
@@ -49,7 +49,7 @@ pub enum StateError {
     Damaged(Offset),
 }
 
-/// `offsets` must end where a sealed segment ends, at or below the last stable offset.
+/// Collects the state for `offsets`, which must end where a sealed segment ends, at or below the last stable offset.
 pub async fn of(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -90,7 +90,7 @@ pub(super) async fn producers_at(
         let (directory, epochs) = (partition.directory().path().to_owned(), epochs.clone());
         blocking::run(move || roll_snapshot::read(&directory, end, &epochs)).await
     };
-    // The directory of a closed partition may be another log's.
+    // Check that the partition is still open. Otherwise its directory, and the snapshot just read, may belong to another log.
     partition.check_usable()?;
     if let Some(snapshot) = stored? {
         return Ok(snapshot);
@@ -165,7 +165,7 @@ async fn replay_segment(
     Ok(end)
 }
 
-/// Whole batches from the start of `offsets` on. The run is empty if the log is damaged there.
+/// Reads whole batches from the start of `offsets` on. The result is empty if the log is damaged there.
 async fn read(
     context: &ShardContext,
     partition: &HostedPartition,

@@ -1,7 +1,7 @@
-//! Copies the log start offset of a single replica into the metadata.
+//! Copies the log start offset of a partition with replication factor 1 into the metadata.
 //!
-//! A single replica deletes records without the controller, and its checkpoint makes that durable. But if DeleteRecords ended inside a
-//! segment, the loss of that one file would bring the deleted records back. So would the loss of the disk, if the remote store has them.
+//! Such a partition deletes records without the controller, and its checkpoint makes that durable. But if DeleteRecords ended inside a
+//! segment, losing the checkpoint file would bring the deleted records back. So would losing the disk, if the remote store has them.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use corelog_writer::disk_guard::Room;
 /// After this time the caller continues without the controller, and the next retention check repeats the request.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The request for the controller, if the metadata lacks the offset. On a full disk, the request waits until there is room.
+/// Builds the request for the controller, if the metadata lacks the log start offset. `None` on a full disk, until there is free space again.
 pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<PartitionRequest> {
     let replica = partition.replica();
     let start = replica.log().start();

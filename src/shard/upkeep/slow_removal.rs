@@ -56,7 +56,8 @@ async fn shrink_all(directory: PathBuf, context: &ShardContext) -> io::Result<()
 /// Recursively removes a directory that no longer belongs to a partition. Files that cannot be removed stay until the next startup.
 pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
     if context.log_dirs().containing(&path).failure().is_some() {
-        // The rename may not be synced. If a power loss restored the old name without the topic id file, a recreated topic would adopt it.
+        // Remove nothing in an offline log directory, where the directory's rename may not be synced. If a power loss restored the old name
+        // without the topic id file, a recreated topic would adopt the directory.
         return;
     }
     let shown = path.display().to_string();

@@ -50,7 +50,7 @@ impl Swapper {
             && !partition.is_gone()
             && partition.config().cleanup_policy.compact
             && partition.writer().log_dir().failure().is_none()
-            // A move could never catch up with a log whose segments are replaced again and again.
+            // Do not compact a log that is moving to another log directory: the move could never catch up if segments kept being replaced.
             && self.context.log_dirs().target_of(partition.id()).is_none();
         may.then_some(()).ok_or(CleaningError::Ended)
     }
@@ -76,7 +76,8 @@ impl Swapper {
         let active = partition.replica().log().active().base_offset();
         let is_last = group.next_offset() == active;
         let stored = lock.change(move |dir| {
-            // Recovery takes a gap in the last file for damage, and a roll may have failed to create the active segment's file.
+            // Make sure that the active segment's file exists, which a roll may have failed to create. Otherwise the cleaned segment would
+            // be the last file, and recovery treats an offset gap in the last file as damage.
             if is_last {
                 partition_files::create_if_missing(dir, active)?;
             }
@@ -132,10 +133,10 @@ impl Swapper {
             .await
         {
             if error.shortage().is_some() && self.context.is_stopping() {
-                // The next startup completes the swap.
+                // The shard is stopping, so leave the swap unfinished: the next startup completes it.
                 return Err(CleaningError::Ended);
             }
-            // Only the next startup can find out how far the swap got.
+            // Fail the writer, because only the next startup can find out how far the swap got.
             partition.writer().fail(&error);
             return Err(error.into());
         }
@@ -176,7 +177,7 @@ impl Swapper {
             let (taken_now, result) = run.await;
             *taken = taken_now;
             let shortage = result.as_ref().err().and_then(FileError::shortage);
-            // On a full disk an undecided swap is given up, which leaves the old files as they are.
+            // Retry during a resource shortage, except on a full disk before the swap is final. It is then abandoned, and the old files stay.
             let may_pass = match shortage {
                 Some(Shortage::Space) => !Swap::is_undecided(*taken),
                 Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => true,
@@ -188,7 +189,7 @@ impl Swapper {
                         tracing::warn!(%error, "cannot replace old segments with compacted ones yet");
                         has_warned = true;
                     }
-                    // Reject the parked batches, which may be waiting for the directory lock, because the shortage may last long.
+                    // Reject the batches that wait to be appended. They may be waiting for the directory lock, and the shortage may last long.
                     let why = PartitionError::Shortage(Arc::new(error.into()));
                     self.replies.refuse_parked(partition, &why);
                     self.context.metrics().count(Counter::ShortageRetries, 1);

@@ -1,5 +1,5 @@
 //! Validates a batch before it is appended. A cheap validation runs at once. An expensive one runs in steps and yields to other tasks
-//! between them. A valid batch that does not use its topic's codec is then recompressed.
+//! between them. A valid batch that does not use its topic's `compression.type` is then recompressed.
 
 use std::rc::Rc;
 
@@ -27,8 +27,8 @@ use corelog_partition::leader::Acks;
 /// The size of the first step of a slow validation, in bytes checksummed or decompressed. It takes under 1 ms with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
 
-/// The largest batch that the broker itself writes. It limits the metadata of one group, and the commits of one event-loop iteration. A member
-/// that would make its group larger gets GROUP_MAX_SIZE_REACHED. Further commits go into the next batch.
+/// The largest batch that the broker itself writes. It limits the metadata of one group, and the offset commits of one event-loop iteration. A
+/// member that would make its group larger gets GROUP_MAX_SIZE_REACHED. Further offset commits go into the next batch.
 const OWN_BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The validation rules for a batch that the broker itself wrote. The topic's size and timestamp limits do not apply.
@@ -44,7 +44,7 @@ const OWN_BATCHES: ValidationRules = ValidationRules {
 pub struct Checker {
     context: Rc<ShardContext>,
     slots: Semaphore,
-    /// The bytes that recompression adds to batches until they are written. The request budget covers only the size that was received.
+    /// Limits the bytes that recompression adds to batches until they are written. The limit on request memory covers only the received size.
     growth: Semaphore,
 }
 
@@ -98,7 +98,7 @@ impl Checker {
             Acks::All => enough_replicas.and_then(|()| partition.check_in_contact(&self.context)),
             Acks::Leader if leader.is_unverified() => enough_replicas,
             Acks::Leader if partition.has_lease(&self.context) => Ok(()),
-            // Without a lease acks=1 waits for the whole ISR.
+            // Without a lease from the controller, this broker may have been replaced as leader, so `acks=1` waits for the whole ISR.
             Acks::Leader => partition
                 .check_in_contact(&self.context)
                 .and(enough_replicas),
@@ -143,7 +143,7 @@ impl Checker {
                 None,
             ));
         }
-        // The topic may have been deleted while the batch was parked, and then its config no longer applies.
+        // The topic may have been deleted while the batch was waiting in the partition's queue, and then its config no longer applies.
         partition.check_usable()?;
         let config = partition.config();
         let target = recompression_for(&config, source, &records);
@@ -159,7 +159,8 @@ impl Checker {
         if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
             validated
         {
-            // The slot first, so that no task holds the broker's only large window while it waits for a slot.
+            // Retry with the large decompression memory, which the broker has only once. Take the validation slot first, so that no task
+            // holds that memory while it waits for a slot.
             let slot = self.slots.acquire(1).await;
             if let Some((bounds, _reservation)) =
                 self.context.reserve_large_decompression_limits().await
@@ -187,7 +188,7 @@ impl Checker {
         records: &[u8],
         plan: RecompressionPlan,
     ) -> Result<(CheckedBatch, Option<Permit>), PartitionError> {
-        // Memory first, so that no task holds a slot while it waits for memory.
+        // Reserve the memory first, so that no task holds one of the validation slots while it waits for memory.
         let growth = self.growth.acquire(plan.growth_bytes_max()).await;
         let _slot = if plan.is_one_step() {
             None
@@ -212,7 +213,7 @@ impl Checker {
         Ok((CheckedBatch::of(batch, bytes.into()), growth))
     }
 
-    /// The valid batch, and its [`Validation::plain_bytes`].
+    /// Validates the batch in steps, and yields between them. Returns the valid batch and its [`Validation::plain_bytes`].
     async fn validate(
         &self,
         partition: &HostedPartition,
@@ -249,14 +250,14 @@ impl Checker {
                     break;
                 }
             }
-            // Free the validation's memory during the wait for a slot. The validation then starts again.
+            // All validation slots are taken. Free this validation's memory while waiting for one, and then start again.
             drop(validation);
             slot = Some(self.slots.acquire(1).await);
         }
     }
 }
 
-/// The codec to recompress to, or `None` to store the batch as sent. As in Kafka, a difference in level alone causes no recompression.
+/// The compression to apply, or `None` to store the batch as sent. As in Kafka, a different compression level alone causes no recompression.
 fn recompression_for(
     config: &TopicConfig,
     source: BatchSource,

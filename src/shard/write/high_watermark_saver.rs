@@ -13,11 +13,11 @@ use corelog_metadata::Partition;
 use corelog_storage::high_watermarks::{self, StoredHighWatermark};
 use corelog_writer::log_dir::LogDir;
 
-/// A change waits for one round of its own shard and one of the writing shard. The rest of the interval is left for the leader's message
-/// to its followers and for the write.
+/// How often the saver runs in each checkpoint interval. A new high watermark waits one round to be collected on its shard, and one to be
+/// written by the first shard. The rest of the interval is left for the leader's message to its followers and for the write.
 const ROUNDS_PER_INTERVAL: u32 = 5;
 
-/// A shorter round would only keep the disk busy.
+/// The shortest time between two saves of the high watermarks. Saving more often would only keep the disk busy.
 const ROUND_MIN: Duration = Duration::from_millis(20);
 
 pub struct HighWatermarkSaver {
@@ -33,7 +33,7 @@ impl HighWatermarkSaver {
         }
     }
 
-    /// Runs until the shard stops, which checkpoints every partition.
+    /// Runs until the shard stops. No final save is needed, because stopping checkpoints every partition.
     pub async fn run(self) {
         let interval_ms = self.context.config().replication.high_watermark_interval_ms;
         let round = (Duration::from_millis(interval_ms) / ROUNDS_PER_INTERVAL).max(ROUND_MIN);
@@ -152,7 +152,7 @@ mod tests {
                 let _running = executor::timeout(Duration::from_secs(5), saver.run()).await;
                 shard = shard.restart_after_kill().await;
                 assert_eq!(high_watermark(&shard, &partition), 3, "{name}");
-                // The entry survives a run of the broker in which the high watermark does not move.
+                // The stored high watermark survives a run of the broker in which the high watermark does not move.
                 append(&shard, &reopened(&shard, &partition), 1, 10).await;
                 save(&shard).await;
                 shard = shard.restart_after_kill().await;
@@ -176,7 +176,7 @@ mod tests {
             let partition = reopened(&shard, &partition);
             shard.elect(&partition, Some(TestShard::NODE)).await;
             let mut shard = shard;
-            // The log ends below the entry, at it, and above it.
+            // The log ends below the stored high watermark, at it, and above it.
             for end in 2..5 {
                 append(&shard, &reopened(&shard, &partition), 1, 10).await;
                 shard = shard.restart_after_kill().await;

@@ -1,17 +1,17 @@
 //! Limits the memory of the indexes of a shard's active segments.
 //!
-//! Above the limit, all of them are thinned to the same spacing, which doubles until they fit. A lookup in a thinned part skips more batch
-//! headers. Later batches are indexed as `index.interval.bytes` says, so tailing consumers are not affected.
+//! Above the limit, all these indexes are thinned: they drop entries down to a common spacing, which doubles until they fit. A lookup in a
+//! thinned part skips more batch headers. Later batches are indexed as `index.interval.bytes` says, so tailing consumers are not affected.
 
 use std::rc::Rc;
 
 use crate::hosted::partition::HostedPartition;
 use corelog_io::executor;
 
-/// Thinning continues to this part of the limit, because the next entry doubles the memory of a thinned index.
+/// Indexes are thinned down to the memory limit divided by this number, because the next entry doubles the allocation of a thinned index.
 pub(crate) const THINNED_DIVISOR: usize = 4;
 
-/// From twice the default `index.interval.bytes` to the largest segment.
+/// The spacings of index entries to try, in bytes: powers of two from twice the default `index.interval.bytes` to the largest segment size.
 pub(crate) fn spacings_bytes() -> impl Iterator<Item = u64> {
     (13..=31).map(|shift| 1 << shift)
 }
@@ -22,7 +22,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
     }
     for spacing_bytes in spacings_bytes() {
         for partition in partitions {
-            // A checkpoint in flight has counted the entries that it will save.
+            // Skip a partition with a checkpoint in flight, which has already counted the index entries that it will save.
             if !partition.writer().status().is_checkpointing {
                 partition.log_mut().thin_active_indexes(spacing_bytes);
             }

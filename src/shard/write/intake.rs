@@ -133,7 +133,7 @@ impl Intake {
     fn drop_abandoned(self: &Rc<Self>) {
         for partition in self.table.all() {
             self.replies.drop_abandoned(&partition);
-            // The batch that is first now may not have been checked.
+            // With the batches of closed connections gone, the first waiting batch may be one that has not been validated yet.
             self.check_parked(&partition);
         }
     }
@@ -193,12 +193,13 @@ impl Intake {
         }
     }
 
-    /// Appends replicated batches to a follower's log, now or once it has room. If that fails, the follower drops them and backs off.
+    /// Appends replicated batches to a follower's log, now or once the log can take them. If that fails, the follower drops them and backs off.
     pub fn append_replicated(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: ReplicatedRun) {
         self.producer_memory.enforce();
         partition.writer().set_paced(run.makes_way);
         partition.parked().push_replicated(run);
-        // A follower may use the disk reserve. So if all disks are equally full, the leader rejects writes first.
+        // Like the broker's own batches, a follower may fill the disk up to `log.dirs.reserve.watermark`. So if all disks are equally full, the
+        // leader rejects writes first.
         if let Err(why) = self
             .checker
             .check_accepts_batches(partition, BatchSource::Broker)
@@ -255,7 +256,8 @@ impl Intake {
         Ok(partition)
     }
 
-    /// Validates and appends the batch at once, or parks it. `at_once_bytes` is the request's remaining budget for validation without yielding.
+    /// Validates and appends the batch at once, or queues (parks) it. `at_once_bytes` is how much more of the request may be validated
+    /// without yielding.
     fn append_unchecked(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -307,7 +309,7 @@ impl Intake {
         self.continuing.check(&target, &batch)
     }
 
-    /// Hands the partition's next batch to its replica. False if it must wait for room or memory: it is then the first parked batch.
+    /// Appends the partition's next validated batch. Returns false if it must wait for space in the log or for memory: it then heads the queue.
     fn append_checked(
         &self,
         partition: &Rc<HostedPartition>,
@@ -389,7 +391,7 @@ impl Intake {
                 let metrics = self.context.metrics();
                 metrics.count(Counter::BatchesAppended, 1);
                 metrics.count(Counter::RecordsAppended, batch.header().record_count as u64);
-                // A duplicate has the offset of its original.
+                // Leave a duplicate batch out of the topic's traffic. It has the offset of its original.
                 if base_offset >= end_before {
                     let header = batch.header();
                     self.continuing
@@ -446,7 +448,8 @@ impl Intake {
         });
     }
 
-    /// Rejects an out-of-order batch only after a leader check: a newer leader may have the missing batches, and this error is fatal to producers.
+    /// Rejects an out-of-order batch only after verifying that this broker still leads. A newer leader may have the missing batches, and this
+    /// error is fatal to producers.
     fn refuse_if_leader(
         &self,
         partition: &Rc<HostedPartition>,
@@ -461,7 +464,7 @@ impl Intake {
         .detach();
     }
 
-    /// Starts the task that validates the parked batches, unless it is running. A batch that needs only one step is appended within this call.
+    /// Starts the task that validates the queued (parked) batches, unless it is running. A batch that needs only one step is appended in this call.
     fn check_parked(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if !partition.parked().begin_check() {
             return;
@@ -499,7 +502,7 @@ impl Intake {
         .detach();
     }
 
-    /// Has the writer make room if the partition needs some. The parked batches are appended then.
+    /// Has the writer make room in the log if the partition needs it, for example by rolling the segment. The queued batches are appended then.
     fn make_room(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         partition.writer().make_room(ParkedAppends {
             intake: self.clone(),
@@ -508,7 +511,7 @@ impl Intake {
     }
 }
 
-/// A partition's parked batches, as its writer sees them.
+/// The writer's view of the batches that wait to be appended to one partition.
 struct ParkedAppends {
     intake: Rc<Intake>,
     partition: Rc<HostedPartition>,
@@ -541,12 +544,13 @@ impl WaitingAppends for ParkedAppends {
     }
 }
 
-/// Releases `growth` once the log is locally durable up to `end`. Waiting for a stalled follower would block recompression for other topics.
+/// Releases `growth`, the memory that recompression added, once the local log is durable up to `end`. Waiting for the followers too would let
+/// a stalled follower block recompression for other topics.
 fn release_when_written(growth: Permit, partition: Rc<HostedPartition>, end: Offset) {
     executor::spawn_local(async move {
         let is_written =
             |partition: &HostedPartition| partition.replica().log().durable().offset >= end;
-        // After an error nothing more is written.
+        // Release the memory after an error too, because nothing more will be written.
         let _unusable = partition.until(is_written).await;
         drop(growth);
     })

@@ -23,10 +23,10 @@ use corelog_base::model::{ProducerId, TimestampMs};
 use corelog_io::clock::Monotonic;
 use corelog_storage::producers::producer_state::{Expiry, ProducerState};
 
-/// Adding up the partitions waits until they have grown by this part of the smaller limit.
+/// The partitions' producer state is recounted once it has grown by the smallest of the three memory limits divided by this number.
 const GROWTH_PART: usize = 8;
 
-/// While transactions are refused, the partitions are added up this often, because retention and compaction shrink their indexes.
+/// While transactions are refused, the partitions' memory is recounted this often, because retention and compaction shrink their indexes.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(1);
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -39,16 +39,16 @@ pub struct ProducerMemory {
     aborted_bytes_max: usize,
     aborted_usage: Usage,
     grown_bytes: Cell<usize>,
-    /// `None` until the first count, which covers what recovery has loaded.
+    /// When the partitions' memory was last recounted. `None` until the first count, which covers what recovery has loaded.
     counted_at: Cell<Option<Monotonic>>,
-    /// Set while the aborted-transaction indexes are over their limit: one partition's share of it.
+    /// One partition's equal share of the limit for aborted-transaction indexes. It is set only while the shard is over that limit.
     aborted_share_bytes: Cell<Option<usize>>,
-    /// The same for transactional producers.
+    /// One partition's equal share of the limit for transactional producers. It is set only while the shard is over that limit.
     transactional_share_count: Cell<Option<usize>>,
     warned_at: Cell<Option<Monotonic>>,
 }
 
-/// The memory that the limits cover, of one partition.
+/// The memory of one partition's producer state and aborted-transaction index.
 pub fn memory_bytes(state: &ProducerState) -> usize {
     let transactions = state.transactions();
     state.len() * PRODUCER_BYTES
@@ -56,7 +56,7 @@ pub fn memory_bytes(state: &ProducerState) -> usize {
         + transactions.aborted().memory_bytes()
 }
 
-/// When a transactional producer may be forgotten at the limit. Markers have a broker's timestamp, so the monotonic clock is not needed.
+/// When a transactional producer may be forgotten to free memory. Markers have a broker's timestamp, so the monotonic clock is not needed.
 pub fn fencing_expiry(config: &BrokerConfig, now: TimestampMs) -> Expiry {
     Expiry {
         now,
@@ -87,7 +87,7 @@ impl ProducerMemory {
         self.grown_bytes.update(|before| before + bytes);
     }
 
-    /// Call this before appends, with no replica borrowed.
+    /// Applies the memory limits if the producer state has grown enough. Call this before appends, with no replica borrowed.
     pub fn enforce(&self) {
         let smaller_bytes = (self.producer_count_max * PRODUCER_BYTES)
             .min(self.transactional_count_max * TRANSACTIONAL_PRODUCER_BYTES)
@@ -105,7 +105,8 @@ impl ProducerMemory {
         !self.stays_over(is_over) && self.takes_producer(partition, producer)
     }
 
-    /// Always true for a transactional producer that the partition knows, such as one with an open transaction.
+    /// Whether the partition has memory for this transactional producer. Always true for a producer that it knows, such as one with an open
+    /// transaction.
     pub fn takes_producer(&self, partition: &HostedPartition, producer: ProducerId) -> bool {
         !self.stays_over(|| {
             self.transactional_share_count
@@ -159,7 +160,8 @@ impl ProducerMemory {
     fn limit_aborted(&self, partitions: &[Rc<HostedPartition>]) {
         let index_bytes: usize = partitions.iter().map(|hosted| aborted_bytes(hosted)).sum();
         self.aborted_usage.set(index_bytes);
-        // A shard cannot give back what it has borrowed, so borrowing ends when half of all shares is used.
+        // A shard may exceed its own limit by borrowing from other shards. It cannot give that memory back, so borrowing ends when all shards
+        // together use half of their combined limits.
         let lendable_bytes = self.context.of_all_shards(self.aborted_bytes_max) / 2;
         let limit_bytes = lendable_bytes
             .saturating_sub(self.aborted_usage.of_others_bytes())

@@ -23,15 +23,15 @@ pub struct BlockKey {
 pub struct RemoteSegmentKey {
     pub partition: TopicPartition,
     pub start: Offset,
-    /// The random part of the object's id.
+    /// The random part of the remote object's id.
     pub nonce: u64,
 }
 
-/// A block and its source.
+/// Identifies a cached block, from a local segment or from the remote store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CacheKey {
     Local(BlockKey),
-    /// A remote block has any position and size. The key has its end.
+    /// A block from the remote store may have any position and size, so it is identified by its end position.
     Remote(RemoteSegmentKey, FilePosition),
 }
 
@@ -50,7 +50,7 @@ enum Content {
 
 pub struct Block {
     key: CacheKey,
-    /// The part of the block that was readable, or less if memory is short.
+    /// The file range that this block holds: the part of the block that was readable at the time, or less if memory was low.
     range: Range<FilePosition>,
     retention: Retention,
     content: RefCell<Content>,
@@ -98,7 +98,7 @@ impl Block {
         }
     }
 
-    /// Panics for a block of the remote store.
+    /// The key of a block from a local segment. Panics for a block from the remote store.
     pub fn key(&self) -> BlockKey {
         match self.key {
             CacheKey::Local(key) => key,
@@ -143,7 +143,7 @@ impl Block {
         self.done.notify();
     }
 
-    /// Waits until the block is loaded. `None`: the read failed.
+    /// Waits until the block is loaded, and returns the `wanted` range of it. `None`: the read failed.
     pub async fn bytes(&self, wanted: &Range<FilePosition>) -> Option<Bytes> {
         if self.is_loading() {
             self.done.wait().await;
@@ -155,7 +155,7 @@ impl Block {
         Some(bytes.slice(index(wanted.start)..index(wanted.end)))
     }
 
-    /// Whether this block's part of `batches` needs no CRC check.
+    /// Whether this block's part of the byte range `batches` has already passed its CRC check.
     pub fn is_verified(&self, batches: &Range<FilePosition>) -> bool {
         let part = overlap(&self.range, batches);
         part.is_empty() || contains(&self.verified.borrow(), &part)

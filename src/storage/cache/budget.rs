@@ -19,7 +19,7 @@ pub struct CacheBudget(Arc<Shared>);
 struct Shared {
     size_bytes: usize,
     shard_count: usize,
-    /// `size_bytes`, or less under memory pressure.
+    /// The current limit for all shards together: `size_bytes`, or less under memory pressure.
     limit_bytes: AtomicUsize,
     held_bytes: AtomicUsize,
     has_resident_memory: fn() -> bool,
@@ -39,7 +39,7 @@ impl CacheBudget {
         Self::growing_while(size_bytes, shard_count, || true)
     }
 
-    /// A large cache grows only while `has_resident_memory`, so that no request waits for page faults.
+    /// Creates a budget under which a large cache grows only while `has_resident_memory` returns true, so that no request waits for page faults.
     pub fn growing_while(
         size_bytes: usize,
         shard_count: usize,
@@ -96,7 +96,7 @@ impl CacheShare {
         self.own_bytes
     }
 
-    /// What this shard may keep when all shards are busy.
+    /// The cache memory that this shard may keep when all shards are busy: an equal share of the limit.
     pub fn fair_bytes(&self) -> usize {
         self.budget.limit_bytes() / self.budget.0.shard_count
     }
@@ -130,8 +130,8 @@ impl CacheShare {
         self.own_bytes > self.fair_bytes() && self.budget.held_bytes() > self.budget.limit_bytes()
     }
 
-    /// Wakes the shards if the total is well above the limit, so that those that have borrowed give the memory back. It runs for
-    /// each cached block, so it never waits for the lock: the next block tries again.
+    /// Wakes the shards if the total is well above the limit, so that those above their fair share evict. This runs for each cached block, so it
+    /// never waits for the lock: the next block tries again.
     pub fn recall_loans(&self) {
         let limit_bytes = self.budget.limit_bytes();
         if self.budget.held_bytes() > limit_bytes + limit_bytes / SLACK_PART

@@ -1,10 +1,10 @@
 //! The contents of a shard's cache, and their eviction order.
 //!
-//! A chunk is as old as its write, and a block is as old as its last use. The oldest entry is evicted first, unless one kind of block
-//! exceeds its share of the shard's cache:
+//! The cache holds chunks (buffers of recent writes) and blocks (data read from disk or the remote store). A chunk is as old as its write, and a
+//! block is as old as its last use. The oldest entry is evicted first, unless one kind of block exceeds its share of the shard's cache:
 //!
 //! ```text
-//! passed   read once, to its end        1/16   the trail of a scan, which serves a second reader close behind
+//! passed   read once, to its end        1/16   left by a sequential reader, for a second reader that follows closely
 //! reused   read more than once          1/4
 //! ahead    not read to its end yet      1/4    prefetched, or being read
 //! ```
@@ -31,14 +31,14 @@ use corelog_io::reached::Reached;
 /// The most entries that one call evicts. The next call evicts any remaining excess.
 const EVICTIONS_PER_STEP_MAX: usize = 256;
 
-/// While consumers keep up, a large cache grows by only this part of what is written. New memory can cost as much CPU as all other work
-/// on its bytes, and it would hold records that were already read.
+/// While consumers keep up, a large cache grows by only the written bytes divided by this number. Touching new memory can cost as much CPU as
+/// all other work on its bytes, and it would hold records that were already read.
 const CONSUMED_GROWTH_PART: usize = 8;
 
-/// Reads beyond this do not slow the growth, so that it resumes soon after the consumers stop.
+/// The cap on `Contents::consumed_bytes`, so that the cache resumes its full growth soon after the consumers stop.
 const CONSUMED_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// About the largest entry.
+/// The cap on `Contents::headroom_bytes`: about the size of the largest cache entry.
 const HEADROOM_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The heap memory for a block's bookkeeping.
@@ -63,18 +63,19 @@ struct Contents {
     share: CacheShare,
     metrics: ShardMetrics,
     last_stamp: Stamp,
-    /// Every log that has chunks here, by the stamp of its oldest chunk.
+    /// Every log that has recent writes in the cache, ordered by the age of its oldest chunk.
     tails: BTreeMap<Stamp, TailCache>,
     tail_bytes: usize,
-    /// Recent writes that consumers have read, less what was admitted since.
+    /// The bytes of recent writes that consumers have read, minus the bytes that were written since. This slows the cache's growth.
     consumed_bytes: usize,
-    /// A consumer has read from disk, so not all of them keep up. This many more written bytes count as not consumed.
+    /// Set when a consumer reads from disk, which shows that not all consumers keep up. This many more written bytes then count as not consumed.
     lagging_bytes: usize,
-    /// What the last eviction freed beyond its need. Without it, entries of mixed sizes would shrink a cache that only stops growing.
+    /// The memory that the last eviction freed beyond what was needed, and that may be filled again. Without it, entries of mixed sizes would
+    /// shrink a cache that should only stop growing.
     headroom_bytes: usize,
     packer: Packer,
     blocks: BTreeMap<CacheKey, Entry>,
-    /// Indexed by [`Kind`].
+    /// The eviction queue of each kind of block, indexed by [`Kind`].
     queues: [Queue; 3],
 }
 
@@ -130,7 +131,7 @@ impl Cache {
         self.0.borrow().share.own_bytes()
     }
 
-    /// Admits the chunks that the log has written since the last call.
+    /// Adds the chunks (write buffers) that the log has written to its segments since the last call to the cache, and evicts if needed.
     pub fn admit_chunks(&self, tail: &TailCache) {
         let contents = &mut *self.0.borrow_mut();
         let had_chunks = tail.oldest_stamp().is_some();
@@ -152,14 +153,14 @@ impl Cache {
         );
     }
 
-    /// A consumer has read this much of the recent writes.
+    /// Records that a consumer has read `bytes` from the cache of recent writes.
     #[doc(hidden)]
     pub fn on_tail_read(&self, bytes: usize) {
         let consumed_bytes = &mut self.0.borrow_mut().consumed_bytes;
         *consumed_bytes = (*consumed_bytes + bytes).min(CONSUMED_BYTES_MAX);
     }
 
-    /// Replaces any block with the same key.
+    /// Adds a block to the cache. It replaces any block with the same key.
     pub fn admit_block(&self, block: Rc<Block>) {
         let contents = &mut *self.0.borrow_mut();
         contents.remove_block(block.cache_key());
@@ -177,7 +178,7 @@ impl Cache {
         entry.map(|entry| entry.block.clone())
     }
 
-    /// The segment's first block that ends after `position`. Remote blocks do not overlap.
+    /// The remote segment's first cached block that ends after `position`. Remote blocks do not overlap.
     #[doc(hidden)]
     pub fn remote_block_from(
         &self,
@@ -230,7 +231,7 @@ impl Cache {
         }
     }
 
-    /// Drops the block if it is transient and only one reader has used it.
+    /// Drops the block if it was read as `Retention::Transient`, for example for catch-up, and only one reader has used it.
     pub fn forget_if_transient(&self, key: BlockKey) {
         let (contents, key) = (&mut *self.0.borrow_mut(), CacheKey::Local(key));
         let is_spent = |entry: &Entry| {
@@ -241,7 +242,7 @@ impl Cache {
         }
     }
 
-    /// Drops the blocks of a segment that was deleted or replaced, and the chunks up to that segment's end.
+    /// Drops the cached blocks of a segment that was deleted or replaced, and the log's cached writes up to that segment's end.
     pub fn forget_segment(&self, tail: &TailCache, segment: SegmentKey) {
         let contents = &mut *self.0.borrow_mut();
         let first = BlockKey { segment, number: 0 };
@@ -381,7 +382,7 @@ impl Contents {
             .insert(block.cache_key(), Entry { block, kind, stamp });
     }
 
-    /// Removes the block and returns its cost. The caller must subtract that cost from the shard's share.
+    /// Removes the block and returns its memory size. The caller must subtract that from the shard's share of the cache budget.
     fn dequeue(&mut self, key: CacheKey) -> usize {
         let Some(entry) = self.blocks.remove(&key) else {
             return 0;

@@ -1,4 +1,4 @@
-//! A shard's cache: the newest chunks of its logs, and the blocks that it has read from disk or from the remote store.
+//! A shard's cache: the newest chunks (write buffers) of its logs, and the blocks that it has read from disk or from the remote store.
 //!
 //! Owns: what stays in memory and what is evicted, and the budget that all shards share.
 //! Must never know: how bytes are read or written. Bytes that are not in their segment yet belong to the appender, so they are never evicted.

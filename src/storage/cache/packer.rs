@@ -1,4 +1,4 @@
-//! Copies the bytes of partly filled chunks into shared, full ones, so that the cache holds records instead of unused capacity.
+//! Copies the bytes of partly filled chunks (write buffers) into shared, full ones, so that the cache holds records instead of unused capacity.
 //!
 //! Small batches fill little more than half of their chunks, and a low write rate fills only a few percent. Chunks that are mostly full
 //! are cached without a copy.
@@ -27,7 +27,8 @@ impl Packer {
         Self { pool, open: None }
     }
 
-    /// Passes `written` to `keep`, in one or more pieces. Returns the memory that was newly charged.
+    /// Passes `written` to `keep`: unchanged if its chunk is mostly full, and otherwise copied into one or more pieces of shared chunks. Returns
+    /// the memory that this adds to the cache.
     pub fn pack(
         &mut self,
         written: SegmentBytes,

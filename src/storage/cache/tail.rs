@@ -1,7 +1,7 @@
-//! The newest chunks of one log, which stay in memory after they are written.
+//! The newest chunks (write buffers) of one log, which stay in memory after they are written.
 //!
-//! A chunk arrives when it is in its segment, and the appender holds all later bytes. So eviction never drops the only copy, and readers
-//! that keep up never read from disk. Chunks leave in the order of the log.
+//! A chunk enters this cache once it is written to its segment, and the appender holds all later bytes. So eviction never drops the only
+//! copy, and readers that keep up never read from disk. Chunks are evicted in the order of the log.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ use crate::reading::byte_run::ByteRun;
 use crate::search::partition_point_from_end;
 use corelog_base::model::{FilePosition, Offset};
 
-/// The heap memory for a piece's bookkeeping.
+/// The heap memory for the bookkeeping of one cached piece of a chunk.
 const PIECE_OVERHEAD_BYTES: usize = 192;
 
 /// Clones share the same chunks. The log adds chunks, and the shard's [`Cache`](super::Cache) removes them.
@@ -26,14 +26,14 @@ pub struct TailCache(Rc<RefCell<Pieces>>);
 
 #[derive(Default)]
 struct Pieces {
-    /// The pieces do not overlap.
+    /// The cached byte ranges of the log, oldest first. They do not overlap.
     pieces: VecDeque<SegmentBytes>,
-    /// One entry for each piece that the cache has admitted. Those are the first pieces.
+    /// The age and the counted memory of each piece that the shard's cache has accounted for. Those are the first entries of `pieces`.
     admitted: VecDeque<(Stamp, Rc<Charge>)>,
 }
 
 impl TailCache {
-    /// Adds the chunk's bytes, except those that it carried over from the previous chunk.
+    /// Adds the chunk's bytes, except for the start of its first page if the previous chunk already has those bytes.
     pub fn push(&self, frozen: FrozenChunk) {
         let (pieces, mut piece) = (&mut self.0.borrow_mut().pieces, frozen.share());
         if let Some(last) = pieces.back().filter(|last| last.segment == piece.segment) {
@@ -60,7 +60,7 @@ impl TailCache {
         read(&mut pieces.range(first..).cloned())
     }
 
-    /// Packs and stamps the pieces pushed since the last call, and returns the memory that they add.
+    /// Packs the pieces pushed since the last call into shared chunks, and records their age. Returns the memory that they add to the cache.
     pub(super) fn admit_new(
         &self,
         packer: &mut Packer,
@@ -83,13 +83,13 @@ impl TailCache {
         self.0.borrow().admitted.front().map(|(stamp, _)| *stamp)
     }
 
-    /// The segment of the oldest admitted piece.
+    /// The base offset of the segment of the oldest piece that the shard's cache has accounted for.
     pub(super) fn oldest_segment(&self) -> Option<Offset> {
         self.oldest_stamp()
             .map(|_| self.0.borrow().pieces[0].segment)
     }
 
-    /// Returns the piece's stamp, and the memory that is no longer charged.
+    /// Evicts the oldest piece. Returns its age stamp, and the memory that this frees.
     pub(super) fn drop_oldest(&self) -> (Stamp, usize) {
         let Pieces { pieces, admitted } = &mut *self.0.borrow_mut();
         let (stamp, charge) = admitted.pop_front().expect("a piece was admitted");
@@ -104,7 +104,7 @@ impl TailCache {
     }
 }
 
-/// Collects the range `wanted` of `segment` from `chunks` without copying, up to the first missing byte. Once the run has `pieces_max`
+/// Collects the range `wanted` of `segment` from `chunks` without copying, up to the first missing byte. Once the result has `pieces_max`
 /// pieces, it grows only until it reaches `must_reach`.
 pub fn gather(
     chunks: impl Iterator<Item = SegmentBytes>,

@@ -20,7 +20,7 @@ fn cache_of(budget: &CacheBudget) -> Cache {
     )
 }
 
-/// The chunks all share one buffer, and each counts in full.
+/// Caches the range `mib` of `segment` as recent writes. The chunks all share one buffer, but the cache counts each in full.
 fn write(cache: &Cache, tail: &TailCache, segment: i64, mib: Range<usize>) {
     let mut chunk = ChunkPool::new(0).take(CHUNK_BYTES_MAX);
     chunk.append(&vec![0; CHUNK_BYTES_MAX]);

@@ -28,7 +28,7 @@ pub struct BatchFilter<'a> {
     pub judging: TimestampMs,
     /// The time from which a tombstone's `delete.retention.ms` counts.
     pub stamping: TimestampMs,
-    /// `delete.retention.ms`
+    /// The topic's `delete.retention.ms`.
     pub delete_retention_ms: u64,
     pub bounds: DecompressionLimits,
 }

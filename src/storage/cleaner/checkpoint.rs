@@ -40,7 +40,8 @@ pub fn mark_compacted(dir: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Call this before a recovered log grows again. If the log has lost its end, the records that replace it are not compacted.
+/// Marks the whole log as dirty if the stored first dirty offset is beyond `end`. Call this before a recovered log grows again: if the log
+/// has lost its end, the new records at those offsets would otherwise count as compacted.
 pub fn limit_to_log_end(dir: &Path, end: Offset) -> Result<(), FileError> {
     if !matches!(read(dir)?, Some(Ok(first_dirty)) if first_dirty > end) {
         return Ok(());
@@ -54,7 +55,8 @@ pub fn limit_to_log_end(dir: &Path, end: Offset) -> Result<(), FileError> {
     }
 }
 
-/// `None` does not prove that the log has no gaps: earlier releases created the file only after a complete pass.
+/// Reads the first dirty offset. `None` if the file is missing. That does not prove that the log has no gaps: earlier releases created the
+/// file only after a complete compaction pass.
 pub fn read(dir: &Path) -> Result<Option<Result<Offset, FrameDamage>>, FileError> {
     let file = atomic_file::read(&dir.join(CLEANER_CHECKPOINT_FILE), FILE_BYTES_MAX)?;
     Ok(file.map(|file| decode(&file)))

@@ -21,7 +21,7 @@ const CLEANED_SPACE_STEP_BYTES: u64 = 4 * 1024 * 1024;
 pub struct CleanedFile {
     file: SegmentFile,
     pool: ChunkPool,
-    /// The chunk being filled. It is written only when full, so every write except the last consists of whole pages.
+    /// The write buffer being filled. It is written only when full, so every write except the last consists of whole pages.
     open: OpenChunk,
     /// The end of the written bytes, which is where `open` starts.
     written: FilePosition,

@@ -26,7 +26,7 @@ use corelog_io::disk::{DiskError, DiskOperation};
 use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
 use corelog_io::os_error::OsErrorKind;
 
-/// Why a cleaning ended early. The log is unchanged, except for the groups that were already replaced.
+/// Why a compaction ended early. The log is unchanged, except for the groups of segments that were already replaced.
 #[derive(Debug, thiserror::Error)]
 pub enum CleaningError {
     #[error(transparent)]
@@ -88,8 +88,8 @@ pub struct Cleaning<'a> {
 }
 
 impl Cleaning<'_> {
-    /// Builds a map of at most `bytes_max` from the keys in `segments`, starting at `from`. The map's end shows how far it got, which is at
-    /// least one batch. If even the first batch does not fit, its records that found no room in the map are kept.
+    /// Builds an offset map of at most `bytes_max` from the keys in `segments`, starting at `from`. The map's end shows how far it got, which is
+    /// at least one batch. If even the first batch does not fit, its records whose keys did not fit into the map are kept.
     pub async fn map_keys(
         &self,
         segments: &[Rc<SealedSegment>],
@@ -143,8 +143,8 @@ impl Cleaning<'_> {
             .await
     }
 
-    /// Writes what stays of a group. `None` if that is all of it, in one segment as before: then there is nothing to replace. Also
-    /// `None` if the pass has stopped.
+    /// Writes the records that compaction keeps of a group of segments into a cleaned segment. `None` if the group is a single segment that
+    /// would not change, so there is nothing to replace. Also `None` if `pass` has stopped at an unreadable batch.
     pub async fn clean_in(
         &self,
         pass: &Pass,
@@ -231,7 +231,7 @@ impl Cleaning<'_> {
                 supervisor(work).await?;
             }
         }
-        // Recovery treats the end of a segment's last batch as the end of the segment.
+        // The cleaned segment must end where the group ends, because recovery treats the end of its last batch as the end of the segment.
         if cleaned.end() != group.next_offset() {
             let last = &group.segments()[group.segments().len() - 1];
             return Err(CleaningError::Corrupt {

@@ -22,7 +22,7 @@
 //! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
 //!   distinguish a compaction gap from lost data.
 //! - The last batch that consumers can read is never emptied (see `pass`).
-//! - The first batch of each leader epoch leaves an empty batch behind, so that recovery can rebuild `leader-epoch-checkpoint` exactly.
+//! - If the first batch of a leader epoch is removed, an empty batch replaces it, so that recovery can rebuild `leader-epoch-checkpoint` exactly.
 //! - Tombstones and markers are removed only below the offset that the shard allows (see `pass`).
 //! - Compaction stops at the last stable offset. The records of aborted transactions are removed, and their keys replace nothing.
 //! - A marker is kept until no batch of its transaction remains and its delete horizon has passed (see `transaction_filter`).

@@ -21,14 +21,14 @@ const FREE: Slot = [0; 3];
 /// The memory that one key takes.
 pub const SLOT_BYTES: usize = size_of::<Slot>();
 
-/// The first pass fills the map in offset order, and the second pass queries it. If the map fills up, the cleaning ends after the last
-/// batch that fitted completely, and later batches wait for the next cleaning.
+/// Compaction's first pass fills this map in offset order, and its second pass queries it. If the map fills up, the compaction ends after the
+/// last batch that fitted completely, and later batches wait for the next compaction.
 pub struct OffsetMap {
     slots: Vec<Slot>,
     used: usize,
     used_max: usize,
     secret: (u64, u64),
-    /// The map decides on the records below this offset. All later records are kept.
+    /// Compaction may remove only records below this offset, because the map has the keys up to here. All later records are kept.
     end: Offset,
 }
 
@@ -82,7 +82,7 @@ impl OffsetMap {
         self.end = end;
     }
 
-    /// The offset at which the cleaning ends.
+    /// The offset up to which the map has the keys, and so the offset at which this compaction ends.
     pub fn end(&self) -> Offset {
         self.end
     }
@@ -92,7 +92,7 @@ impl OffsetMap {
         self.used
     }
 
-    /// Memory held.
+    /// The memory that the map's slots take.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.slots.len() * SLOT_BYTES

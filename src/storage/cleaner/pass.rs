@@ -16,16 +16,16 @@ pub struct Pass {
     expiring: Cell<Option<Expiring>>,
 }
 
-/// The tombstones and markers that have a delete horizon and are still in the log.
+/// Summarizes the tombstones and transaction markers that have a delete horizon and are still in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiring {
-    /// The offset after the first batch that has one.
+    /// The offset after the first batch that has a delete horizon.
     first_end: Offset,
     last_horizon: TimestampMs,
 }
 
 impl Expiring {
-    /// For a log that an earlier process has compacted. None of its horizons is after `last_horizon`.
+    /// Assumes that tombstones may be anywhere, as in a log that was compacted before a restart. No delete horizon may be after `last_horizon`.
     pub fn anywhere(last_horizon: TimestampMs) -> Self {
         Self {
             first_end: Offset(1),
@@ -33,8 +33,8 @@ impl Expiring {
         }
     }
 
-    /// Whether a pass is worth its cost only to remove them. It waits for the last horizon, so a log that is compacted regularly gets no
-    /// extra passes.
+    /// Whether a compaction pass is worthwhile just to remove these tombstones and markers. That waits for the last delete horizon, so a log
+    /// that is compacted regularly gets no extra passes.
     pub fn is_due(self, removable_below: Offset, now: TimestampMs) -> bool {
         self.first_end <= removable_below && self.last_horizon <= now
     }
@@ -63,7 +63,7 @@ impl Pass {
         }
     }
 
-    /// With `stops`, a batch whose records cannot be read ends the pass, so that it can be repeated with larger bounds.
+    /// If `stops` is set, a batch whose records cannot be read ends the pass, so that the pass can be repeated with larger decompression limits.
     pub fn stopping_at_unreadable(self, stops: bool) -> Self {
         Self {
             stops_at_unreadable: stops,
@@ -75,7 +75,7 @@ impl Pass {
         self.has_stopped.get()
     }
 
-    /// Returns whether the pass has stopped.
+    /// Records that a batch's records could not be read. Returns whether that stops the pass.
     pub(super) fn on_unreadable(&self) -> bool {
         self.has_stopped.set(self.stops_at_unreadable);
         self.stops_at_unreadable
@@ -85,12 +85,12 @@ impl Pass {
         self.visible_end == Some(header.next_offset())
     }
 
-    /// Valid once the pass has seen all its groups.
+    /// The tombstones and markers that remain to expire. Valid once the pass has processed all its groups of segments.
     pub fn expiring(&self) -> Option<Expiring> {
         self.expiring.get()
     }
 
-    /// The time with which the batch's delete horizon is compared.
+    /// The time to compare with the batch's delete horizon: `now`, or `NONE` if the batch ends after `removable_below` and so must not expire.
     pub(super) fn time_for(&self, header: &RecordBatchHeader, now: TimestampMs) -> TimestampMs {
         if header.next_offset() <= self.removable_below {
             now
@@ -117,7 +117,7 @@ impl Pass {
         kept: &RecordBatchHeader,
         time: TimestampMs,
     ) {
-        // What stays although its horizon has passed would stay in the next pass too.
+        // Ignore a batch that stays although its delete horizon has passed, because another pass would not remove it either.
         let has_passed = read.delete_horizon().is_some_and(|horizon| horizon <= time);
         if let Some(horizon) = kept.delete_horizon().filter(|_| !has_passed) {
             let before = self.expiring.get();

@@ -107,7 +107,7 @@ impl Swap {
     /// The number of steps that commit the swap. These steps do not touch the files that are replaced.
     pub const DECIDING_STEPS: usize = 3;
 
-    /// Whether the log is unchanged if a step fails on a full disk after `taken` steps. If so, the cleaned files can be discarded.
+    /// Whether the swap has not reached its commit point after `taken` steps. If so, the cleaned files can be discarded when the disk is full.
     pub fn is_undecided(taken: usize) -> bool {
         taken < Self::DECIDING_STEPS - 1
     }
@@ -146,13 +146,13 @@ impl Swap {
         steps
     }
 
-    /// Runs all steps. Blocks. After an error it is unknown how far the swap got, until recovery finds out.
+    /// Runs all steps. Does blocking I/O. After an error it is unknown how far the swap got, until recovery finds out.
     pub fn run(&self) -> Result<(), FileError> {
         self.run_on(&mut 0, self.steps().len())
     }
 
-    /// Runs the steps from index `taken` up to `until`, and increments `taken` after each. Blocks. A step that failed for lack of a file
-    /// descriptor has changed nothing, and may be retried.
+    /// Runs the steps from index `taken` up to `until`, and increments `taken` after each. Does blocking I/O. A step that failed for lack of a
+    /// file descriptor has changed nothing, and may be retried.
     pub fn run_on(&self, taken: &mut usize, until: usize) -> Result<(), FileError> {
         for step in self.steps()[..until].iter().skip(*taken) {
             step.take()?;
@@ -166,7 +166,7 @@ impl Swap {
     }
 }
 
-/// Removes the files of a cleaned segment that will not be swapped in. Blocks.
+/// Removes the files of a cleaned segment that will not be swapped in. Does blocking I/O.
 pub fn remove_cleaned(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
     KINDS.iter().try_for_each(|&kind| {
         atomic_file::remove(&cleaned_path(dir, base_offset, kind, CLEANED_SUFFIX))

@@ -1,4 +1,4 @@
-//! Tells one pass of compaction which batches are aborted and which markers are still needed.
+//! Decides, for one pass of compaction, which batches are aborted and which transaction markers are still needed.
 //!
 //! A marker leaves the log in three steps. One pass removes the last batch of its transaction and gives the marker a delete horizon.
 //! Then a checkpoint drops the transaction from the aborted-transaction index. A later pass removes the marker once the horizon has passed.
@@ -13,7 +13,7 @@ use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;
 
-/// The rewrite phase of a pass must give the filter every batch, in order, from the start of the log.
+/// Tracks transactions while a compaction pass rewrites the log. It must be given every batch, in order, from the start of the log.
 #[derive(Debug, Default)]
 pub struct TransactionFilter {
     /// Each producer's aborted transactions, in the order of their markers.
@@ -37,7 +37,7 @@ pub enum MarkerUse {
 }
 
 impl TransactionFilter {
-    /// For a pass that stops at `end`, which must not be above the last stable offset.
+    /// Creates the filter for a compaction pass that stops at `end`, which must not be above the last stable offset.
     pub fn new(state: &TransactionState, end: Offset) -> Self {
         let mut filter = Self::default();
         for entry in state.aborted().overlapping(Offset::ZERO..end) {
@@ -49,7 +49,7 @@ impl TransactionFilter {
         filter
     }
 
-    /// Whether the batch is a part of an aborted transaction, or the marker of one that is in the index.
+    /// Whether the batch belongs to a transaction in the aborted-transaction index, as a data batch or as its abort marker.
     pub fn is_aborted(&self, header: &RecordBatchHeader) -> bool {
         let of_producer = self.aborted.get(&header.producer_id);
         let offset = header.base_offset;
@@ -68,8 +68,8 @@ impl TransactionFilter {
         }
     }
 
-    /// A follower may be copying the batch right now. Its marker therefore outlasts this pass, even if the marker came from another replica
-    /// with a delete horizon that has passed.
+    /// Records that a batch is removed. A follower may be replicating the batch right now, so its transaction's marker is kept in this pass,
+    /// even if the marker came from another replica with a delete horizon that has passed.
     pub(super) fn on_removed(&self, header: &RecordBatchHeader) {
         if header.attributes.is_transactional() {
             self.had_batches.borrow_mut().insert(header.producer_id);
@@ -90,7 +90,7 @@ impl TransactionFilter {
         }
     }
 
-    /// The markers of the aborted transactions that have no batch left, in order. Valid once all groups of the pass are replaced.
+    /// The marker offsets of the aborted transactions that have no batch left, in order. Valid once the pass has replaced all its segments.
     pub fn take_emptied(&self) -> Vec<Offset> {
         self.emptied.take()
     }

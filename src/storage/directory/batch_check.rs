@@ -5,21 +5,21 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::CrcCheck;
 
-/// Starts at the first byte of a segment.
+/// An incremental CRC check of a segment's batches. It must be given the segment's bytes in order, from the first byte.
 #[derive(Default)]
 pub struct BatchCheck {
     batch_start: u64,
-    /// The batch's first bytes, until they are a whole header.
+    /// Collects the current batch's first bytes, until they are a whole header.
     head: Vec<u8>,
     header: Option<RecordBatchHeader>,
-    /// Of the batch, after its header.
+    /// How many bytes of the current batch's body are still to come.
     missing_bytes: usize,
     crc: CrcCheck,
     end: Option<Offset>,
 }
 
 impl BatchCheck {
-    /// Takes the next bytes. The error is the position of a damaged batch, after which the check must not be used.
+    /// Checks the segment's next bytes. The error is the position of a damaged batch, after which this check must not be used again.
     pub fn add(&mut self, mut bytes: &[u8]) -> Result<(), FilePosition> {
         while !bytes.is_empty() {
             let wanted_bytes = match self.header {
@@ -39,7 +39,7 @@ impl BatchCheck {
         Ok(())
     }
 
-    /// For the end of the segment: the error is the position of a batch that does not end there.
+    /// Call this at the end of the segment. Fails if the last batch is incomplete, with that batch's position.
     pub fn check_end(&self) -> Result<(), FilePosition> {
         if self.head.is_empty() {
             Ok(())

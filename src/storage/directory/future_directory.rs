@@ -1,6 +1,7 @@
-//! The directory into which a moving replica is copied, and the copying of its small files. The shard copies the segments themselves.
+//! The `-future` directory into which a replica is copied when it moves to another log directory. This module copies the small files, such as
+//! indexes and checkpoints. The shard copies the segments themselves.
 //!
-//! All calls block. Each file is synced when it is copied, and [`FutureDirectory::complete`] syncs their names.
+//! All calls do blocking I/O. Each file is synced when it is copied, and [`FutureDirectory::complete`] syncs their directory entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -16,17 +17,17 @@ use corelog_io::{atomic_file, dir, fault_point};
 
 const COPY_STEP_BYTES: u64 = 256 * 1024;
 
-/// One call copies at most this many files ahead, so that it does not keep a blocking thread for long.
+/// The most files that one call of `copy_ahead` copies, so that it does not occupy a blocking thread for long.
 const FILES_AHEAD_MAX: usize = 64;
 
-/// The digits of the offset with which the name of a segment's file begins.
+/// The number of digits of the base offset with which a segment's file names begin.
 const OFFSET_DIGITS: usize = 20;
 
 #[derive(Clone, Debug)]
 pub struct FutureDirectory {
     name: FutureDirName,
     path: PathBuf,
-    /// Where the replica will be.
+    /// The partition directory that this one becomes when the move completes.
     replica: PartitionDirectory,
     /// The size and the modification time that each small file had in the source before it was copied.
     copied: BTreeMap<String, (u64, TimestampMs)>,
@@ -62,7 +63,7 @@ impl FutureDirectory {
         discard(&self.path, &self.name)
     }
 
-    /// Copies the indexes and snapshots of the segments below `below`, which no longer change. Returns whether any are left.
+    /// Copies the indexes and producer snapshots of the segments below `below`, which no longer change. Returns whether any are left to copy.
     pub fn copy_ahead(&mut self, source: &Path, below: Offset) -> Result<bool, FileError> {
         let is_due = |name: &String| {
             let base = name.get(..OFFSET_DIGITS).and_then(|base| base.parse().ok());
@@ -71,7 +72,7 @@ impl FutureDirectory {
         let due: Vec<_> = small_files(source)?.into_iter().filter(is_due).collect();
         for name in due.iter().take(FILES_AHEAD_MAX) {
             match self.copy_if_changed(source, name) {
-                // Retention has been faster.
+                // Ignore a missing file: retention has deleted it meanwhile.
                 Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => {}
                 copied => copied?,
             }

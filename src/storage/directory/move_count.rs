@@ -18,20 +18,20 @@ const FRAME: ChecksumFrame = ChecksumFrame {
 /// An upper bound on the file's size.
 const FILE_BYTES_MAX: u64 = 256;
 
-/// A damaged file counts as 0. Blocks.
+/// Reads the move count. A missing or damaged file counts as 0. Does blocking I/O.
 pub fn read(directory: &Path) -> Result<u32, FileError> {
     let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
     Ok(file.map_or(0, |file| decode(&file)))
 }
 
-/// A damaged file counts as 0.
+/// Decodes the contents of `move.count`. A damaged file counts as 0.
 pub fn decode(file: &[u8]) -> u32 {
     let body = FRAME.unwrap(file).ok();
     let count = body.and_then(|body| body.as_slice().try_into().ok());
     count.map_or(0, u32::from_le_bytes)
 }
 
-/// Also syncs the directory. Blocks.
+/// Writes `move.count` atomically, and syncs the directory. Does blocking I/O.
 pub fn write(directory: &Path, count: u32) -> Result<(), FileError> {
     let file = FRAME.wrap(&count.to_le_bytes());
     atomic_file::replace(&directory.join(FILE_NAME), &file)

@@ -6,7 +6,7 @@ use corelog_io::random;
 /// The longest name of a directory entry (NAME_MAX).
 const FILE_NAME_BYTES_MAX: usize = 255;
 
-/// A UUID as hex digits.
+/// The length of a UUID in hex digits.
 const UNIQUE_DIGITS: usize = 32;
 
 /// The name of a partition's directory, `<topic>-<partition>` as in Kafka. Parsing splits at the last `-`, so a topic name may contain `-`.
@@ -71,12 +71,13 @@ impl RemovedDirName {
         Self::new(Removal::Deleted, topic, partition, topic_id.0)
     }
 
-    /// Returns a new name on each call, because a broker can lose the same partition again before the first directory is deleted.
+    /// The name for a replica that a reassignment has removed. It is random, because the same partition can be removed from this broker again
+    /// before the first directory is deleted.
     pub fn reassigned(topic: &TopicName, partition: PartitionIndex) -> Self {
         Self::new(Removal::Deleted, topic, partition, random::uuid())
     }
 
-    /// Returns a new name on each call.
+    /// The name for a stray directory. It is random, so each call returns a new one.
     pub fn stray(topic: &TopicName, partition: PartitionIndex) -> Self {
         Self::new(Removal::Stray, topic, partition, random::uuid())
     }
@@ -140,7 +141,7 @@ pub struct FutureDirName {
 }
 
 impl FutureDirName {
-    /// As long as the suffix of a deleted directory, so that the same part of the topic's name fits.
+    /// This has the same length as `-delete`, so that a long topic name is shortened in the same way in both.
     const SUFFIX: &str = "-future";
 
     pub fn new(topic: &TopicName, id: TopicPartition) -> Self {
@@ -148,7 +149,7 @@ impl FutureDirName {
         Self { id, topic_shown }
     }
 
-    /// `None` for every other directory.
+    /// Parses the name of a `-future` directory. Returns `None` for any other name.
     pub fn parse(name: &str) -> Option<Self> {
         let stem = name.strip_suffix(Self::SUFFIX)?;
         let like = RemovedDirName::parse(&format!("{stem}{}", Removal::Deleted.suffix()))?;
@@ -162,7 +163,7 @@ impl FutureDirName {
         })
     }
 
-    /// Returns a new name on each call.
+    /// The name under which this directory awaits deletion. It is random, so each call returns a new one.
     pub fn for_deletion(&self) -> RemovedDirName {
         RemovedDirName {
             removal: Removal::Deleted,

@@ -138,7 +138,7 @@ impl PartitionDirectory {
         Self { assignment, ..self }
     }
 
-    /// Whether a reassignment has added the replica, and nothing shows that its directory has been created since. Blocks.
+    /// Whether a reassignment has added the replica, and nothing shows that its directory has been created since. Does blocking I/O.
     pub fn awaits_creation(&self) -> Result<bool, FileError> {
         if self.assignment == AssignmentEpoch::INITIAL {
             return Ok(false);
@@ -159,7 +159,8 @@ impl PartitionDirectory {
     }
 
     /// Creates the partition's directory, or verifies that the existing one belongs to it. Another topic's directory is renamed as a stray, and
-    /// its new path is added to `displaced`. Blocks. A new directory is durable once the caller has synced its id file, it, and the log directory.
+    /// its new path is added to `displaced`. Does blocking I/O. A new directory is durable once the caller has synced three things:
+    /// `partition.metadata`, the new directory, and the log directory.
     pub fn claim(
         &self,
         expected: Expected,
@@ -171,7 +172,7 @@ impl PartitionDirectory {
                 if expected == Expected::Directory {
                     return Err(ClaimError::Gone(self.path.clone()));
                 }
-                // The caller has kept these files, because the partition has no other replica.
+                // Adopt the earlier replica's files: the caller has kept them, because the partition has no other replica.
                 self.write_id()?;
             }
             Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {}
@@ -179,7 +180,7 @@ impl PartitionDirectory {
                 if expected != Expected::Nothing && topic.is_none_or(|topic| topic == own) =>
             {
                 match self.write_id() {
-                    // The partition is served without the id file. The next startup tries to write the file again.
+                    // On a full disk, serve the partition without `partition.metadata`. The next startup tries to write the file again.
                     Err(error) if error.is_disk_full() => {}
                     written => written?,
                 }
@@ -202,8 +203,8 @@ impl PartitionDirectory {
         Ok(())
     }
 
-    /// Renames the directory for deletion, if it exists and belongs to this partition. Blocks. The caller must then sync the log directory.
-    /// Returns the new path, or `None` if nothing is left to delete.
+    /// Renames the directory for deletion, if it exists and belongs to this partition. Does blocking I/O. The caller must then sync the log
+    /// directory. Returns the new path, or `None` if nothing is left to delete.
     pub fn set_aside(&self) -> Result<Option<PathBuf>, FileError> {
         let TopicPartition { topic, partition } = self.partition;
         self.set_aside_as(&RemovedDirName::deleted(&self.topic, topic, partition))
@@ -230,8 +231,8 @@ impl PartitionDirectory {
         let to = self.path.with_file_name(name.to_string());
         let renamed = fault_point::growth(|| fs::rename(&self.path, &to));
         match renamed.map_err(FileError::of("rename", &self.path)) {
-            // A longer name may need a new block in the log directory, which a full disk lacks. So delete the files without the rename. The id
-            // file is deleted last, so that a crash never leaves files whose topic is unknown.
+            // A longer name may need a new block in the log directory, which a full disk lacks. So delete the files without the rename.
+            // `partition.metadata` is deleted last, so that a crash never leaves files whose topic is unknown.
             Err(error) if error.is_disk_full() => self.remove_in_place().map(|()| None),
             renamed => renamed.map(|()| Some(to)),
         }
@@ -257,7 +258,7 @@ impl PartitionDirectory {
         }
     }
 
-    /// Renames whatever has this name to a stray directory. Blocks; the log directory is then to be synced.
+    /// Renames whatever has this name to a stray directory. Does blocking I/O. The caller must then sync the log directory.
     #[doc(hidden)]
     pub fn displace(&self) -> Result<PathBuf, FileError> {
         let name = RemovedDirName::stray(&self.topic, self.partition.partition);
@@ -326,7 +327,7 @@ mod tests {
         .unwrap();
     }
 
-    /// The possible leftovers under the name `t-3`. Those that have a topic belong to topic 1.
+    /// The states in which an earlier directory named `t-3` may be found. Those that have a topic id belong to topic 1.
     const LEFT: [&str; 9] = [
         "nothing",
         "empty",
@@ -387,7 +388,7 @@ mod tests {
         }
     }
 
-    /// Asserts that startup completes a claim by the new topic 2, whatever state a fault has left the claim in.
+    /// Asserts that at startup the new topic 2 gets the directory, without old records, whatever state a fault has left `claim` in.
     fn expect_whole_at_start(claimed: &PartitionDirectory, context: &str) {
         claimed.claim(Expected::Anything, &mut Vec::new()).unwrap();
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
@@ -517,7 +518,7 @@ mod tests {
         let log_dir = tempfile::tempdir().unwrap();
         let own = directory(log_dir.path(), 1);
         leave("id, checkpoint, records", own.path());
-        // The removal does not expect a subdirectory, and fails there.
+        // A subdirectory makes the removal fail part-way.
         fs::create_dir(own.path().join("in the way")).unwrap();
         own.remove_in_place().unwrap_err();
         let identity = Identity::of(own.path(), PartitionIndex(3)).unwrap();

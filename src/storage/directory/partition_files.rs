@@ -69,7 +69,8 @@ impl PartitionFiles {
     pub fn remove_strays(&self, dir: &Path, recovery_point: Offset) -> Result<(), FileError> {
         let is_stray = |name: &&SegmentFileName| match name.kind {
             SegmentFileKind::Producers => name.base_offset != recovery_point,
-            // The checkpoint may count its entries. The next checkpoint moves them to the right file.
+            // Keep a `.txnindex` without its segment, because the checkpoint may count its entries. The next checkpoint moves them to the
+            // right file.
             SegmentFileKind::TransactionIndex => false,
             _ => !self.segments.contains_key(&name.base_offset),
         };
@@ -87,7 +88,7 @@ const SEGMENT_KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::TimeIndex,
 ];
 
-/// When a segment's file was last written. A caller that needs this only for a segment without timestamps passes `latest`.
+/// The modification time of a segment's file, as a fallback for a segment without timestamps. Returns `NONE` if `latest` is given.
 pub fn written_at(
     dir: &Path,
     base_offset: Offset,
@@ -174,7 +175,7 @@ pub fn sync_segment(
     let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
     let file = fs::File::open(&path).map_err(FileError::of("open", &path))?;
     fault_point::change(|| file.sync_all())
-        // The error of the sync is the one to report, whether or not the rewrite succeeds.
+        // If the sync fails, rewrite the unsynced bytes. Report the sync's error, whether or not the rewrite succeeds.
         .inspect_err(|_| drop(rewrite(&path, unsynced_from)))
         .map_err(FileError::of(SYNC_LOG, &path))
 }

@@ -116,7 +116,7 @@ impl PartitionMetadata {
     }
 }
 
-/// The line has a checksum, because a lower epoch makes the broker delete the directory.
+/// Formats the `assignment_epoch` line. It has a checksum, because an epoch that damage has lowered would make the broker delete the directory.
 fn assignment_line(epoch: AssignmentEpoch) -> String {
     let crc = crc32fast::hash(&epoch.0.to_be_bytes());
     format!("assignment_epoch: {} {crc:08x}", epoch.0)

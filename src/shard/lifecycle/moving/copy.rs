@@ -21,13 +21,13 @@ use corelog_storage::log::{Log, SegmentKey};
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
-/// The target is synced this often, because a larger flush of its cache would stall the clients' writes.
+/// The destination file is synced after this many bytes, because a larger flush of its disk's cache would stall the clients' writes.
 const SYNC_INTERVAL_BYTES: u64 = 8 << 20;
 
-/// How often a segment may fail to read before the move is cancelled. Retention and compaction can take a file away once.
+/// How often reading a segment may fail before the move is cancelled. Retention or compaction can cause one failure by removing the file.
 const READ_FAILURES_MAX: u32 = 3;
 
-/// The copy of one open log. After a truncation the replica is another `HostedPartition`, and needs a new copy.
+/// The state of copying one open log to another log directory. After a truncation the replica is another `HostedPartition`, so copying starts over.
 pub(super) struct ReplicaCopy {
     context: Rc<ShardContext>,
     pub partition: Rc<HostedPartition>,
@@ -41,16 +41,16 @@ pub(super) struct ReplicaCopy {
 
 struct SegmentCopy {
     key: SegmentKey,
-    /// A multiple of the page size, unless the segment is complete.
+    /// The bytes copied so far: a multiple of the page size, unless the segment is complete.
     copied_bytes: u64,
     is_complete: bool,
-    /// `None` after damage that two reads have found, which is copied as it is.
+    /// Checks the CRCs of the copied batches. `None` once two reads have found the same damage: the segment is then copied unchecked.
     check: Option<BatchCheck>,
     damaged_at: Option<FilePosition>,
     failure_count: u32,
 }
 
-/// How much of a segment its file has.
+/// How many bytes of a segment are in its file, and so can be copied.
 #[derive(Clone, Copy)]
 struct Extent {
     key: SegmentKey,
@@ -60,9 +60,9 @@ struct Extent {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pass {
-    /// While the replica is served: throttled, and only as far as the segment files are written.
+    /// A copy pass while the replica is still served: throttled, and only as far as the segment files are written.
     Ahead,
-    /// After the replica is closed: everything, at once.
+    /// The copy pass after the replica is closed: copies everything that is left, without waiting for the throttle.
     Last,
 }
 
@@ -104,7 +104,7 @@ impl ReplicaCopy {
         size_bytes.saturating_sub(self.copied_bytes)
     }
 
-    /// Whether the copy may continue while the replica is served.
+    /// Returns an error unless the move may continue. Call this while the replica is still served.
     pub fn check(&self) -> Result<(), MoveError> {
         let (partition, target) = (&self.partition, self.target_dir());
         let is_wanted = self.context.log_dirs().target_of(partition.id()) == Some(self.target);
@@ -126,7 +126,7 @@ impl ReplicaCopy {
         Ok(())
     }
 
-    /// Copies and syncs what the segment files have now. Returns whether it has copied all of that.
+    /// Copies and syncs the bytes that the segment files have now. Returns false if a segment has to be copied again.
     pub async fn pass(&mut self, pass: Pass) -> Result<bool, MoveError> {
         let extents = extents(self.partition.replica().log(), pass);
         let keys: BTreeSet<_> = extents.iter().map(|extent| extent.key).collect();
@@ -152,7 +152,7 @@ impl ReplicaCopy {
         Ok(is_whole)
     }
 
-    /// Runs `work` on a blocking thread. An error of a disk takes its directory offline.
+    /// Runs `work` on a blocking thread, with the future directory and the source path. A disk failure takes the affected log directory offline.
     pub async fn with_future<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut FutureDirectory, &Path) -> Result<T, FileError> + Send + 'static,
@@ -259,7 +259,8 @@ impl ReplicaCopy {
         Ok(Outcome::Copied)
     }
 
-    /// The last pass does not wait. The next move pays for its bytes.
+    /// Charges `size_bytes` to the throttle for moves between log directories, and waits for it. `Pass::Last` does not wait: its bytes delay
+    /// the next move instead.
     async fn throttle(&self, size_bytes: usize, pass: Pass) -> Result<(), MoveError> {
         let debt = self.context.disk().charge_move(size_bytes);
         if pass == Pass::Last {
@@ -285,7 +286,8 @@ impl ReplicaCopy {
         (self.context.log_dirs()).set_progress(self.partition.id(), progress);
     }
 
-    /// A batch that fails its check twice is damaged on the disk, and not on its way. It must not keep the replica on a failing disk.
+    /// Handles the result of a batch check. After a first failure the segment is read again. A second failure at the same position means that
+    /// the batch is damaged on disk. It is then copied as it is, because the damage must not keep the replica on a failing disk.
     fn on_checked(&self, segment: &mut SegmentCopy, checked: Result<(), FilePosition>) -> Outcome {
         let Err(position) = checked else {
             return Outcome::Copied;
@@ -346,7 +348,7 @@ impl SegmentCopy {
     }
 }
 
-/// For a copy that has the batches below `end`.
+/// The progress of a move that has copied `copied_bytes`, and the batches below offset `end`.
 pub(super) fn progress(
     partition: &HostedPartition,
     copied_bytes: u64,
@@ -360,7 +362,8 @@ pub(super) fn progress(
     }
 }
 
-/// A segment that is still written is copied in whole pages, because its last page will be written again.
+/// How much of each segment can be copied now. A segment that is still being written is copied in whole pages only, because its last page
+/// will be written again.
 fn extents(log: &Log, pass: Pass) -> Vec<Extent> {
     let written = log.marks().in_segment();
     let sealed = log.sealed().iter();

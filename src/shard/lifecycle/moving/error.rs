@@ -7,7 +7,7 @@ use corelog_io::file_error::FileError;
 pub(super) enum MoveError {
     #[error("the move was cancelled or redirected, or the broker is stopping")]
     Ended,
-    /// The copy is of a log that is closed or truncated, or something was short. The move begins again.
+    /// The source log was closed or truncated, or a resource such as file descriptors was exhausted. The move starts over.
     #[error("{0}")]
     Interrupted(String),
     /// The move is cancelled.

@@ -1,4 +1,4 @@
-//! Runs the moves that the table lists for this shard's replicas.
+//! Moves this shard's replicas between log directories. The broker's table of replica locations lists the requested moves.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -22,16 +22,17 @@ use corelog_io::reached::Reached;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::future_directory::FutureDirectory;
 
-/// Further moves wait.
+/// The most replicas that one shard moves at the same time. Further moves wait.
 const MOVES_PER_SHARD_MAX: usize = 2;
 
-/// The replica is out of service while this much is copied: 35 ms on a volume of 125 MB/s.
+/// A move switches directories once at most this much is left to copy. The replica is unavailable while that rest is copied: 35 ms at 125 MB/s.
 const SWITCH_BYTES_MAX: u64 = 4 << 20;
 
-/// Between two passes of which the first has left too much.
+/// The pause before the next copy pass, if too much is still left to copy for the switch to the new directory.
 const PASS_PAUSE: Duration = Duration::from_millis(20);
 
-/// After an attempt to switch has failed, the wait doubles up to the limit. Each attempt refuses producers for a moment.
+/// The pause after a failed attempt to switch to the new directory. It doubles up to `RETRY_PAUSE_MAX`, because each attempt briefly
+/// refuses producers.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(8);
 
@@ -66,7 +67,7 @@ impl Mover {
         })
     }
 
-    /// Call this periodically.
+    /// Starts the requested moves of this shard's replicas, and cancels those whose source directory is offline. Call this periodically.
     pub fn start_due(self: &Rc<Self>) {
         let (log_dirs, router) = (self.context.log_dirs(), self.context.router());
         let is_due =
@@ -86,7 +87,7 @@ impl Mover {
         }
     }
 
-    /// For a shard that is stopping: completes when no replica is between its directories.
+    /// Completes when no replica is in the middle of switching to its new log directory. A stopping shard waits for this.
     pub async fn until_no_switch(&self) {
         drop(self.switches.take().await);
     }
@@ -114,7 +115,7 @@ impl Mover {
             }
         }
         if moved.is_err() {
-            // The copy stays while the table's file may name it as the replica.
+            // Discard the copy only if the location table is saved. Otherwise the table's file may name the copy as the replica.
             if log_dirs.is_saved(id) {
                 let _removed_at_start = self.discard(&mut copy).await;
             }
@@ -131,7 +132,7 @@ impl Mover {
         copy.check()?;
         self.discard(copy).await?;
         copy.with_future(|future, _| future.create()).await?;
-        // Brings the journal's bytes into the segments, so that the throttle applies to them.
+        // The checkpoint moves records from the journal (the shard's write-ahead log) into the segments, so that the throttled passes copy them.
         let _repeated_at_switch = copy.partition.checkpoint().await;
         let mut retry_pause = RETRY_PAUSE_MIN;
         loop {
@@ -165,7 +166,7 @@ impl Mover {
     }
 }
 
-/// Returns whether any are left.
+/// Copies some of the small files, such as indexes, of segments below the recovery point. Returns whether any such files are left to copy.
 async fn copy_small_files(copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
     let recovery_point = copy.partition.writer().status().recovery_point;
     let below = copy

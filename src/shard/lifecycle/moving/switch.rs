@@ -1,7 +1,8 @@
-//! The last step of a move: takes the replica out of service, copies the rest, commits the new location and opens the replica there.
+//! The last step of a move between log directories: takes the replica out of service, copies the rest, stores the new location and opens
+//! the replica there.
 //!
 //! A leader first asks the controller for a new leader epoch with itself as the leader. The reopened replica has forgotten its followers'
-//! progress and its pending ISR changes, and a coordinator its requests in flight. The new epoch fences all of those.
+//! progress and its pending ISR changes, and a coordinator on it has forgotten its requests in flight. The new epoch fences all of those.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -29,7 +30,7 @@ use corelog_writer::log_dir::LogDir;
 /// How long a leader waits for its pending acks, which a new leader epoch would fail.
 const DRAIN_MAX: Duration = Duration::from_millis(100);
 
-/// How long a leader waits for the new epoch. It then accepts producers again.
+/// How long a leader waits for the new leader epoch. After this time it gives up the attempt and accepts produce requests again.
 const EPOCH_WAIT_MAX: Duration = Duration::from_millis(400);
 
 pub(super) struct Switcher {
@@ -41,7 +42,7 @@ pub(super) struct Switcher {
 }
 
 impl Switcher {
-    /// `Ok(false)`: the replica is served as before, and the copy is still of use.
+    /// Switches the replica to its new log directory. `Ok(false)`: the attempt failed, the replica is served as before, and `copy` stays valid.
     pub async fn switch(&self, copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
         let partition = copy.partition.clone();
         if !self.suspend(&partition).await {
@@ -49,7 +50,7 @@ impl Switcher {
             return Ok(false);
         }
         let lock = self.hosting.lock().await;
-        // Without a role, the replica has no more appends, and its high watermark stays.
+        // The replica is neither leader nor follower now, so nothing is appended and its high watermark does not move.
         let is_synced = copy.check().is_ok() && partition.checkpoint().await.is_ok();
         if !is_synced || copy.check().is_err() {
             partition.switch().end();
@@ -61,7 +62,7 @@ impl Switcher {
         self.close_and_reopen(copy, &lock).await.map(|()| true)
     }
 
-    /// Returns whether the replica has given up its role.
+    /// Makes the replica give up its leader or follower role for the switch. Returns whether that succeeded.
     async fn suspend(&self, partition: &Rc<HostedPartition>) -> bool {
         let (id, me) = (partition.id(), self.context.me());
         let image = self.context.newest_image();
@@ -127,7 +128,7 @@ impl Switcher {
             Err(offline) => Err(MoveError::Failed(offline.to_string())),
         };
         self.hosting.reopen(id, open_reason, lock).await;
-        // Otherwise the source stays until a start has opened the replica.
+        // Delete the source only if the reopened replica has the same log end offset. Otherwise it stays until a restart has opened the replica.
         let is_intact = |reopened: Rc<HostedPartition>| {
             reopened.replica().log().end().offset == partition.replica().log().end().offset
         };
@@ -140,12 +141,12 @@ impl Switcher {
     async fn commit(&self, copy: &mut ReplicaCopy) -> Result<(), MoveError> {
         let (id, log_dirs) = (copy.partition.id(), self.context.log_dirs());
         let target = copy.target_dir().clone();
-        // Each repetition counts towards a segment's limit of failures.
+        // This loop ends, because each repetition counts towards a segment's `READ_FAILURES_MAX`.
         while !copy.pass(Pass::Last).await? {}
         let (bases, log_dir) = (copy.bases(), target.clone());
         let move_count = log_dirs.next_move_count(id).ok_or(MoveError::Ended)?;
         let completed = copy.with_future(move |future, source| {
-            // The journal may have kept entries of an earlier replica that could not be opened there.
+            // Drop journal entries that the target directory may have kept for an earlier replica that could not be opened there.
             log_dir.stored_journal().release(&[id].into())?;
             future.complete(source, &bases, move_count)
         });
@@ -194,7 +195,7 @@ impl Switcher {
     }
 }
 
-/// The replica is reopened with this high watermark, which consumers have seen.
+/// Stores the replica's high watermark in `log_dir`, so that the replica is reopened with the value that consumers have already seen.
 fn store_high_watermark(partition: &HostedPartition, log_dir: &LogDir) {
     let replica = partition.replica();
     let stored = StoredHighWatermark::new(replica.committed_mark(), replica.log().epochs());

@@ -13,7 +13,7 @@ use corelog_writer::disk_guard::Room;
 
 const DIRECTORIES: &str = "/data,/second";
 
-/// Three records in three segments, in the first directory, and a request to move them.
+/// Creates a partition with three records in three segments in the first log directory, and requests its move to the second.
 async fn moving(shard: &TestShard) -> Rc<HostedPartition> {
     let partition = shard.create("t", &[]).await;
     shard.fill_segments(&partition, 3).await;

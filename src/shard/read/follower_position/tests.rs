@@ -60,7 +60,7 @@ async fn read(shard: &TestShard, item: ReadItem) -> ReadReply {
     replies.await.unwrap().remove(0)
 }
 
-/// The result of a read in a few words.
+/// Runs the read, and describes its result in a few words.
 async fn outcome(shard: &TestShard, item: ReadItem) -> String {
     match read(shard, item).await {
         Ok(done) => match done.diverging_epoch {

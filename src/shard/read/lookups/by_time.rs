@@ -24,7 +24,8 @@ use corelog_storage::reading::reader::{
 const MISLEADING_BATCHES_MAX: usize = 8;
 
 impl Lookups {
-    /// Searches the remote store first. If segments are evicted meanwhile, the search continues there.
+    /// Finds the first record at or after `timestamp`: first in the remote store, then in the local log. If local segments are evicted
+    /// meanwhile, the search returns to the remote store.
     pub(super) async fn first_in_both_tiers(
         &self,
         partition: &HostedPartition,
@@ -56,8 +57,8 @@ impl Lookups {
         }
     }
 
-    /// The offset before the local answer, if the store has it and the local log does not. A log that was opened without one of its
-    /// segment files has such a hole, which a search by time passes without an error.
+    /// Returns the offset just before the record `found`, if the remote store has that offset and the local log does not. A log that was
+    /// opened without one of its segment files has such a hole, which a search by time skips without an error.
     async fn hole_before(
         &self,
         partition: &HostedPartition,
@@ -94,7 +95,7 @@ impl Lookups {
         (is_missing && partition.replica().log().has_segment(key)).then_some(last)
     }
 
-    /// Searches the local log first. Whatever is evicted meanwhile is in the remote store by then.
+    /// Finds the record with the largest timestamp. Searches the local log first: whatever is evicted meanwhile is in the remote store by then.
     pub(super) async fn newest_in_both_tiers(
         &self,
         partition: &HostedPartition,
@@ -111,7 +112,7 @@ impl Lookups {
         Ok(self.until(deadline, Box::pin(search)).await?.or(local))
     }
 
-    /// Callers box `search`, so that lookups in the local log do not pay for its size.
+    /// Runs a remote `search` until `deadline`. Callers box `search`, so that its large future does not enlarge that of local lookups.
     async fn until<T>(
         &self,
         deadline: Option<Monotonic>,
@@ -123,20 +124,20 @@ impl Lookups {
         result.unwrap_or(Err(PartitionError::TimedOut))
     }
 
-    /// The first local record from `from` on that consumers may see whose timestamp is `timestamp` or later.
+    /// Finds the first local record at or after offset `from` that consumers may see and whose timestamp is `timestamp` or later.
     async fn first_at(
         &self,
         partition: &HostedPartition,
         timestamp: TimestampMs,
         from: Offset,
     ) -> Result<FoundByTime, LookUpError> {
-        // Limit concurrent lookups: each holds a codec window and its largest record in memory while it yields to other tasks.
+        // Limit concurrent lookups: each holds a decompression window and its largest record in memory while it yields to other tasks.
         let _slot = self.slots.acquire(1).await;
         let bounds = self.context.decompression_limits();
         let found = self
             .first_within(bounds, partition, timestamp, from)
             .await?;
-        // A batch that was passed over may only have needed a larger window.
+        // Retry with the larger decompression limits: a batch may have been skipped only because it exceeded the normal ones.
         if !found.misleading.is_empty()
             && let Some((bounds, _reservation)) =
                 self.context.reserve_large_decompression_limits().await
@@ -173,7 +174,7 @@ impl Lookups {
         found.map_err(|error| self.lookup_failed(partition, keys, error))
     }
 
-    /// The record with the largest timestamp of those that consumers may see, the first of several. `None` if it is below `from`.
+    /// Finds the local record with the largest timestamp among those that consumers may see. On a tie the first wins. `None` if it is below `from`.
     async fn newest(
         &self,
         partition: &HostedPartition,
@@ -252,7 +253,7 @@ impl Lookups {
     }
 }
 
-/// A search skips the other segments, because they may be damaged.
+/// Whether the segment has offsets at or above `offset`. A search skips the earlier segments, because they may be damaged.
 fn reaches_past(log: &Log, key: SegmentKey, offset: Offset) -> bool {
     let sealed = log.sealed().find(key.segment);
     sealed.is_none_or(|segment| segment.next_offset() > offset)

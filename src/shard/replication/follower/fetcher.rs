@@ -50,7 +50,7 @@ pub struct FetcherParts {
     replies: Rc<Replies>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
-    /// The counter from which each subscription gets its number.
+    /// The counter from which each replication subscription gets its number.
     ticket_count: Cell<u64>,
 }
 
@@ -58,10 +58,10 @@ pub struct ReplicaFetcher {
     context: Rc<ShardContext>,
     parts: Rc<FetcherParts>,
     leader: LeaderShard,
-    /// The partitions that follow this leader shard. The value is `None` while the partition is not ready to subscribe or there is no
-    /// connection.
+    /// The partitions that follow this leader shard, each with its subscription to the leader's batches. The value is `None` while the
+    /// partition is not ready to subscribe or there is no connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
-    /// The work queue of the send task: partitions that may have something to report.
+    /// The work queue of the send task: partitions that may have something to report to the leader.
     due: Rc<PartitionQueue>,
     reports: RefCell<Reports>,
     held_acks: HeldAcks,
@@ -266,7 +266,7 @@ impl ReplicaFetcher {
             .collect()
     }
 
-    /// The partition's item for the next report to the leader, if it has one.
+    /// What the partition has for the next message to the leader, if anything: a subscribe request, a cancellation or its progress.
     fn next_item(&self, id: TopicPartition) -> Option<(Ticket, FromFollower)> {
         let mut members = self.members.borrow_mut();
         let member = members.get_mut(&id)?;
@@ -286,7 +286,8 @@ impl ReplicaFetcher {
             return None;
         };
         let subscription = member.insert(self.subscribe(partition)?);
-        // When the follower role ends, the next report must cancel this subscription. The leader check relies on that.
+        // Wake the send task when the follower role ends, because the next message to the leader must cancel this subscription. A leader
+        // without a lease relies on that when it checks that it still leads.
         subscription.partition().streams().add(&self.due);
         Some((subscription.ticket(), subscription.request()))
     }
@@ -354,7 +355,7 @@ impl ReplicaFetcher {
             if wants_receipt(&delivery) {
                 self.reports.borrow_mut().owe_receipt();
                 self.due.wake();
-                // Yield so that live batches are written first. The next backlog part has probably arrived already.
+                // Yield so that live batches are written first. Otherwise the next part of the catch-up data, probably already here, would be read.
                 executor::yield_now().await;
             }
             executor::yield_if_needed().await;
@@ -375,7 +376,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Receives the bytes of the next item. Returns `None` while the run is incomplete.
+    /// Receives the batch bytes of the next item in the leader's message. Returns `None` while further parts of that run of batches are missing.
     async fn receive_run(
         &self,
         ticket: Ticket,
@@ -534,7 +535,7 @@ mod tests {
             shard.set_room(Room::Reserve);
             assert!(subscribes());
 
-            // If writes fail although the disk guard reports free space, the follower retries with increasing backoff.
+            // If writes fail with a full disk although the file system reports free space, the follower retries with increasing backoff.
             let mut attempt_count = 0;
             for _ in 0..60 {
                 if subscribes() {

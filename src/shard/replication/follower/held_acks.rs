@@ -1,4 +1,5 @@
-//! The received runs whose acknowledgements wait for `follower.replication.throttled.rate`. The leader's window limits their number.
+//! Delays a follower's acknowledgements of received batches to enforce `follower.replication.throttled.rate`. The leader's flow-control
+//! window limits how many are held.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -11,20 +12,20 @@ use corelog_writer::{DiskScheduler, ThrottleDebt};
 
 #[derive(Default)]
 pub struct HeldAcks {
-    /// The held runs, in the order in which the throttle releases them.
+    /// The end offset of each held run of batches, in the order in which the throttle releases them.
     runs: RefCell<VecDeque<(Ticket, Offset, ThrottleDebt)>>,
     added: Signal,
 }
 
 impl HeldAcks {
-    /// Charges the throttle for a run that ends at `end`.
+    /// Charges `size_bytes` to the throttle, and holds the acknowledgement of the batches below `end`.
     pub fn hold(&self, disk: &DiskScheduler, ticket: Ticket, end: Offset, size_bytes: usize) {
         let debt = disk.charge_throttle(ThrottleSide::Follower, size_bytes);
         self.runs.borrow_mut().push_back((ticket, end, debt));
         self.added.raise();
     }
 
-    /// Completes when the oldest run is paid for, and returns its ticket and its end.
+    /// Waits until the throttle releases the oldest held batches. Returns their subscription's ticket and their end offset.
     pub async fn next_paid(&self, disk: &DiskScheduler) -> (Ticket, Offset) {
         loop {
             let oldest = self.runs.borrow_mut().pop_front();

@@ -17,11 +17,11 @@ use corelog_peer::replication_message::{Delivery, FromLeader, Ticket};
 use corelog_peer::{Inflow, Refusal, StreamEnd};
 use corelog_storage::replicated_run::ReplicatedRun;
 
-/// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
-/// copied.
+/// A run of batches of at least this size is received directly into the chunks (aligned buffers) that will be written to disk. Smaller runs
+/// are received together and then copied.
 const IN_PLACE_FROM_BYTES: usize = 64 * 1024;
 
-/// The maximum total size of the small runs that are received with one call.
+/// The maximum total size of the small runs of batches that are received with one call.
 const TOGETHER_BYTES_MAX: usize = 256 * 1024;
 
 /// The total size of the free receive buffers that a connection keeps for reuse.
@@ -36,15 +36,15 @@ const BATCH_BYTES_ALWAYS_ACCEPTED: usize = 100 * 1024 * 1024;
 
 pub struct Inbox {
     inflow: Inflow,
-    /// A run is held in memory until it is complete. A leader that announces a larger one is disconnected.
+    /// The largest run of batches that is accepted, because a run stays in memory until it is complete. A leader that exceeds it is disconnected.
     run_bytes_max: usize,
     buffers: RecvPool,
     chunks: ChunkPool,
     /// The items of the last message whose bytes have not been consumed yet.
     announced: VecDeque<Announced>,
-    /// The bytes of the next small runs, already read from the socket.
+    /// The bytes of the next small runs of batches, already read from the socket.
     received: Bytes,
-    /// The run that has arrived only in part. A connection has at most one such run.
+    /// The run of batches that has arrived only in part. A connection has at most one such run.
     begun: Option<(Ticket, PartialRun)>,
 }
 
@@ -115,8 +115,8 @@ impl Inbox {
         Ok(delivery)
     }
 
-    /// Receives the bytes of the next item. Returns `None` if the run is still incomplete. If the item starts a run, the run is validated
-    /// with `check` and laid out for a segment that ends at `end`.
+    /// Receives the batch bytes of the message's next item. Returns `None` if the run of batches is still incomplete. If the item starts a run,
+    /// the run is validated with `check`, and its buffers are page-aligned for a segment that ends at `end`.
     pub async fn batches(
         &mut self,
         mut check: RunCheck,
@@ -170,7 +170,7 @@ impl Inbox {
                 together_bytes += it.size_bytes;
             }
             self.received = if together_bytes < RECV_BUF_BYTES_MIN / 4 {
-                // Allocate the exact size. Otherwise a tiny run that waits for room in its log would pin a whole pooled buffer.
+                // Allocate the exact size. Otherwise a few bytes that wait to be appended would pin a whole pooled buffer.
                 let mut own = vec![0; together_bytes];
                 self.inflow.fill(&mut own).await?;
                 own.into()

@@ -1,4 +1,5 @@
-//! Receives a large run of batches from the socket directly into the chunks that will be written. The run may arrive in several parts.
+//! Receives a large run of batches from the socket directly into the chunks (aligned buffers) that will be written to disk. The run may
+//! arrive in several parts.
 
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
@@ -8,7 +9,7 @@ use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::{Inflow, StreamEnd};
 use corelog_storage::replicated_run::ReplicatedRun;
 
-/// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
+/// The chunk size while catch-up is slowed down for live traffic. Each chunk is one disk write, for which a live batch may have to wait.
 const PACED_CHUNK_BYTES: usize = 256 * 1024;
 
 pub struct PartialRun {
@@ -21,7 +22,7 @@ pub struct PartialRun {
 }
 
 impl PartialRun {
-    /// Starts a run for a log whose active segment ends at `end`.
+    /// Starts receiving `run_bytes` of batches for a log whose active segment ends at `end`.
     pub fn new(check: RunCheck, end: FilePosition, run_bytes: usize) -> Self {
         Self {
             check,

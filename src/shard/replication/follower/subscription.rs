@@ -1,4 +1,5 @@
-//! A follower's subscription to one partition. It connects the rules of [`ReceiveState`] to the partition's log and health.
+//! A follower's replication subscription: its request that the leader stream one partition's batches to it. It connects the rules of
+//! [`ReceiveState`] to the partition's log and health.
 
 use std::rc::Rc;
 
@@ -23,12 +24,13 @@ pub struct Subscription {
     failure_count: u64,
     damaged_at: Option<Offset>,
     starts_over: bool,
-    /// What the leader knows. `None` until the leader has accepted the subscription, because it ignores earlier reports.
+    /// The compacted and evicted offsets last reported to the leader. `None` until the leader has accepted the subscription, because it ignores
+    /// earlier reports.
     reported: Option<Upkeep>,
     throttles: Throttles,
 }
 
-/// How far a log is compacted and evicted. One `Compacted` item reports both.
+/// How far a log is compacted, and how far its local segments are evicted to the remote store. One `FromFollower::Compacted` reports both.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Upkeep {
     compacted_end: Offset,
@@ -36,21 +38,22 @@ struct Upkeep {
     evicted_end: Option<Offset>,
 }
 
-/// Whether a follower may subscribe now. All batches received so far must be durable. Otherwise a follower with a stalled disk would be sent
-/// a new window of batches with each subscription.
+/// Whether a follower may subscribe to its leader now. All batches received so far must be durable. Otherwise a follower with a stalled disk
+/// would be sent another full flow-control window of batches with each subscription.
 pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
     let (replica, health) = (partition.replica(), partition.health());
     let (end, image) = (replica.log().end().offset, context.newest_image());
     let Some(state) = image.partition(partition.id()) else {
         return false;
     };
-    // Retention stops at the follower's high watermark, which moves only with a subscription.
+    // A follower with a full disk still subscribes if that could free space, which has three cases. First: retention stops at the
+    // follower's high watermark, which moves only with a subscription.
     let (log, high_watermark) = (replica.log(), replica.high_watermark());
     let can_delete_more = high_watermark < state.log_start && log.start() < end;
-    // The leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
+    // Second: the leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
     let is_pinned =
         high_watermark == state.log_start && log.base() < high_watermark && high_watermark < end;
-    // A leader deletes nothing above its own high watermark, and learns of a higher one only from a subscription.
+    // Third: a leader deletes nothing above its own high watermark, and learns of the follower's higher one only from a subscription.
     let may_know_more = log.base() < high_watermark
         && replica.follower().is_some_and(|role| {
             let leader = process_of(role.leader(), context);
@@ -68,7 +71,7 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         && partition.parked().first_extent().is_none()
 }
 
-/// Whether the follower can continue only after a reset.
+/// Whether the follower can continue only after its log is reset to the end of a segment in the remote store.
 pub fn awaits_reset(partition: &HostedPartition, context: &ShardContext) -> bool {
     let wanted = partition.wanted_reset(&context.newest_image(), context.me());
     wanted.is_some()
@@ -87,7 +90,7 @@ fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
 ///
 /// A replica removes a marker once its own log has no batch of the transaction, while a replica that is less compacted may still have some.
 /// So a follower that was rebuilt from one leader up to the middle of a transaction cannot continue with another leader. And records from
-/// before this broker's start may be from a snapshot, so they can lack any number of tombstones.
+/// before this broker's start may come from a restored disk snapshot, so they can lack any number of tombstones.
 fn may_miss_tombstone_or_marker(
     partition: &HostedPartition,
     epoch: LeaderEpoch,
@@ -173,14 +176,14 @@ impl Subscription {
         }
     }
 
-    /// The check for the next run, and the position in the active segment at which that run will start.
+    /// The validator for the next run of batches from the leader, and the position in the active segment at which that run will start.
     pub fn next_run(&self) -> (RunCheck, FilePosition) {
         let position = self.partition.replica().log().end().position;
         (self.state.next_run_check(), position)
     }
 
-    /// Records a checked run that ends at `end`, and that came with the leader's `high_watermark`. Returns whether the follower's throttle
-    /// must pay for the run before the run is acknowledged.
+    /// Records validated batches that end at `end`, and that came with the leader's `high_watermark`. Returns whether their acknowledgement
+    /// must wait for `follower.replication.throttled.rate`.
     pub fn on_run(&mut self, end: LogEnd, high_watermark: Offset, context: &ShardContext) -> bool {
         let is_throttled =
             end.offset <= high_watermark && self.throttles.current(context).on_follower;
@@ -227,7 +230,7 @@ impl Subscription {
         }
     }
 
-    /// The next item for the leader, if there is news. Acknowledgements come first.
+    /// The next item to send to the leader, if any: an acknowledgement, or else new compacted and evicted offsets.
     pub fn take_item(&mut self, context: &ShardContext) -> Option<FromFollower> {
         if let Some(durable) = self.take_acknowledgement(context) {
             return Some(FromFollower::Acknowledge(durable));
@@ -256,7 +259,8 @@ impl Subscription {
 
     /// Ends the subscription. Waiting consumers are woken, because no more records will arrive for them.
     pub fn end(self, replies: &Replies) -> Ticket {
-        // The leader's window no longer covers the parked runs. The next subscription receives them again.
+        // Drop the received batches that still wait to be appended, because the leader's flow control no longer counts them. The next
+        // subscription receives them again.
         self.partition.parked().drop_replicated();
         let mut replica = self.partition.replica_mut();
         let waiters = replica.on_unsubscribed(self.ticket().number);

@@ -1,5 +1,5 @@
 //! Truncates follower logs to remove records that the leader does not have, and records that are damaged. Each follower subscribes again
-//! after its log has been reopened. Resets share the queue, also those of replicas that are about to lead.
+//! after its log has been reopened. Resets of a log to the state in the remote store use the same queue, also on replicas that are about to lead.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -46,19 +46,19 @@ struct Order {
 /// What remains of the log after the truncation.
 enum Left {
     Below(Offset),
-    /// The leader has read its log from `verified_from` on.
+    /// The records below `to`, for the repair of damage. The leader has verified that it can read its own log from `verified_from` on.
     BelowDamage {
         to: Offset,
         verified_from: Offset,
     },
     NothingAt(Offset),
-    /// Like `Below`, or nothing with `None`. The rest may be committed, and is set aside.
+    /// Like `Below`, or no records with `None`. The removed records may be committed, so they are kept in `__set_aside/`.
     BelowSetAside(Option<Offset>),
-    /// What the log knows of its evicted records.
+    /// No local records. Only what the log knows about the records that it has evicted to the remote store remains.
     Evicted,
-    /// The state from the remote store.
+    /// No records. The log continues with this state from the remote store.
     Reset(Box<LocalStart>, Removed),
-    /// The log start offset. The records below this offset count as evicted.
+    /// No records, but the log start offset is kept. The log continues at this offset, and the records below it count as evicted.
     NothingBelow(Offset),
 }
 
@@ -94,7 +94,8 @@ impl Truncations {
                         log.local_start()..end.offset,
                         common,
                     );
-                    // After a crash the high watermark lags, so it does not show all committed records.
+                    // After an unclean election, keep all removed records: the high watermark lags after a crash, so it may not cover all
+                    // committed records.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.id());
                     let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
@@ -125,7 +126,8 @@ impl Truncations {
         );
     }
 
-    /// The log stays as it is until the store has answered. If the store lacks the records, the follower asks again after a back-off.
+    /// Requests a reset from the remote store, because the leader has evicted the next records. The log stays as it is until the store has
+    /// answered. If the store lacks the records, the follower asks the leader again after a back-off.
     fn request_reset(&self, partition: &HostedPartition, local_start: Offset) {
         if let Some(role) = partition.follower() {
             let now = self.context.clock().monotonic();
@@ -137,7 +139,8 @@ impl Truncations {
         }
     }
 
-    /// Takes the steps of a repair, so the replica deletes nothing until no election counts on it and the leader has read the same records.
+    /// Makes a follower that lacks the log's first records replicate the whole log again. This takes the steps of a repair, so the replica
+    /// deletes nothing until no election relies on it and the leader has verified that it can read the same records.
     fn request_recopy(&self, partition: &HostedPartition) {
         if let Some(role) = partition.follower().filter(|_| partition.has_evicted()) {
             let (from, found_in) = (partition.evicted_end(), role.epoch());
@@ -148,7 +151,7 @@ impl Truncations {
         }
     }
 
-    /// Keeps the log start offset, because an absent replica may have the records below `offset`.
+    /// Empties the log and continues it at `offset`. Keeps the log start offset, because a replica that is down may have the records below `offset`.
     async fn skip_to(
         &self,
         partition: &Rc<HostedPartition>,
@@ -202,7 +205,7 @@ impl Truncations {
     /// Replaces the log of a replica that does not lead with `start`.
     pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart, evicted: Removed) {
         if let Some(epoch) = self.newest_epoch(partition) {
-            // Recording a failure ends the subscription.
+            // Record a failure only to end the follower's replication subscription.
             let now = self.context.clock().monotonic();
             partition.health().on_replication_failure(false, now);
             partition.streams().notify();

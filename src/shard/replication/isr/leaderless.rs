@@ -38,7 +38,7 @@ impl LeaderlessPartitions {
     ) -> Option<RequestedChange> {
         let has_waited = self.has_waited(partition, state, now);
         let (replica, damage) = (partition.replica(), partition.health().damage());
-        // Writes may still be in flight. On a failed disk they never complete, and the log end is known only after a restart.
+        // Report no log end while writes are in flight. On a failed disk they never complete, and the log end is known only after a restart.
         if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
             return None;
         }

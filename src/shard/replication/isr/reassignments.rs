@@ -27,7 +27,8 @@ pub(super) fn completion(
     let leader = replica.leader().ok()?;
     let followers = leader.followers();
     let target = state.target_replicas().iter().copied();
-    // The old replicas synced these records long ago. A power loss just after their deletion must not lose them.
+    // A newly added leader must first sync the log that it inherited. The old replicas synced those records long ago, and a power loss just
+    // after the old replicas are deleted must not lose them.
     let is_synced = !state.leader.is_some_and(|me| state.adding.contains(&me))
         || replica.log().marks().durable_synced().offset >= leader.inherited_end();
     let is_due = state.can_complete_reassignment(min_in_sync_count)

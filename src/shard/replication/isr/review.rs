@@ -134,7 +134,8 @@ impl IsrReview {
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
                 };
-                // A damaged or full replica withdraws only after its log has been compared, because its log may be the longer one.
+                // Under an unverified leader, the controller compares the replicas' log ends. A damaged or full replica withdraws from the
+                // ISR only after that, because its log may be the longer one.
                 let is_compared = state.has_unverified_leader() && partition.check_usable().is_ok();
                 let loss = self
                     .loss(&partition, state)
@@ -153,7 +154,8 @@ impl IsrReview {
             .set(id, state, nodes, withdrawal.or(requested_change));
     }
 
-    /// The loss for which this replica must withdraw, if the controller or the leader still relies on the replica but should not.
+    /// Whether this replica must withdraw from the ISR because it is damaged or cannot write, and if so, how much data it may have lost. `None`
+    /// also if the controller and the leader no longer rely on the replica.
     fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
         if let Some(damage) = partition.health().damage() {
             // Report a total loss, because the repair may start by emptying the log.
@@ -198,7 +200,7 @@ impl IsrReview {
         }
         self.fail_pending_acks(partition);
         if !state.has_log_start() {
-            // No follower joins before the controller knows the offset. A deletion that is still in flight counts.
+            // Report the log start offset first: no follower joins before the controller knows it. Include a deletion that is still in flight.
             let start = partition.replica().log().planned_start();
             return Some(RequestedChange::RaiseStart(
                 start.max(partition.replica().log().start()),
@@ -212,7 +214,7 @@ impl IsrReview {
             .is_none()
             .then(|| partition.replica().log().start());
         let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
-        // The offset in the metadata may be from a lower cluster level.
+        // Report the log start offset again if it was stored at a lower cluster level (metadata version), which had no `deleted_end`.
         let is_unrecorded =
             has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start

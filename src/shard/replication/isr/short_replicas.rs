@@ -1,4 +1,5 @@
-//! The leader's decisions about short replicas. `hosted::local_starts` has the rules.
+//! The leader's decisions about short replicas: those that have evicted the log's first records although they need them, for example after
+//! tiering was switched off. `hosted::local_starts` has the rules.
 
 use crate::context::ShardContext;
 use crate::hosted::local_starts::Prefix;
@@ -6,7 +7,7 @@ use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{NodeId, Offset};
 use corelog_metadata::Partition;
 
-/// The offset below which neither the store nor any replica has the log's records, if there are such records.
+/// The end of the log's first records, if they are lost: neither the remote store nor any replica has them.
 pub(super) fn lost_end(partition: &HostedPartition, context: &ShardContext) -> Option<Offset> {
     let (prefix, end) = (partition.locate_prefix(context)?, partition.evicted_end());
     if !partition.is_unstored_below(end, &context.newest_image()) {
@@ -28,8 +29,8 @@ pub(super) fn needs_followers(partition: &HostedPartition, context: &ShardContex
     )
 }
 
-/// The short follower that should now copy the log again. It leaves the ISR for that, so followers take turns, and wait until the ISR can
-/// spare one. Only a reassignment that has no other successor for the leader does not wait.
+/// Picks a follower that lacks the log's first records and should now replicate the whole log again. It leaves the ISR for that, so only one
+/// follower does it at a time, and only if the ISR can spare one. Only a reassignment that has no other successor for the leader does not wait.
 pub(super) fn next_to_recopy(
     partition: &HostedPartition,
     state: &Partition,
@@ -48,10 +49,10 @@ pub(super) fn next_to_recopy(
         node == me || !image.nodes().serves(node) || state.isr.contains(&node) && reported.is_some()
     };
     let config = partition.config();
-    // The follower empties its log, and an absent replica lacks the newest records.
+    // All target replicas must be in sync, because the chosen follower empties its log and an out-of-sync replica lacks the newest records.
     let can_spare_one = target.iter().all(|node| state.isr.contains(node))
         && state.isr.len() > config.min_in_sync_count(state.replication_factor());
-    // In a topic that evicts, the leader is about to upload the records again.
+    // Only topics that keep the whole log locally need this. In other tiered topics, the leader is about to upload the records again.
     let is_due = config.keeps_whole_log()
         && !partition.has_evicted()
         && partition.health().damage().is_none()

@@ -1,5 +1,5 @@
-//! Transfers leadership to the preferred leader, away from a full disk, a short replica or one that is being removed, or during a
-//! controlled shutdown.
+//! Transfers leadership: to the preferred leader, during a controlled shutdown, and away from a replica that has a full disk, lacks the log's
+//! first records or is being removed.
 //!
 //! ```text
 //! hold new batches -> wait until earlier batches are replicated -> the controller elects the successor -> redirect the held requests
@@ -8,7 +8,7 @@
 //! This order loses no records, even with `acks=1`. It also makes no producer send a batch twice, unless a follower stalls. In that case
 //! only the successor is sure to have the whole log.
 //!
-//! Followers report their disk guard level. A leader chooses a follower with a full disk only if it must give up leadership and has no
+//! Followers report how full their disks are. A leader chooses a follower with a full disk only if it must give up leadership and has no
 //! other candidate.
 
 use std::cell::Cell;
@@ -274,7 +274,7 @@ impl LeadershipTransfers {
         })
     }
 
-    /// If this leader is short, picks the follower that has the most of the log's first records.
+    /// If this leader lacks the log's first records, picks the follower that has the most of them.
     fn successor_with_prefix(
         &self,
         partition: &HostedPartition,
@@ -297,7 +297,7 @@ impl LeadershipTransfers {
             })
     }
 
-    /// Both `has_room` and `lacks_room` return false for a follower that is not connected.
+    /// Whether the follower has enough disk space to lead. Both `has_room` and `lacks_room` return false for a follower that is not connected.
     fn has_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
         let room = self.follower_connections.room_of(follower);
         room.is_some_and(|room| can_lead(room, partition))
@@ -359,7 +359,7 @@ impl LeadershipTransfers {
     }
 }
 
-/// Whether a broker at this disk guard level accepts client writes to the partition.
+/// Whether a broker whose disk is as full as `room` accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
     room.takes(is_internal(partition.topic().as_str()))
 }

@@ -1,5 +1,6 @@
-//! Handles partitions whose leader is unverified. Each replica reports its log end, so that the controller can compare two logs. The leader
-//! asks for an unclean election if no awaited replica reports within `unclean.recovery.timeout.ms`.
+//! Handles partitions whose leader is unverified: it restarted after an unclean stop, may lack committed records, and is read-only. Each
+//! replica reports its log end, so that the controller can compare two logs. The leader asks for an unclean election if no awaited replica
+//! reports within `unclean.recovery.timeout.ms`.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::{Partition, RequestedChange};
 use corelog_partition::replication::divergence;
 
-/// The waits of the partitions that this shard leads.
+/// Tracks how long each unverified leader on this shard has waited for a second replica to report its log end.
 #[derive(Default)]
 pub struct UnverifiedLeaders {
     waits: RefCell<FxHashMap<TopicPartition, Wait>>,
@@ -53,7 +54,7 @@ impl UnverifiedLeaders {
             .then_some(RequestedChange::ElectUnclean)
     }
 
-    /// Forgets the waits that have ended, and publishes the number of the others.
+    /// Forgets the partitions that this shard no longer leads as an unverified leader, and publishes the number of remaining ones as a gauge.
     pub fn forget_ended(&self, context: &ShardContext) {
         let (image, mut waits) = (context.newest_image(), self.waits.borrow_mut());
         waits.retain(|id, _| {

@@ -1,4 +1,4 @@
-//! The background work of one connection: it sends older batches to lagging subscriptions, and checks repair requests.
+//! The background work of one replication connection: it sends older batches to a lagging follower, and checks the follower's repair requests.
 //!
 //! Throttled subscriptions have their own task, so that their waits do not delay the other subscriptions.
 
@@ -58,7 +58,7 @@ impl CatchUp {
         })
     }
 
-    /// The tasks are never cancelled, because other tasks may be waiting for a file that they are opening. They exit after `stop`.
+    /// Starts the two catch-up tasks. They exit after `stop` and are never cancelled, because other tasks may wait for a file that they are opening.
     pub fn start(self: &Rc<Self>) {
         for priority in [PriorityClass::Backlog, PriorityClass::Throttled] {
             executor::spawn_background(self.clone().run(priority)).detach();
@@ -77,7 +77,7 @@ impl CatchUp {
         self.queue(priority).enqueue(id);
     }
 
-    /// Call this when the window or the outbox may have room again.
+    /// Wakes the catch-up tasks. Call this when the flow-control window or the outbox may have free space again.
     pub fn on_room(&self) {
         self.backlog.wake_if_not_empty();
         self.throttled.wake_if_not_empty();
@@ -138,7 +138,7 @@ impl CatchUp {
             } else {
                 self.send_run(id, priority).await
             };
-            // A later attempt finds the new start of the log, or a subscription that has ended because the leader is damaged.
+            // Retry after any of these errors. The retry finds the new log start, or finds that the leader's damage has ended the subscription.
             if let Err(Unreadable::Retry | Unreadable::Gone | Unreadable::Damaged) = step {
                 self.retry_later(id);
             }
@@ -157,7 +157,7 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Sends one run, and returns the subscription to the send task. Does nothing if the subscription has ended or has left `priority`.
+    /// Sends one run of batches, and hands the subscription back to the send task. Does nothing if the subscription has ended or has left `priority`.
     async fn send_run(
         &self,
         id: TopicPartition,
@@ -229,7 +229,7 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Tells a follower to reset if only the remote store has the damaged record at `from`.
+    /// Makes the follower reset its log from the remote store, if the record at `from` is damaged on this leader and only the store has it.
     fn refer_to_store(&self, partition: &HostedPartition, ticket: Ticket, from: Offset) {
         let position = self
             .subscriptions
@@ -246,7 +246,7 @@ impl CatchUp {
         }
     }
 
-    /// The lowest rate that is known to apply, in bytes per second.
+    /// The lower of the leader's and the follower's replication throttle rates, as far as they apply and are known, in bytes per second.
     fn rate_of(&self, throttled: Throttled) -> f64 {
         let follower = throttled.follower_bytes_per_second.unwrap_or(f64::MAX);
         if throttled.on_leader {

@@ -1,4 +1,5 @@
-//! The leader's end of a replication connection to one follower shard. One task receives reports, and one task sends messages.
+//! The leader's end of a replication connection to one follower shard. One task receives the follower's reports (subscribe requests and
+//! acknowledgements), and one task sends batches.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -28,7 +29,7 @@ pub struct FollowerConnection {
     subscriptions: Rc<Subscriptions>,
     catch_up: Rc<CatchUp>,
     liveness: RefCell<Liveness>,
-    /// Partitions whose high watermark no batch has carried yet. The next heartbeat sends it, which saves a message per commit.
+    /// Partitions whose new high watermark has not been sent with any batch yet. The next heartbeat sends it, which saves a message per advance.
     due_high_watermarks: RefCell<FxHashSet<TopicPartition>>,
     /// Whether the follower last reported that consumers read from it. If so, each high watermark is sent at once.
     has_consumers: Cell<bool>,
@@ -67,7 +68,7 @@ impl FollowerConnection {
         end
     }
 
-    /// When the follower last reported. `None` unless the follower is a broker that has subscribed to a partition.
+    /// When the follower last sent a message. `None` unless the follower is a broker that has subscribed to a partition.
     pub fn last_heard(&self) -> Option<(NodeId, Monotonic)> {
         let heard_at = self.liveness.borrow().heard_at()?;
         Some((self.subscriptions.follower(), heard_at))
@@ -77,7 +78,7 @@ impl FollowerConnection {
         (self.subscriptions.follower(), self.subscriptions.room())
     }
 
-    /// Does nothing unless this connection carries the subscription of `follower`.
+    /// Makes `follower` replicate the whole log again. Does nothing unless it is subscribed to the partition on this connection and has disk space.
     pub fn order_recopy(&self, id: TopicPartition, follower: NodeId) {
         let subscriptions = &self.subscriptions;
         if subscriptions.follower() == follower
@@ -88,7 +89,7 @@ impl FollowerConnection {
         }
     }
 
-    /// A subscription may arrive before the metadata image that it refers to.
+    /// Rechecks the partition's pending subscription after a metadata change. A follower may subscribe before this shard has that metadata.
     pub fn on_new_role(&self, id: TopicPartition) {
         self.subscriptions.answer_pending(id);
     }

@@ -18,7 +18,7 @@ pub struct FollowerConnections {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     open: RefCell<Vec<Rc<FollowerConnection>>>,
-    /// When each broker last reported on a connection that has since closed.
+    /// When each follower broker last sent a message on a connection that has since closed.
     heard_at: RefCell<BTreeMap<NodeId, Monotonic>>,
 }
 
@@ -67,14 +67,14 @@ impl FollowerConnections {
             .for_each(|connection| connection.on_new_role(id));
     }
 
-    /// Tells a short follower to copy the log again, if it is subscribed and has disk space.
+    /// Makes a follower that lacks the log's first records replicate the whole log again, if it is subscribed and has disk space.
     pub fn order_recopy(&self, id: TopicPartition, follower: NodeId) {
         for connection in self.open.borrow().iter() {
             connection.order_recopy(id, follower);
         }
     }
 
-    /// The disk guard level that the broker last reported. `None` while the broker has no connection to this shard.
+    /// How full the broker's disk is, as it last reported. `None` while the broker has no connection to this shard.
     pub fn room_of(&self, node: NodeId) -> Option<Room> {
         let open = self.open.borrow();
         let rooms = open.iter().map(|connection| connection.follower_room());
@@ -84,14 +84,14 @@ impl FollowerConnections {
             .max()
     }
 
-    /// Whether a follower's disk is above a mark of its disk guard.
+    /// Whether any follower's disk is above `log.dirs.high.watermark`.
     pub fn is_any_short_of_space(&self) -> bool {
         let open = self.open.borrow();
         open.iter()
             .any(|connection| connection.follower_room().1 != Room::Free)
     }
 
-    /// When each follower broker last sent a report.
+    /// When each follower broker last sent a message to this shard.
     pub fn last_heard(&self) -> BTreeMap<NodeId, Monotonic> {
         let mut heard_at = self.heard_at.borrow().clone();
         heard_at.extend(self.open.borrow().iter().filter_map(|it| it.last_heard()));

@@ -17,7 +17,7 @@ use corelog_io::fifo_lock::FifoLock;
 pub struct KnownCommits {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
-    /// One lookup at a time, because a follower subscribes to all its partitions at once and each lookup may read from disk.
+    /// Serializes the lookups of a high watermark's file position. A follower subscribes to all its partitions at once, and each may read from disk.
     lookups: FifoLock,
 }
 
@@ -30,7 +30,8 @@ impl KnownCommits {
         })
     }
 
-    /// Call this only for a follower whose log is a prefix of the leader's. If the lookup fails, the next subscription repeats it.
+    /// Raises the leader's high watermark to a follower's `high_watermark`, in the background. Call this only for a follower whose log is a
+    /// prefix of the leader's. If the offset cannot be located in the log, the follower's next subscription tries again.
     pub fn learn(self: &Rc<Self>, partition: &Rc<HostedPartition>, high_watermark: Offset) {
         if !partition.replica().lacks_commit(high_watermark) {
             return;

@@ -1,7 +1,7 @@
 //! Queues what a leader sends to one follower shard, and splits the queued data into messages.
 //!
-//! Live batches, which producers are waiting for, go first. The catch-up backlog follows in parts, so that a live batch waits for one part
-//! instead of a whole 1 MiB run. The items of one partition keep their order.
+//! Live batches, which producers are waiting for, go first. The backlog (catch-up data) follows in parts, so that a live batch waits for one
+//! part instead of a whole 1 MiB run of batches. The items of one partition keep their order.
 
 use std::collections::VecDeque;
 
@@ -17,12 +17,12 @@ use corelog_storage::reading::byte_run::ByteRun;
 /// leader reads no more batches for it.
 const MESSAGE_BYTES: usize = 1024 * 1024;
 
-/// The size of one backlog part: about 1 ms at 250 MB/s. With smaller parts, the extra event-loop iterations on both shards cost more time
-/// than a live batch gains. If the live batches in a message are larger, the part grows to their size, so that they never starve the
-/// backlog.
+/// The size of one part of the catch-up backlog: about 1 ms at 250 MB/s. With smaller parts, the extra event-loop iterations on both shards
+/// cost more time than a live batch gains. If the live batches in a message are larger, the part grows to their size, so that they never
+/// starve the backlog.
 const PART_BYTES: usize = 256 * 1024;
 
-/// How much of the backlog a message takes.
+/// How much of the catch-up backlog a message takes.
 #[derive(Clone, Copy, Debug)]
 pub enum Pace {
     Full,
@@ -45,7 +45,7 @@ struct Queue {
 enum Item {
     Batches {
         unsent: ByteRun,
-        /// The size of the whole run, including the parts that were already sent.
+        /// The size of the whole run of batches, including the parts that were already sent.
         run_bytes: u32,
         high_watermark: Offset,
     },
@@ -69,7 +69,7 @@ impl Outbox {
         queue.unsent_bytes < MESSAGE_BYTES && queue.items.len() < ITEMS_PER_MESSAGE_MAX / 2
     }
 
-    /// Whether the live queue is over its limit. A follower that reads the leader's responses never causes this.
+    /// Whether the live queue has more than two items for each possible partition. A follower that reads the leader's responses never causes this.
     pub fn overflows(&self) -> bool {
         self.live.items.len() > 2 * PARTITIONS_PER_CLUSTER_MAX
     }

@@ -1,4 +1,5 @@
-//! Decides what a leader sends next on one connection: a probe, live batches, catch-up data or a heartbeat. It does no I/O.
+//! Decides what a leader sends next on one replication connection: live batches, catch-up data, a heartbeat, or a probe that checks that it
+//! is still the leader. It does no I/O.
 
 use std::rc::Rc;
 
@@ -29,12 +30,13 @@ impl Sender {
         &self.window
     }
 
-    /// Whether another run may be queued in `priority`.
+    /// Whether flow control and the outbox allow another run of batches to be queued in `priority`.
     pub fn has_room(&self, priority: PriorityClass) -> bool {
         self.window.is_open(priority) && self.outbox.has_room(priority)
     }
 
-    /// The size of the next run. Two catch-up runs fit into their share of the window, so that sending and writing overlap.
+    /// The size of the next run of batches. Two catch-up runs fit into their share of the flow-control window, so that the leader's sending
+    /// overlaps with the follower's writing.
     pub fn run_bytes(&self, priority: PriorityClass) -> usize {
         match priority {
             PriorityClass::Live => RUN_BYTES_MAX,
@@ -67,14 +69,14 @@ impl Sender {
         self.probes.request(ticket, round);
     }
 
-    /// Applies the flow-control window and the receipts in a follower's report.
+    /// Applies a follower's report: its flow-control window, and its receipts for probes and catch-up messages.
     pub fn on_report(&mut self, report: &Report, now: Monotonic) {
         self.window.grant(report.window_bytes as usize);
         let catch_up_count = self.probes.on_receipts(report.receipt_count as usize);
         self.receipts.on_received(catch_up_count, now);
     }
 
-    /// Call this after all `item_count` items of a report have been applied.
+    /// Returns the probes that the follower has answered. Call this after all `item_count` items of its report have been applied.
     pub fn take_answered_probes(&mut self, item_count: usize) -> Probed {
         self.probes.take_answered(item_count)
     }
@@ -84,7 +86,7 @@ impl Sender {
         self.owes_heartbeat = true;
     }
 
-    /// The message to send now, if any. `now` is called only for a message that asks for a receipt.
+    /// The message to send now, if any. `now` is called only for a catch-up message whose receipt the follower must acknowledge.
     pub fn take_message(&mut self, now: impl FnOnce() -> Monotonic) -> Option<Message> {
         if let Some(delivery) = self.probes.take_message() {
             let batches = Vec::new();

@@ -1,5 +1,5 @@
-//! One follower's subscription to one partition. It connects the rules of [`SendState`] to the partition's log and to the leader's record
-//! of its followers.
+//! The leader's end of one follower's replication subscription, which streams one partition's batches to that follower. It connects the rules
+//! of [`SendState`] to the partition's log and to the leader's record of its followers.
 
 use std::rc::Rc;
 
@@ -22,12 +22,12 @@ pub struct Subscription {
     id: SubscriptionId,
     partition: Rc<HostedPartition>,
     state: SendState,
-    /// Where the last run from memory ended. It saves the search for the next batch.
+    /// Where the last read from memory ended. It saves the search for the next batch.
     place: Option<ReadPlace>,
     throttles: Throttles,
 }
 
-/// Batches that continue a subscription, and the offset after them.
+/// The next batches to send to the follower, and the offset after them.
 pub struct Run {
     pub bytes: ByteRun,
     pub end: Offset,
@@ -36,7 +36,7 @@ pub struct Run {
 /// The result of [`Subscription::send_live`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LiveStep {
-    /// A run was queued, and more batches may follow it.
+    /// Batches were queued, and more may follow.
     Sent,
     /// The catch-up task of this priority class must send the next batches.
     CatchUp(PriorityClass),
@@ -90,8 +90,8 @@ impl Subscription {
         self.throttles.current(context)
     }
 
-    /// Sends batches directly from the chunks that are being written. A lagging follower goes to a catch-up task if the high watermark does
-    /// not wait for it, or if its next batches are no longer in memory.
+    /// Sends batches directly from the in-memory buffers that are being written to disk. A lagging follower goes to a catch-up task if the high
+    /// watermark does not wait for it, or if its next batches are no longer in memory.
     pub fn send_live(&mut self, context: &ShardContext, sender: &mut Sender) -> LiveStep {
         let replica = self.partition.replica();
         let (written, high_watermark) = (replica.log().durable().offset, replica.high_watermark());
@@ -194,7 +194,7 @@ impl Subscription {
         self.partition.changes().notify();
     }
 
-    /// Ends the subscription, whether or not it is current.
+    /// Ends the subscription. This is also safe if the broker no longer leads the partition in the subscription's epoch.
     pub fn end(self, replies: &Replies) {
         if self.is_current() {
             self.change_followers(|followers| followers.on_unsubscribed(self.follower, self.id));

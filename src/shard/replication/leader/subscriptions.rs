@@ -1,4 +1,4 @@
-//! The subscriptions of one follower shard, and the queue of what they have sent.
+//! The replication subscriptions of one follower shard, one for each partition that it follows, and the queue of data to send to it.
 //!
 //! ```text
 //!  Subscribe               the metadata matches, and the logs agree
@@ -38,7 +38,7 @@ pub struct Subscriptions {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     follower: Identity,
-    /// The disk guard level that the follower last reported.
+    /// How full the follower's disk is, as it last reported.
     room: Cell<Room>,
     /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
     pending: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
@@ -98,7 +98,7 @@ impl Subscriptions {
         !self.active.borrow().is_empty()
     }
 
-    /// Calls `work` on the partition's subscription, if it has one that is current.
+    /// Calls `work` on the partition's subscription, if it has one and this broker still leads in that subscription's epoch.
     pub fn with<T>(
         &self,
         id: TopicPartition,
@@ -183,8 +183,8 @@ impl Subscriptions {
         }
     }
 
-    /// Whether a full follower can free space only by truncating to the log start offset. All committed records are deleted, but its last
-    /// segment also has uncommitted records, and nothing can be committed until a follower has room again.
+    /// Whether a follower with a full disk can free space only by truncating to the log start offset. All committed records are deleted, but
+    /// its last segment also has uncommitted records, and nothing can be committed until a follower has disk space again.
     fn is_pinned(&self, replica: &HostedReplica, position: Position) -> bool {
         let start = replica.log().start();
         self.room() == Room::Full
@@ -234,7 +234,8 @@ impl Subscriptions {
         self.due.wake();
     }
 
-    /// A follower that obeyed `truncation` could take the records that this leader has evicted for deleted ones, or expect to get them back.
+    /// Adjusts `truncation` for a leader that has evicted local segments to the remote store. Without that, the follower could mistake the
+    /// evicted records for deleted ones, or expect to get them from the leader.
     fn allow_for_eviction(&self, partition: &HostedPartition, truncation: Cut) -> Cut {
         let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
         let local_start = match truncation {
@@ -246,7 +247,8 @@ impl Subscriptions {
         };
         let starts = partition.replication().local_starts();
         if !are_all_upgraded {
-            // The leader cannot ask this follower to set its records aside, so the follower can continue only once the log starts here.
+            // The follower may run an older release that cannot set its records aside. It can continue only once the log start offset is
+            // `local_start`.
             starts.set(self.follower.node, FollowerStart::Reported(local_start));
         } else {
             starts.set(self.follower.node, FollowerStart::Detached);
@@ -270,7 +272,7 @@ impl Subscriptions {
         })
     }
 
-    /// Does nothing while a catch-up task has the subscription, because the next run carries the high watermark.
+    /// Sends the high watermark to the follower. Does nothing during catch-up, because the next batches carry the high watermark.
     pub fn send_high_watermark(&self, id: TopicPartition) {
         self.with(id, |subscription, sender| {
             if subscription.priority() == PriorityClass::Live {
@@ -279,7 +281,7 @@ impl Subscriptions {
         });
     }
 
-    /// Ignores an acknowledgement whose subscription has ended.
+    /// Records that the follower's log is durable up to `durable`. Ignores an acknowledgement whose subscription has ended.
     pub fn acknowledge(&self, ticket: Ticket, durable: Offset) -> Result<(), NeverSent> {
         let result = self.with(ticket.partition, |subscription, _| {
             if subscription.ticket() != ticket {
@@ -290,7 +292,7 @@ impl Subscriptions {
         result.unwrap_or(Ok(()))
     }
 
-    /// Ignores a report whose subscription has ended.
+    /// Records how far the follower has compacted its log. Ignores a report whose subscription has ended.
     pub fn on_compacted(&self, ticket: Ticket, end: Offset) {
         self.with(ticket.partition, |subscription, _| {
             if subscription.ticket() == ticket {
@@ -299,7 +301,7 @@ impl Subscriptions {
         });
     }
 
-    /// Ignores a report whose subscription has ended.
+    /// Records how far the follower has evicted its local segments. Ignores a report whose subscription has ended.
     pub fn on_evicted(&self, ticket: Ticket, end: Offset) {
         self.with(ticket.partition, |subscription, _| {
             let partition = subscription.partition();
@@ -312,7 +314,8 @@ impl Subscriptions {
         });
     }
 
-    /// Call this after all `item_count` items of a report have been applied.
+    /// Records the follower's answers to probes, which check that this broker still leads. Call this after all `item_count` items of the
+    /// follower's report have been applied.
     pub fn count_probe_answers(&self, item_count: usize) {
         let answered = self.sender().take_answered_probes(item_count);
         for (id, (ticket, round)) in answered {

@@ -53,7 +53,7 @@ impl RepairRequests {
         self.asked.borrow().contains_key(&id)
     }
 
-    /// Verifies the next block of the requested range.
+    /// Reads the next `READ_BLOCK_BYTES` of the requested range from the leader's log, to verify that they are intact.
     pub async fn check(
         &self,
         context: &ShardContext,

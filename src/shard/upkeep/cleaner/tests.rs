@@ -60,7 +60,7 @@ async fn with_tombstone(shard: &TestShard) -> Rc<HostedPartition> {
         shard.append(&partition, batch.into()).await.unwrap();
         shard.elect(&partition, Some(TestShard::NODE)).await;
     }
-    // The first round rolls the segment, which may not be synced yet.
+    // Run two rounds: the first one rolls the active segment, which may then not be synced yet.
     for _ in 0..2 {
         shard.pass(2).await;
         shard.parts.cleaner.round().await;

@@ -1,4 +1,4 @@
-//! The order and the refusals of batches on their way into a log.
+//! Tests the order in which batches are appended to a log, and the cases in which they are rejected.
 
 use super::*;
 use crate::test_shard::{TestShard, batch, builder};
@@ -92,7 +92,7 @@ fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
         let partition = shard
             .create("t", &[("compression.type", "uncompressed")])
             .await;
-        // Together, the recompressed batches grow by more than the shard's budget.
+        // Together, the recompressed batches grow by more than the shard's memory limit for such growth.
         let send = |sequence: i32| {
             let builder = builder([900_000, 10][sequence as usize % 2])
                 .codec([Codec::Lz4, Codec::None, Codec::Zstd][sequence as usize % 3])

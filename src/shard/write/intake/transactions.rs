@@ -1,7 +1,7 @@
-//! The intake of transactional batches and markers.
+//! The produce path for transactional batches and transaction markers.
 //!
-//! A transaction's first batch waits until its coordinator has verified it. Later batches of that producer queue up after it. Other
-//! producers and markers pass, because a coordinator may hold its answer until the previous transaction's markers are written.
+//! A transaction's first batch waits until its coordinator has verified it. Later batches of that producer queue up after it. Markers and
+//! other producers' batches do not wait, because a coordinator may hold its answer until the previous transaction's markers are written.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -27,14 +27,14 @@ use corelog_partition::transaction_guard::{self, TransactionGuard, Transactional
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
 
-/// Batches of one shard that wait for a verification. Further ones get a retriable error. Their bytes count towards the limits of their
-/// connections.
+/// The most batches on one shard that may wait for verification by a coordinator. Further ones get a retriable error. Their bytes count
+/// towards the memory limits of their connections.
 const WAITING_BATCHES_MAX: usize = 16 * 1024;
 
-/// Producers whose refused batch a shard remembers. At the limit it forgets them all.
+/// The most producers for which a shard remembers a refused batch. At this limit it forgets them all.
 const REFUSED_BATCHES_MAX: usize = 16 * 1024;
 
-/// The pauses before a V2 verification is repeated while the producer's previous transaction completes. After them the client retries.
+/// The pauses between retries of a transactions V2 verification while the producer's previous transaction completes. Then the client must retry.
 const CONCURRENT_RETRY_MS: [u64; 7] = [1, 2, 4, 8, 16, 32, 37];
 
 type ProducerKey = (TopicPartition, ProducerId);
@@ -42,11 +42,11 @@ type ProducerKey = (TopicPartition, ProducerId);
 #[derive(Default)]
 pub(super) struct Verifications {
     verifier: OnceCell<Rc<dyn TransactionVerifier>>,
-    /// A producer has a queue exactly while a task verifies its batches.
+    /// Each producer's batches that wait for verification. A producer has an entry exactly while a task verifies its batches.
     waiting: RefCell<FxHashMap<ProducerKey, VecDeque<WaitingBatch>>>,
     waiting_count: Cell<usize>,
-    /// The first batch that a producer has to send again. A partition accepts any sequence from a producer that it does not know, so a
-    /// later batch that is already in flight would otherwise leave a gap.
+    /// The epoch and sequence of the first refused batch of each producer, which it must send again. A partition accepts any sequence from a
+    /// producer that it does not know, so a later batch that is already in flight would otherwise leave a gap.
     refused: RefCell<FxHashMap<ProducerKey, (ProducerEpoch, Sequence)>>,
 }
 
@@ -86,13 +86,14 @@ impl Verifications {
 }
 
 impl Intake {
-    /// Until this is called, every verification fails with `CoordinatorUnavailable`.
+    /// Sets the client that asks the transaction coordinators. Until this is called, every verification fails with `CoordinatorUnavailable`.
     pub fn set_verifier(&self, verifier: Rc<dyn TransactionVerifier>) {
         let is_first = self.verifications.verifier.set(verifier).is_ok();
         assert!(is_first, "a shard has one verifier");
     }
 
-    /// Returns the guard with which the producer's batches may be appended. Asks the coordinator unless the transaction is open here.
+    /// Verifies that the partition is in the producer's transaction, and returns a `TransactionGuard` with which its batches may be appended.
+    /// Asks the coordinator unless the transaction is already open in this partition.
     pub async fn verify(
         &self,
         partition: &Rc<HostedPartition>,
@@ -115,7 +116,7 @@ impl Intake {
             answer = verifier.verify(request.clone()).await;
         }
         answer.map_err(PartitionError::Unverified)?;
-        // Under V2 the marker may be that of the previous transaction, so the producer may try again.
+        // A marker may have arrived during the verification. Under transactions V2 it may be the previous transaction's, so the error is retriable.
         let replica = partition.replica();
         if guard.flow == TransactionFlow::V2
             && guard.is_voided(replica.producers().transactions(), id)
@@ -180,7 +181,7 @@ impl Intake {
         }
     }
 
-    /// Empties the producer's queue. One answer serves the consecutive batches that would ask the same question.
+    /// Verifies and appends the producer's waiting batches. One coordinator answer covers all consecutive batches that need the same verification.
     async fn verify_waiting(self: Rc<Self>, key: ProducerKey) {
         let waiting = &self.verifications.waiting;
         let first = || Some(waiting.borrow()[&key].front()?.request.clone());
@@ -222,7 +223,7 @@ impl Intake {
         let (id, epoch) = (request.producer_id, request.producer_epoch);
         let (key, verifications) = ((request.partition, id), &self.verifications);
         let admitted = answer.and_then(|guard| {
-            // The parked batches before it may have been dropped.
+            // Drop a batch whose connection has closed, because the earlier batches of that connection may have been dropped already.
             if batch.token.is_abandoned() {
                 return Err(PartitionError::TimedOut);
             }
@@ -276,7 +277,7 @@ impl Intake {
         call
     }
 
-    /// Fills `slot` when the whole ISR has the marker.
+    /// Appends a transaction marker, and answers through `slot` when the whole ISR has it.
     pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
         let (token, memory) = (self.own_token(slot), &self.producer_memory);
         memory.enforce();
@@ -284,7 +285,8 @@ impl Intake {
             Ok(_) if self.context.is_stopping() => {
                 self.replies.refuse(token, PartitionError::Stopping);
             }
-            // The coordinator retries. The producer has no open transaction here, so no consumer of this partition waits for the marker.
+            // The memory for transactional producers is full, so fail and let the coordinator retry. The producer has no open transaction
+            // here, so no consumer of this partition waits for the marker.
             Ok(partition) if !memory.takes_producer(&partition, item.marker.producer_id) => {
                 self.replies.refuse(token, PartitionError::TimedOut);
             }
@@ -313,7 +315,7 @@ impl Intake {
     }
 }
 
-/// Validation refuses the other batches that have the transactional flag.
+/// Whether this is a transactional data batch with a valid producer. Validation rejects all other batches that have the transactional flag.
 fn is_transactional_data(header: &RecordBatchHeader) -> bool {
     header.attributes.is_transactional()
         && !header.attributes.is_control()
@@ -321,7 +323,7 @@ fn is_transactional_data(header: &RecordBatchHeader) -> bool {
         && header.producer_epoch.0 >= 0
 }
 
-/// Builds a guard from the partition's current state. A guard with `verified_at` is valid only after the coordinator's verification.
+/// Builds a `TransactionGuard` from the partition's current state. If it has `verified_at`, it is valid only after the coordinator's verification.
 fn guard_for(
     partition: &HostedPartition,
     id: ProducerId,

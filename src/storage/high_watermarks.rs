@@ -8,7 +8,7 @@
 //! | checksum frame "CLHW", 16 bytes | rkyv: topic id 16 | partition i32 | leader epoch i32 | offset i64 | segment i64 | position u64 |
 //! ```
 //!
-//! The file is never synchronized with truncations. Instead, recovery checks each entry against its log. A partition without a usable entry
+//! Truncating a log does not update this file. Instead, recovery checks each entry against its log. A partition without a usable entry
 //! starts from the older high watermark in its own `partition.checkpoint`.
 
 use std::collections::BTreeMap;
@@ -43,7 +43,7 @@ pub type HighWatermarks = BTreeMap<TopicPartition, StoredHighWatermark>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredHighWatermark {
     pub mark: LogMark,
-    /// The leader epoch of the last record below the mark. Two logs with the same epoch at an offset are equal up to that offset.
+    /// The leader epoch of the last record below the high watermark. Two logs with the same epoch at an offset are equal up to that offset.
     pub epoch: LeaderEpoch,
 }
 
@@ -67,7 +67,7 @@ impl StoredHighWatermark {
     }
 
     /// Locates this high watermark in the recovered log in `dir`. Returns the log end if a power loss has shortened the log. Returns `None` if
-    /// it is not above the recovered high watermark, or if the log was truncated and has other records at that offset. Blocks.
+    /// it is not above the recovered high watermark, or if the log was truncated and has other records at that offset. Does blocking I/O.
     pub fn locate(self, dir: &Path, log: &Recovered) -> Result<Option<LogMark>, FileError> {
         let end = LogMark {
             segment: log.active.base_offset,
@@ -143,12 +143,12 @@ fn decode_entry(entry: &[u8]) -> Option<(TopicPartition, StoredHighWatermark)> {
     Some((id, StoredHighWatermark { mark, epoch }))
 }
 
-/// The intact entries, and the number of damaged ones.
+/// Decodes the checkpoint file. Returns the intact entries, and the number of damaged ones.
 pub fn decode(file: &[u8]) -> (HighWatermarks, usize) {
     let (mut all, mut damaged_count) = (HighWatermarks::new(), 0);
     for entry in file.chunks(ENTRY_BYTES) {
         match decode_entry(entry) {
-            // A write in place can leave older entries after the new ones.
+            // The first entry of a partition wins: overwriting the file in place can leave older entries after the new ones.
             Some((id, stored)) => _ = all.entry(id).or_insert(stored),
             None => damaged_count += 1,
         }
@@ -156,7 +156,7 @@ pub fn decode(file: &[u8]) -> (HighWatermarks, usize) {
     (all, damaged_count)
 }
 
-/// A missing file has no entries. Blocks.
+/// Reads the high watermarks stored in `log_dir`. A missing file has no entries. Does blocking I/O.
 pub fn read(log_dir: &Path) -> Result<HighWatermarks, FileError> {
     let path = log_dir.join(HIGH_WATERMARKS_FILE);
     let file = atomic_file::read(&path, (PARTITIONS_PER_CLUSTER_MAX * ENTRY_BYTES) as u64)?;
@@ -172,7 +172,7 @@ pub fn read(log_dir: &Path) -> Result<HighWatermarks, FileError> {
     Ok(all)
 }
 
-/// Replaces the file, or overwrites it in place if the disk has no room for a second file. The file is synced when this returns. Blocks.
+/// Replaces the file, or overwrites it in place if the disk has no room for a second file. The file is synced on return. Does blocking I/O.
 pub fn write(log_dir: &Path, all: &HighWatermarks) -> Result<(), FileError> {
     let (path, file) = (log_dir.join(HIGH_WATERMARKS_FILE), encode(all));
     match atomic_file::replace(&path, &file) {

@@ -92,8 +92,8 @@ impl LeaderEpochs {
     /// Like `assign`, for a batch that recovery reads. Compaction may have removed an epoch's first batches, so the epoch starts somewhere
     /// in `starts`: from the end of the previous batch to this batch's base offset.
     ///
-    /// If `stored` does not have the start, the base offset is used. A start that is too early would make followers truncate committed
-    /// tombstones, and consumers report a truncation.
+    /// The start comes from `stored` (the `leader-epoch-checkpoint` file) if it has one in that range, and is otherwise the batch's base offset.
+    /// A start that is too early would make followers truncate committed tombstones, and consumers report a truncation.
     pub fn assign_recovered(
         &mut self,
         epoch: LeaderEpoch,
@@ -245,7 +245,7 @@ impl LeaderEpochs {
         atomic_file::replace(&dir.join(LEADER_EPOCHS_FILE), self.encode().as_bytes())
     }
 
-    /// `None` if there is no file; `Some(Err)` if it is damaged.
+    /// Reads `leader-epoch-checkpoint` in `dir`. Returns `None` if there is no file, and `Some(Err)` if it is damaged.
     pub fn read(dir: &Path) -> Result<Option<Result<Self, LeaderEpochsDamage>>, FileError> {
         let file = atomic_file::read(&dir.join(LEADER_EPOCHS_FILE), FILE_BYTES_MAX)?;
         Ok(file.map(|bytes| match std::str::from_utf8(&bytes) {

@@ -34,11 +34,11 @@ const FILE_BYTES_MAX: u64 =
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalStart {
     pub partition: TopicPartition,
-    /// The log starts here or later.
+    /// A lower bound on the log start offset.
     pub log_start: Offset,
     /// The base offset of the first local segment.
     pub offset: Offset,
-    /// The epochs that start below `offset`.
+    /// The leader epochs that start below `offset`.
     pub epochs: LeaderEpochs,
     /// The producer snapshot at `offset`.
     pub producers: Vec<u8>,
@@ -54,7 +54,7 @@ struct Body {
 }
 
 impl LocalStart {
-    /// For a log that knows neither the epochs nor the producers of its `evicted` records.
+    /// The local start of a log whose `evicted` offsets are only in the remote store, with no known leader epochs or producers below it.
     #[doc(hidden)]
     pub fn without_state(partition: TopicPartition, evicted: Range<Offset>) -> Self {
         Self {
@@ -66,7 +66,7 @@ impl LocalStart {
         }
     }
 
-    /// Replaces the file. It survives a power loss when this returns.
+    /// Replaces `local-start.checkpoint`. The new file survives a power loss once this returns.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         assert!(
             self.log_start <= self.offset
@@ -86,7 +86,7 @@ impl LocalStart {
         atomic_file::replace(&dir.join(LOCAL_START_FILE), &FRAME.wrap(&body))
     }
 
-    /// `None` if `files`, the listing of `dir`, has no such file.
+    /// Reads `local-start.checkpoint`. Returns `None` if `files`, the listing of `dir`, has no such file.
     pub(crate) fn read(
         dir: &Path,
         files: &PartitionFiles,
@@ -125,8 +125,8 @@ impl LocalStart {
             .expect("the snapshot was decoded when the file was read")
     }
 
-    /// Moves the local start offset of a closed log to `offset`, without reading its batches. The producers are those of the roll snapshot
-    /// there, or none.
+    /// Moves the local start offset of a closed log to `remote.end`, without reading its batches. The producer state comes from the producer
+    /// snapshot (`.roll` file) at that offset, and is empty if there is none.
     pub(crate) fn move_to(
         dir: &Path,
         partition: TopicPartition,
@@ -153,11 +153,11 @@ impl LocalStart {
     }
 }
 
-/// Call this before the recovery of a log of which the store has the offsets `remote`. If the log has lost its first segments or its
-/// `local-start.checkpoint`, recovery would raise the log start offset, and retention would then delete the remote records too. This counts
-/// the missing segments as evicted instead, as far as the store has them. Blocks.
+/// Records the missing first segments of a tiered log as evicted, as far as the remote store has them (the offsets `remote`). Call this
+/// before recovery. Otherwise, if the log has lost its first segments or its `local-start.checkpoint`, recovery would raise the log start
+/// offset, and retention would then delete the remote records too. Does blocking I/O.
 ///
-/// An only replica also gets an empty file for the lost offsets that the store lacks, which makes them a hole for the salvage to fill.
+/// A partition without other replicas also gets an empty segment for lost offsets that the store lacks, so that salvage treats them as a hole.
 pub fn cover_lost_prefix(
     dir: &Path,
     partition: TopicPartition,

@@ -1,8 +1,8 @@
 //! Combines the parts of one partition's log and enforces the invariants between them. Nothing here awaits.
 //!
-//! The invariants, which `invariants.rs` checks as far as the state shows them:
+//! The invariants, most of which `invariants.rs` checks. "Durable" means that a process kill cannot lose the bytes:
 //! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
-//! - `log start <= planned start <= durable <= end`, and none of them ever decreases. [`LogMarks`] orders the other marks. A truncation
+//! - `log start <= planned start <= durable <= end`, and none of them ever decreases. [`LogMarks`] orders the write progress. A truncation
 //!   closes this `Log` and opens a new one.
 //! - The first segment begins at or below the log start offset, unless the records in between were evicted to the remote store.
 //! - A batch is appended only into preallocated space, so on a full disk the batch is rejected before it gets an offset.
@@ -85,7 +85,7 @@ pub struct Appended {
     pub last_offset: Offset,
 }
 
-/// The bytes and offsets that a batch, or a run of batches, takes up in a log.
+/// The bytes and offsets that one batch, or several consecutive batches, take up in a log.
 #[derive(Clone, Copy, Debug)]
 pub struct Extent {
     pub size_bytes: u64,
@@ -128,7 +128,7 @@ pub struct Log {
     tail: TailCache,
     epochs: LeaderEpochs,
     marks: LogMarks,
-    /// The log end when the log was opened. The bytes below it came from disk, even where memory holds them.
+    /// The log end when the log was opened. The bytes below it were read from disk, even those that are now in memory.
     opened_at: LogMark,
 }
 
@@ -215,7 +215,7 @@ impl Log {
         self.start.max(self.base())
     }
 
-    /// Where its oldest segment begins, at or below `local_start`.
+    /// The base offset of the oldest local segment, which is at or below `local_start`.
     pub fn base(&self) -> Offset {
         self.sealed
             .iter()
@@ -232,7 +232,7 @@ impl Log {
         &self.marks
     }
 
-    /// The end of the records that may be acknowledged and read.
+    /// The end of the records that survive a process kill, and that may therefore be acknowledged and read.
     pub fn durable(&self) -> LogMark {
         self.marks.durable()
     }
@@ -249,7 +249,7 @@ impl Log {
         SegmentKey::appended(self.id, self.active.base_offset())
     }
 
-    /// The log's written chunks that are still cached in memory.
+    /// The tail cache: the log's recently written chunks (write buffers) that are still in memory.
     pub fn tail(&self) -> &TailCache {
         &self.tail
     }
@@ -272,7 +272,7 @@ impl Log {
         self.sealed.size_bytes() + self.active.size().0
     }
 
-    /// Bytes of the segments that have offsets from `offset` on.
+    /// The total size of the segments that hold `offset` or any later offset.
     #[doc(hidden)]
     pub fn bytes_from(&self, offset: Offset) -> u64 {
         let sealed = self.sealed.iter();
@@ -435,7 +435,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Has the seal of the segment that was just rolled store `snapshot`.
+    /// Attaches a producer snapshot to the segment that was just rolled. It is written to a `.roll` file when that segment is sealed.
     #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self, snapshot: RollSnapshot) {
         self.sealed.keep_roll_snapshot(snapshot);
@@ -447,7 +447,7 @@ impl Log {
 
     // ---- seal
 
-    /// The segments whose writes have all completed since the last call.
+    /// Takes the rolled segments that have become ready to seal since the last call, because all their writes have completed.
     pub fn take_to_seal(&mut self) -> Vec<ToSeal> {
         let written = self.marks.in_segment().segment;
         self.sealed.take_to_seal(written)
@@ -477,7 +477,7 @@ impl Log {
         }
     }
 
-    // ---- clean
+    // ---- compaction
 
     /// Whether this segment file is still part of the log, so that reads are directed to it.
     pub fn has_segment(&self, key: SegmentKey) -> bool {
@@ -496,7 +496,7 @@ impl Log {
         self.sealed.begin_swap(group)
     }
 
-    /// Ends the swap of `group`. If `cleaned` is given, its files have replaced the group's files.
+    /// Ends compaction's swap of the segments in `group`. If `cleaned` is given, that compacted segment has replaced them on disk.
     pub fn end_swap(&mut self, group: &SegmentGroup, cleaned: Option<CleanedSegment>) {
         let cleaned = cleaned.map(|cleaned| {
             let latest = cleaned.indexes.latest();
@@ -526,7 +526,7 @@ impl Log {
         self.sealed.max_timestamp().max(self.active.max_timestamp())
     }
 
-    /// Frees an idle log's memory, other than its cached chunks. Does nothing unless all bytes are in their segments.
+    /// Frees an idle log's memory, other than its data in the tail cache. Does nothing unless all bytes are written to their segments.
     pub fn release_memory(&mut self) {
         if self.is_all_in_segment() {
             self.appender.forget_chunk_size();
@@ -563,7 +563,7 @@ impl Log {
         self.planned_start
     }
 
-    /// Raises the log start offset to `to`, a planned start that a checkpoint has stored. The log start offset never decreases.
+    /// Raises the log start offset to `to`, which `plan_start` has requested and a checkpoint has stored. The log start offset never decreases.
     pub fn raise_start(&mut self, to: Offset) {
         assert!(
             to <= self.planned_start,
@@ -585,8 +585,8 @@ impl Log {
         dropped
     }
 
-    /// Takes the sealed segments below `to` out of the log, and leaves the log start offset alone. The local start offset must be on disk.
-    /// Their files are the caller's to delete.
+    /// Removes and returns the sealed segments below `to`, which the remote store has. The log start offset does not change. The new local start
+    /// offset must already be on disk. The caller must delete the segments' files.
     #[doc(hidden)]
     pub fn evict_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
         self.epochs.truncate_from_start(self.start);

@@ -1,5 +1,5 @@
-//! Tracks how far a log is durable, which means that killing the process cannot lose it. A byte becomes durable through the shard's ack
-//! buffer, the shard's journal or the log's segment, whichever has the byte first.
+//! Tracks how far a log is durable, which means that killing the process cannot lose it. A byte becomes durable once it is in the shard's ack
+//! buffer (a memory-mapped file), the shard's journal (its write-ahead log) or the log's segment. Each position below is called a mark:
 //!
 //! ```text
 //! any of the three    durable                              acks, high watermark
@@ -16,10 +16,10 @@ use std::collections::VecDeque;
 use corelog_base::model::LogMark;
 use corelog_io::planted::Planted;
 
-/// A place in a log, which may lie inside a batch. The offset of `mark` is a batch boundary at or before that place.
+/// A byte position in a log, which may lie inside a batch. `mark.offset` is the offset of a batch boundary at or before that position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reach {
-    /// The bytes appended before this place since the log was opened.
+    /// The position as a count of the bytes appended since the log was opened.
     pub bytes: u64,
     pub mark: LogMark,
 }
@@ -34,14 +34,14 @@ impl Reach {
     }
 }
 
-/// The bytes of one journal entry.
+/// The range of a log's bytes that one journal entry holds.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalRange {
     pub start_bytes: u64,
     pub end: Reach,
 }
 
-/// The fdatasyncs that advance the synced marks.
+/// The fdatasync calls that are needed to advance `durable_synced` and `segment_synced`.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncPlan {
     /// If set, the segments must be synced, and `segment_synced` then advances to this value.
@@ -58,9 +58,9 @@ pub struct LogMarks {
     durable_synced: Reach,
     in_segment: Reach,
     segment_synced: Reach,
-    /// The journal holds all written bytes from this byte count on.
+    /// The journal holds all written bytes from this position on, counted in bytes since the log was opened.
     journaled_from_bytes: u64,
-    /// Written journal entries that follow bytes whose segment write has not completed.
+    /// Journal entries that are written, but do not count as `written` yet, because the segment write of earlier bytes has not completed.
     after_gap: VecDeque<JournalRange>,
 }
 
@@ -88,7 +88,7 @@ impl LogMarks {
         durable
     }
 
-    /// The journal or the segments have this many of the bytes that were appended since the log was opened.
+    /// How many of the bytes appended since the log was opened are written to the journal or the segments.
     #[doc(hidden)]
     #[inline]
     pub fn written_bytes(&self) -> u64 {
@@ -109,7 +109,7 @@ impl LogMarks {
         self.buffered.bytes > self.written.bytes
     }
 
-    /// The ack buffer has everything from the durable mark to `end`.
+    /// Records that the ack buffer now holds all bytes from the durable position to `end`.
     pub(crate) fn on_buffered(&mut self, end: Reach) {
         assert!(
             !self.has_cached_writes(),
@@ -135,7 +135,7 @@ impl LogMarks {
         self.journaled_from_bytes > self.in_segment.bytes
     }
 
-    /// All segment writes up to `end` have completed.
+    /// Records that all segment writes up to `end` have completed.
     pub fn on_in_segment(&mut self, end: Reach) {
         self.in_segment.raise(end);
         self.on_durable_without_journal(end);
@@ -150,7 +150,7 @@ impl LogMarks {
         self.close_gaps();
     }
 
-    /// The journal is written up to the block that holds `range`. Entries arrive in order.
+    /// Records that the journal is written up to and including the block that holds `range`. Calls must come in the order of the entries.
     pub fn on_journaled(&mut self, range: JournalRange) {
         if self.follows_written(range) || Planted::DurableAcrossHole.is_here() {
             self.written.raise(range.end);
@@ -160,7 +160,8 @@ impl LogMarks {
         }
     }
 
-    /// Bytes that `write.caching` has left in memory are a gap too: a kill would lose them, and everything after them.
+    /// Whether `range` continues the written bytes without a gap. Bytes that `write.caching` has left in memory count as a gap: a process kill
+    /// would lose them, and so everything after them.
     fn follows_written(&self, range: JournalRange) -> bool {
         range.start_bytes <= self.written.bytes && !self.has_cached_writes()
     }
@@ -200,7 +201,7 @@ impl LogMarks {
         }
     }
 
-    /// The fdatasyncs of `plan` have completed.
+    /// Records that the fdatasync calls of `plan` have completed.
     pub fn on_synced(&mut self, plan: SyncPlan) {
         if let Some(end) = plan.segments {
             self.segment_synced.raise(end);

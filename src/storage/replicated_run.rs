@@ -9,11 +9,11 @@ use corelog_io::chunk::OpenChunk;
 /// One or more consecutive, complete batches with valid checksums. They come from one segment of the leader, and go into one segment.
 pub struct ReplicatedRun {
     pub headers: Vec<RecordBatchHeader>,
-    /// The first bytes, which the append copies: all of a small run, or the part of a large run that fills the log's last page.
+    /// The first bytes, which the append copies: all bytes if there are few, and otherwise those that fill up the log's last page.
     pub head: Bytes,
-    /// The remaining bytes, in the chunks into which the kernel received them.
+    /// The remaining bytes, in the aligned buffers (chunks) into which they were received. The log takes these over, usually without a copy.
     pub chunks: Vec<OpenChunk>,
-    /// Whether the run is catch-up data that must yield to other writes on the same disk.
+    /// Whether these batches are catch-up data, whose disk writes must yield to other writes on the same disk.
     pub makes_way: bool,
 }
 

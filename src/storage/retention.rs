@@ -10,7 +10,8 @@
 //!
 //! A segment whose largest timestamp is in the future does not expire until the clock passes that timestamp plus `retention.ms`. Until
 //! then, that segment and all later segments are kept, unless the size limit deletes them. `message.timestamp.after.max.ms` limits how far
-//! in the future a timestamp may be. Local retention deletes no record, so it counts from the last write in that case (KAFKA-20609).
+//! in the future a timestamp may be. Local retention (`local.retention.ms`) deletes no record, so for such a segment it counts the age from
+//! the last write instead (KAFKA-20609).
 
 use crate::log::Log;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
@@ -38,7 +39,7 @@ pub struct SegmentAge {
 pub(crate) enum AgeBasis {
     /// The largest timestamp, or the last write if no record has a timestamp.
     Records,
-    /// The same, but never later than the last write.
+    /// Like `Records`, but never later than the segment's last write.
     RecordsOrWrite,
 }
 
@@ -93,7 +94,7 @@ impl DueSegments {
         Self::by(AgeBasis::Records, log, rules, below, now)
     }
 
-    /// Like `of`, for the local retention of a tiered log. A timestamp in the future holds nothing back.
+    /// Like `of`, for the local retention of a tiered log. Here a record timestamp in the future does not delay the eviction.
     #[doc(hidden)]
     pub fn to_evict(log: &Log, rules: RetentionRules, below: Offset, now: TimestampMs) -> Self {
         Self::by(AgeBasis::RecordsOrWrite, log, rules, below, now)
@@ -119,7 +120,7 @@ impl DueSegments {
         }
     }
 
-    /// For a disk that is short of space: the active segment is also due if all its records are below the log start offset.
+    /// Also marks the active segment as due if all its records are below the log start offset. Used when the disk is short of space.
     #[must_use]
     pub fn with_emptied_active(mut self, log: &Log) -> Self {
         let end = log.end();

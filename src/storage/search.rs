@@ -1,6 +1,7 @@
-//! A search for readers that keep up. A plain binary search would miss the CPU's cache at each step on its way to the newest entries.
+//! A binary search that starts at the end, because most readers want the newest index entries. A plain binary search would miss the CPU
+//! cache at each step on its way there.
 
-/// The number of leading indexes below `count` for which `is_before` holds. Its cost grows with the result's distance from the end.
+/// Like `slice::partition_point` over `0..count`: the first index for which `is_before` is false. Fastest when that index is near `count`.
 pub(crate) fn partition_point_from_end(count: usize, is_before: impl Fn(usize) -> bool) -> usize {
     let (mut low, mut high, mut step) = (0, count, 1_usize);
     while low < high {

@@ -9,7 +9,7 @@
 //! `n` counts from 1, so nothing is overwritten. The broker never reads or deletes these files. No name here parses as a partition
 //! directory or a segment, so recovery, the removal of stray directories and Kafka's tools all ignore these files.
 //!
-//! Every function blocks. A file is durable when its function returns. On a full disk the function fails with an error for which
+//! Every function does blocking I/O. A file is durable when its function returns. On a full disk the function fails with an error for which
 //! `is_disk_full` holds, and leaves the original unchanged: the caller decides whether to wait for space or to drop the bytes.
 
 use std::io;
@@ -21,7 +21,7 @@ use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, dir, fault_point};
 
-/// The directory in the log directory.
+/// The subdirectory of a log directory that holds the files that were set aside.
 pub const SET_ASIDE_DIRECTORY: &str = "__set_aside";
 
 const SUFFIX: &str = ".saved";
@@ -31,14 +31,15 @@ const UNFINISHED_FILE: &str = "unfinished.tmp";
 
 const COPY_STEP_BYTES: usize = 256 * 1024;
 
-/// Where the files of one partition, or of the journal, are set aside. One thread uses a place at a time.
+/// The directory in which the files of one partition, or of the journal, are set aside. Only one thread may use it at a time.
 #[derive(Clone, Debug)]
 pub struct SetAside {
     directory: PathBuf,
 }
 
 impl SetAside {
-    /// For the files in a partition's directory. A directory under any other name is not in a log directory, and keeps them inside itself.
+    /// The set-aside directory for a partition's files. If `partition_dir` is not named like a partition directory, its parent is not taken for
+    /// a log directory, and the files are kept inside `partition_dir`.
     pub fn of_partition(partition_dir: &Path) -> Self {
         let name = partition_dir.file_name().and_then(|name| name.to_str());
         let name = name.filter(|name| PartitionDirName::parse(name).is_some());
@@ -55,7 +56,7 @@ impl SetAside {
         }
     }
 
-    /// Moves a whole file, and returns its new path. `reason` is logged.
+    /// Moves a whole file into the set-aside directory, and returns its new path. `reason` is logged.
     pub fn move_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
         // The new name is durable before the old name goes, so no power loss leaves the file without a name.
         let to = self.link_file(path, reason)?;
@@ -64,7 +65,7 @@ impl SetAside {
         Ok(to)
     }
 
-    /// Keeps a whole file that the caller is about to remove or to replace by a rename. The caller must not write to the file.
+    /// Hard-links a file into the set-aside directory, before the caller removes it or replaces it by a rename. The caller must not write to it.
     pub fn link_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
         let to = self.free_path(path, "")?;
         fault_point::growth(|| fs::hard_link(path, &to)).map_err(FileError::of("link", path))?;
@@ -93,11 +94,11 @@ impl SetAside {
             tracing::warn!(from = %path.display(), position = %from, path = %to.display(), reason, "set the end of a file aside");
             Ok(Some(to))
         };
-        // An incomplete copy must not keep the last free blocks of a full disk.
+        // After an error, remove the incomplete copy, so that it does not keep the last free blocks of a full disk.
         finish().inspect_err(|_| drop(atomic_file::remove(&unfinished)))
     }
 
-    /// Returns whether there was anything but zeros to copy.
+    /// Copies the bytes of `path` from position `from` on to the file `to`. Returns false, and creates no file, if they are all zero.
     fn write_copy(&self, path: &Path, from: FilePosition, to: &Path) -> Result<bool, FileError> {
         let source = File::open(path).map_err(FileError::of("open", path))?;
         let metadata = source.metadata().map_err(FileError::of("look up", path))?;
@@ -154,7 +155,7 @@ pub fn file_count(log_dir: &Path) -> io::Result<u64> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         places => places?,
     };
-    // An operator may be removing them, or may have put other files here.
+    // Ignore errors and unknown names: an operator may be removing these files, or may have put other files here.
     let files = places
         .flatten()
         .flat_map(|place| fs::read_dir(place.path()));

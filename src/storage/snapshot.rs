@@ -1,5 +1,5 @@
-//! Captures the state that recovery needs to start at an offset. The snapshot is taken in one event-loop iteration, and is written as a
-//! checkpoint once the log is synced up to that offset.
+//! A `Snapshot` is the content of a partition checkpoint: the state that recovery needs to start at an offset. It is captured in one
+//! event-loop iteration, and is written once the log is synced up to that offset.
 
 use std::path::Path;
 
@@ -88,7 +88,7 @@ impl Snapshot {
         }
     }
 
-    /// A planted fault for tests: captures the current producer state again, although it may include batches that are not synced.
+    /// An injected bug for tests: captures the current producer state again, although it may include batches that are not synced.
     pub fn take_producers_again(&mut self, producers: &ProducerState) {
         if self.producers.is_some() {
             self.producers = Some(producer_snapshot::encode(producers, self.offset()));
@@ -116,7 +116,7 @@ impl Snapshot {
         self.checkpoint.log_start_offset
     }
 
-    /// The `.txnindex` files after the checkpoint, if it changes any.
+    /// The `.txnindex` files that will exist after the checkpoint. `None` if the checkpoint changes none of them.
     pub fn transaction_indexes(&self) -> Option<SavedFiles> {
         (!self.aborted.is_empty()).then(|| self.aborted.result())
     }
@@ -130,7 +130,7 @@ impl Snapshot {
     }
 
     /// Writes the files that the checkpoint refers to, and then the checkpoint. `before` is the recovery point of the previous checkpoint.
-    /// All files survive a power loss once this returns. Blocks.
+    /// All files survive a power loss once this returns. Does blocking I/O.
     pub fn write(&self, directory: &Path, before: Offset) -> Result<(), FileError> {
         // The previous checkpoint stays valid until the new one is written: indexes and leader epochs only gain entries at their ends, and each
         // checkpoint has its own producer snapshot.

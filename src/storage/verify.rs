@@ -106,7 +106,7 @@ pub fn verify_partition(
     let mut verifier = Verifier::new(dir, overlay, records)?;
     let bases: Vec<Offset> = verifier.files.segments.keys().copied().collect();
     let (files, expected) = (&verifier.files, verifier.local_start);
-    // Without the checkpoint, retention may explain the missing segments.
+    // Report missing first segments of a tiered log, but only with a checkpoint: without its log start offset, retention may explain them.
     let is_tiered = files.has_local_start || !files.roll_snapshots.is_empty();
     if let Some(&first) = bases.first()
         && first > expected
@@ -152,7 +152,7 @@ struct Verifier<'a> {
     files: PartitionFiles,
     overlay: PartitionOverlay,
     point: Option<RecoveryPoint>,
-    /// The log start offset, or the end of the evicted records.
+    /// The first offset that must be on the local disk: the log start offset, or the local start offset of a tiered log if that is higher.
     local_start: Offset,
     epochs: Option<LeaderEpochs>,
     /// The leader epoch of the previous batch, which may be in an earlier segment.
@@ -226,7 +226,7 @@ impl<'a> Verifier<'a> {
         Ok(())
     }
 
-    /// Returns where the segment's batches end.
+    /// Verifies one segment and its indexes. Returns the position and the offset at which its batches end.
     fn segment(&mut self, base_offset: Offset) -> Result<(FilePosition, Offset), FileError> {
         let path = self.path(base_offset, SegmentFileKind::Log);
         let after = (
@@ -320,7 +320,7 @@ impl<'a> Verifier<'a> {
             && self
                 .point
                 .is_some_and(|point| point.offset <= header.base_offset);
-        // Deleted records stay in the first segment, but the epochs begin at the log start offset.
+        // Skip the epoch check below the log start offset: deleted records stay in the first segment, but their leader epochs are dropped.
         let known = known.filter(|_| !is_not_stored_yet && header.base_offset >= self.local_start);
         if found < last {
             faults.push(BadBatch::LeaderEpoch { last, found }.into());

@@ -1,11 +1,11 @@
-//! The shard's ack buffer: a ring in the page cache, whose blocks outlive the process. Small appends are acknowledged once they are copied
-//! into it, and reach the disk later, in large writes.
+//! The shard's ack buffer: a circular, memory-mapped file (a ring) in the page cache, whose blocks outlive the process. Small appends are
+//! acknowledged once they are copied into it, and reach the disk later, in large writes.
 //!
 //! ```text
 //! | free | tail: being written to the journal or to segments | gathering: the newest half of the ring | head | free |
 //! ```
 //!
-//! The header is stored after each block, and before freed space is reused. So after a kill it names all blocks that were acknowledged.
+//! The file's header is updated after each block, and before freed space is reused. So after a process kill it covers all acknowledged blocks.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -29,12 +29,13 @@ use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, Ring, RingPlac
 use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::Reach;
 
-/// After the kernel has written the buffer back, acks wait while this much is made writable again.
+/// How many bytes ahead are made writable again in one step, after the kernel's writeback has write-protected the buffer's pages. Acks wait
+/// for that step.
 const PREPARED_AHEAD_BYTES: u64 = 512 * 1024;
 
 const HEADER: Range<u64> = 0..HEADER_BYTES;
 
-/// Each partition in a block, and the end of its entry.
+/// The partitions that have an entry in one ack buffer block, each with the log position at which its entry ends.
 pub type BlockEnds = Vec<(Rc<OpenPartition>, Reach)>;
 
 struct Entry {
@@ -48,20 +49,20 @@ pub struct AckBuffer {
     queue: Rc<WriteQueue>,
     flush: Rc<BufferFlush>,
     file: MappedFile,
-    /// Its tail is the one in the stored header.
+    /// The space allocation in the buffer file. Its tail is the one last stored in the file's header.
     ring: RefCell<Ring>,
     summaries: RefCell<RecentSummaries>,
-    /// From the oldest one that is not written. The ring's size limits their number.
+    /// The buffered entries, starting with the oldest whose bytes are not yet in the journal or a segment. The buffer's size limits their number.
     entries: RefCell<VecDeque<Entry>>,
-    /// The writes of this many of the first entries are requested.
+    /// How many of the first `entries` have had their disk write requested.
     requested_count: Cell<usize>,
-    /// A truncation or a stop waits for the blocks below to be freed.
+    /// A truncation or a shutdown is waiting for all blocks below this sequence number to be freed.
     awaited_below: Cell<BlockSequence>,
-    /// No power loss leaves a header with an earlier tail.
+    /// The tail in the last synced header. After a power loss, replay starts at this block or later.
     synced_tail: Cell<BlockSequence>,
     syncs: FifoLock,
     is_preparing: Cell<bool>,
-    /// Entries were freed, pages were prepared, or the log directory went offline.
+    /// Fires when entries are freed, pages have become writable, or the log directory goes offline.
     changes: Event,
 }
 
@@ -97,7 +98,7 @@ impl AckBuffer {
         self.oldest_needed().sequence
     }
 
-    /// The part of the ring that is not free for reuse.
+    /// The bytes of the ack buffer that are not free for reuse.
     pub fn used_bytes(&self) -> u64 {
         self.ring.borrow().bytes_after(self.oldest_needed())
     }
@@ -109,7 +110,7 @@ impl AckBuffer {
             .map_or_else(|| self.ring.borrow().head(), |entry| entry.block)
     }
 
-    /// The limit for the next block, before `store` adds the summaries.
+    /// The maximum size of the next block, leaving space for the summary of the previous block, which `store` adds.
     pub fn block_bytes_max(&self) -> usize {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
         self.ring
@@ -118,7 +119,7 @@ impl AckBuffer {
             .saturating_sub(reserved_bytes)
     }
 
-    /// Whether the ring can take a block of any size. If not, the flusher runs again when that may have changed.
+    /// Whether the ack buffer can take a block of the maximum size. If not, the flusher is woken when that may have changed.
     pub fn has_room(self: &Rc<Self>) -> bool {
         let needs_header =
             !self.ring.borrow().has_room() && self.ring.borrow().tail() != self.oldest_needed();
@@ -128,8 +129,8 @@ impl AckBuffer {
         self.ring.borrow().has_room() && !self.is_preparing.get()
     }
 
-    /// Returns whether the block is stored, so that its entries may be acknowledged. If not, the log directory is offline, or the flusher
-    /// runs again soon. Panics unless the ring has room.
+    /// Copies `block` into the ack buffer. Returns true if it is stored, so that its entries may be acknowledged. On false, either the log
+    /// directory is offline, or the flusher will soon run again and retry. Panics unless `has_room`.
     pub fn store(self: &Rc<Self>, mut block: BlockBuilder, ends: &BlockEnds) -> bool {
         let size_bytes = self
             .summaries
@@ -171,7 +172,7 @@ impl AckBuffer {
         is_stored
     }
 
-    /// Frees the entries that are written, and requests the writes of those in the older half of the ring.
+    /// Frees the entries whose bytes are in the journal or a segment, and requests the disk writes of those in the older half of the buffer.
     pub fn advance(&self) {
         let (mut entries, ring) = (self.entries.borrow_mut(), self.ring.borrow());
         let count_before = entries.len();
@@ -198,7 +199,7 @@ impl AckBuffer {
         }
     }
 
-    /// Completes when no start can replay the blocks up to `last_block`, even after a power loss.
+    /// Invalidates the blocks up to `last_block`. Completes when no restart can replay them, even after a power loss.
     pub async fn void(
         self: &Rc<Self>,
         last_block: Option<BlockSequence>,
@@ -212,7 +213,7 @@ impl AckBuffer {
             return Ok(());
         }
         self.until(|| self.is_ready(HEADER)).await?;
-        // Into both slots, because a power loss may tear the newer one.
+        // Store the header twice, so that both of its slots have the new tail. A power loss may tear the newer slot.
         self.store_header()?;
         self.store_header()?;
         let tail = self.tail();
@@ -254,7 +255,7 @@ impl AckBuffer {
         self.changes.notify();
     }
 
-    /// Whether the header and `positions` can be stored without a page fault. If not, they are prepared in the background.
+    /// Whether the header and `positions` can be written without a page fault. If not, a background task makes their pages writable.
     fn is_ready(self: &Rc<Self>, positions: Range<u64>) -> bool {
         if self.is_preparing.get() || self.context.check_online().is_err() {
             return false;
@@ -308,7 +309,7 @@ impl AckBuffer {
         stored.map_err(|error| self.fail(&error))
     }
 
-    /// Takes the log directory offline. The shard's next tick fails the acks that wait.
+    /// Takes the log directory offline. The pending acks fail at the shard's next tick.
     fn fail(&self, error: &dyn std::fmt::Display) -> WriteError {
         let why = self.context.fail(error);
         self.on_offline();

@@ -21,17 +21,17 @@ use corelog_io::disk::OpenMode;
 use corelog_io::{executor, fs};
 use corelog_storage::segment::segment_name;
 
-/// After this time without an append, a partition releases its preallocated space, chunks and open files.
+/// After this time without an append, a partition releases its preallocated disk space, write buffers and open files.
 const IDLE_AFTER_MS: u64 = 10_000;
 
-/// The shortest time between two checks of one partition.
+/// The shortest time between two checks of whether a partition is idle or needs a checkpoint.
 const RECHECK_MS: u64 = 250;
 
 /// The most checkpoints that one shard starts in one tick. The others wait for the next tick.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
 
-/// Limits the bytes that no checkpoint covers, which a recovery reads. Above the limit, the partition with the most such bytes is
-/// checkpointed at once.
+/// The most bytes on one shard that no checkpoint covers, and that a recovery would have to scan. Above this limit, the partition with the
+/// most such bytes is checkpointed at once.
 const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 pub struct Activity {
@@ -39,7 +39,7 @@ pub struct Activity {
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
     active: Schedule,
-    /// The distance to that limit when the partitions were last added up, and the bytes written since.
+    /// How far the shard was below `UNCHECKPOINTED_BYTES_PER_SHARD_MAX` at the last count. `written_bytes` has the bytes written since then.
     headroom_bytes: Cell<u64>,
     written_bytes: Cell<u64>,
 }
@@ -122,7 +122,7 @@ impl Activity {
         }
     }
 
-    /// Enforces `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions are added up only when enough was written to exceed it.
+    /// Enforces `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions' bytes are summed only when enough was written that the limit may be exceeded.
     fn bound_recovery(&self) {
         if self.written_bytes.get() <= self.headroom_bytes.get() {
             return;
@@ -155,7 +155,7 @@ impl Activity {
         .detach();
     }
 
-    /// Frees an idle partition's preallocated space, open files and memory. Its cached chunks stay.
+    /// Frees an idle partition's preallocated space, open files and memory. Its data in the cache stays.
     pub async fn release_idle(&self, partition: &Rc<OpenPartition>, lock: DirectoryLock) {
         let end = {
             let mut replica = partition.replica_mut();
@@ -170,7 +170,8 @@ impl Activity {
         };
         self.set_inactive(partition);
         partition.assert_invariants();
-        // Do not await before both futures have started: they stop further appends from relying on the caching mark and the preallocated space.
+        // Start both futures before any await. Their first steps stop new appends from relying on the `write.caching` file and on the
+        // preallocated space.
         let released = self.release_space(partition, end, &lock);
         future::zip(caching::remove_mark(partition, &lock), released).await;
         drop(lock);
@@ -179,7 +180,7 @@ impl Activity {
         }
     }
 
-    /// Removes the spare file and truncates the active segment to `kept`, which no write in flight may pass.
+    /// Removes the preallocated file for the next segment, and truncates the active segment to `kept`. No write in flight may extend beyond `kept`.
     pub async fn release_space(
         &self,
         partition: &OpenPartition,

@@ -1,8 +1,8 @@
 //! Limits the memory of batches that are appended but not in their segments yet.
 //!
-//! The request budget cannot do that, because a request may end while its batch is unwritten: it times out, the leader loses contact, or
-//! the connection closes. At the limit, the batches of producers and of other leaders stay parked. Their requests stay in flight, so the
-//! broker stops reading from their connections.
+//! The memory limit for requests cannot do that, because a request may end while its batch is unwritten: it times out, the leader loses
+//! contact, or the connection closes. At this module's limit, new batches from producers and from other brokers wait to be appended. Their
+//! requests stay in flight, so the broker stops reading from their connections.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use corelog_io::reached::Reached;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendPriority {
     Normal,
-    /// May use a reserve above the limit. For markers and coordinator records, so that producers cannot crowd them out.
+    /// May use a reserve above the memory limit. For transaction markers and coordinator records, so that producers cannot crowd them out.
     Reserve,
 }
 
@@ -23,14 +23,15 @@ pub struct AppendMemory {
     write_back: Rc<WriteBack>,
     limit_bytes: usize,
     reserve_bytes: usize,
-    /// What appends have allocated since the flusher last counted the logs' memory.
+    /// The memory that appends have allocated since the flusher last counted the logs' memory.
     uncounted_bytes: Cell<usize>,
     freed: Event,
     waiters: FifoLock,
 }
 
 impl AppendMemory {
-    /// Acknowledged bytes may fill `write_back_bytes`. The limit and the reserve each add half of `unacknowledged_bytes`.
+    /// `write_back_bytes` is the memory for acknowledged bytes. Normal appends may use half of `unacknowledged_bytes` on top of that, and the other
+    /// half is the reserve for `AppendPriority::Reserve`.
     pub fn new(
         write_back: &Rc<WriteBack>,
         write_back_bytes: usize,
@@ -64,7 +65,7 @@ impl AppendMemory {
         self.uncounted_bytes.update(|before| before + bytes);
     }
 
-    /// The flusher has counted every log that was appended to or written.
+    /// Called when the flusher has recounted the memory of every log that was appended to or written. Wakes a waiter if memory is free.
     pub fn on_counted(&self) {
         self.uncounted_bytes.set(0);
         if self.has_room(AppendPriority::Normal) {
@@ -72,7 +73,7 @@ impl AppendMemory {
         }
     }
 
-    /// Completes when there is room, in the order of the calls. The next waiter continues when the result is dropped.
+    /// Waits until memory is free for an append. Callers are served in order: the next one continues when the returned guard is dropped.
     pub async fn wait(&self) -> Option<FifoLockGuard> {
         Reached::AppendAwaitedMemory.count();
         let lock = self.waiters.take().await;

@@ -1,4 +1,4 @@
-//! Makes sure that the bytes in the ack buffer are written and synced within `flush.ms`.
+//! Makes sure that bytes acknowledged from the ack buffer (a file in the page cache) are written to disk and synced within `flush.ms`.
 //!
 //! ```text
 //! a partition's first buffered byte
@@ -17,7 +17,8 @@ use crate::schedule::Schedule;
 use crate::syncer::{Syncer, flush_interval};
 use corelog_io::clock::Monotonic;
 
-/// Two ticks: one starts the write, and the next one the sync. A topic whose `flush.ms` is no longer does not use the ack buffer.
+/// How long before `flush.ms` expires the flush starts. It is two 100 ms ticks: one starts the write, and the next one the sync. A topic
+/// whose `flush.ms` is this short or shorter does not use the ack buffer.
 pub const FLUSH_ALLOWANCE: Duration = Duration::from_millis(200);
 
 pub struct BufferFlush {
@@ -41,7 +42,7 @@ impl BufferFlush {
         })
     }
 
-    /// The partition's `flush.ms` begins, unless it runs already.
+    /// Called when the partition has new bytes in the ack buffer. Starts its `flush.ms` timer, unless that is already running.
     pub fn on_buffered(&self, partition: &Rc<OpenPartition>) {
         if partition.places().due(Deadline::BufferFlush).is_none()
             && let Some(wait) = flush_wait(partition)
@@ -52,7 +53,7 @@ impl BufferFlush {
         }
     }
 
-    /// Partitions whose wait is half over join those that are due, so that they share one round of syncs.
+    /// Flushes the partitions whose `flush.ms` timer is due. Partitions whose wait is half over join them, so that all share one round of syncs.
     pub fn flush_due_partitions(&self) {
         let now = self.context.clock().monotonic();
         if self.due.first().is_none_or(|(due, _)| due > now) {
@@ -66,7 +67,7 @@ impl BufferFlush {
         }
     }
 
-    /// Starts the write of the partition's buffered bytes. A sync follows.
+    /// Starts the disk write of the partition's bytes in the ack buffer. A sync follows.
     pub fn flush(&self, partition: &Rc<OpenPartition>) {
         let now = self.context.clock().monotonic();
         let due = partition.places().due(Deadline::BufferFlush);
@@ -89,7 +90,7 @@ impl BufferFlush {
         self.syncer.follow_flush(partition, now);
     }
 
-    /// Requests the write of the partition's buffered bytes below `end_bytes`.
+    /// Requests the disk write of the partition's bytes in the ack buffer, up to log position `end_bytes`.
     pub fn write(&self, partition: &Rc<OpenPartition>, end_bytes: u64) {
         let threshold_bytes = self.context.config().journal_bypass_bytes;
         self.write_with_threshold(partition, end_bytes, threshold_bytes);
@@ -115,7 +116,8 @@ impl BufferFlush {
     }
 }
 
-/// Whether the partition has buffered bytes that are older than `flush.ms`. More acks would raise what a power loss can take.
+/// Whether the partition has unwritten bytes in the ack buffer that are older than `flush.ms`. Its acks must then wait, because more of them
+/// would increase what a power loss can lose.
 pub fn is_late(partition: &OpenPartition, now: impl FnOnce() -> Monotonic) -> bool {
     partition.flush().is_some_and(|flush| flush.late_at < now())
 }

@@ -1,4 +1,4 @@
-//! Decides which new bytes are acknowledged from the ack buffer, and fills its blocks.
+//! Decides which new bytes are acknowledged from the ack buffer (a file in the page cache), and fills its blocks. By a partition's new bytes:
 //!
 //! ```text
 //! up to half a block (256 KiB)   one block for all partitions of this event-loop iteration
@@ -26,7 +26,7 @@ pub struct Buffering {
     flush: Rc<BufferFlush>,
     write_back: Rc<WriteBack>,
     syncer: Rc<Syncer>,
-    /// Partitions whose newest bytes wait for room in the buffer or for write-back memory, oldest first.
+    /// Partitions whose newest bytes wait for space in the ack buffer or for write-back memory, oldest first.
     waiting: PartitionList,
     entry_bytes_max: u64,
 }
@@ -51,38 +51,39 @@ impl Buffering {
         }
     }
 
-    /// False if the partition's new bytes must be written before they are acknowledged, or are left to write caching.
+    /// Whether the partition's new bytes may use the ack buffer. False if they must be written before their ack, or if `write.caching` applies.
     pub fn applies_to(&self, partition: &OpenPartition) -> bool {
         let (config, replica) = (partition.config(), partition.replica());
         !(self.context.is_stopping()
             || config.write_caching
             || u128::from(config.flush_ms) <= FLUSH_ALLOWANCE.as_millis()
             || is_internal(partition.topic().as_str())
-            // The leader must send catch-up data no faster than the disk scheduler admits its writes.
+            // Paced catch-up is acknowledged only after its writes, so that the leader sends no faster than the disk scheduler admits them.
             || partition.is_paced()
             || replica.syncs_next_ack()
             || replica.has_unwritten_transactions()
             || replica.log().marks().has_cached_writes())
     }
 
-    /// The partition has bytes that are not durable. The caller then starts its awaited writes.
+    /// Queues a partition's new bytes for the ack buffer. If they do not fit into one entry, requests segment writes instead, which the caller
+    /// must then start.
     pub fn add(&self, partition: &Rc<OpenPartition>) {
         if self.entry_bytes(partition).is_some() {
             self.waiting.add(partition);
         } else {
-            // The completion of a write brings the partition back.
+            // When a segment write completes, the partition is queued again for the remaining bytes.
             let mut replica = partition.replica_mut();
             replica.log_mut().bypass_ack_buffer(self.entry_bytes_max);
         }
     }
 
-    /// `None` if the partition's new bytes do not fit into an entry.
+    /// The size of the ack buffer entry for the partition's new bytes. `None` if they do not fit into one entry.
     fn entry_bytes(&self, partition: &OpenPartition) -> Option<u64> {
         let entry_bytes = partition.replica().log().buffer_entry_bytes();
         entry_bytes.filter(|bytes| *bytes <= self.entry_bytes_max)
     }
 
-    /// Acknowledges the waiting partitions' bytes, as far as the buffer and the memory allow.
+    /// Copies the waiting partitions' new bytes into the ack buffer and acknowledges them, as far as its space and the write-back memory allow.
     pub fn store_waiting(&self) {
         self.buffer.advance();
         while self.waiting.count() > 0 && self.buffer.has_room() && self.write_back.has_memory() {
@@ -107,12 +108,12 @@ impl Buffering {
         }
     }
 
-    /// The block is empty if the summary of the previous block leaves no room for the first entry.
+    /// Builds the next ack buffer block from the waiting partitions. It is empty if the previous block's summary leaves no space for the first entry.
     fn next_block(&self) -> (BlockBuilder, BlockEnds) {
         let (mut block, mut ends) = (BlockBuilder::default(), BlockEnds::new());
         let block_bytes_max = self.buffer.block_bytes_max();
         while let Some(partition) = self.waiting.first() {
-            // The write that ends a late flush brings the partition back.
+            // Skip a partition whose flush has missed `flush.ms`. It is queued again when that write completes.
             let is_wanted = partition.check_usable().is_ok()
                 && !partition.replica().log().is_all_durable()
                 && !is_late(&partition, || self.context.clock().monotonic());

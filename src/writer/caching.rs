@@ -16,7 +16,7 @@ use corelog_io::executor;
 use corelog_storage::appender::Urgency;
 use corelog_storage::caching_mark;
 
-/// Write-back is due this much before `flush.ms` is over, because the shard looks for due work only once per tick.
+/// The write of cached bytes is due this long before `flush.ms` expires, because the shard looks for due work only once per 100 ms tick.
 const TICK_ALLOWANCE: Duration = Duration::from_millis(100);
 
 pub struct Caching {
@@ -34,7 +34,8 @@ impl Caching {
         })
     }
 
-    /// Whether the partition's new bytes may be acknowledged from memory. False until the caching mark file exists.
+    /// Whether the partition's new bytes may be acknowledged from memory. False until the caching mark exists: the `write.caching` file that
+    /// tells the next start that records may be lost. This starts creating the file if needed.
     pub fn applies_to(&self, partition: &Rc<OpenPartition>) -> bool {
         // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
         if !is_enabled(partition) || partition.is_paced() {
@@ -44,7 +45,7 @@ impl Caching {
         if partition.replica().has_unwritten_transactions() {
             return false;
         }
-        // The ack buffer would take the cached bytes for written, and free what it has acknowledged before.
+        // Wait until the partition's bytes in the ack buffer are written. Cached bytes count as written, so the buffer would free those too early.
         if partition.replica().log().marks().has_buffered_writes() {
             return false;
         }
@@ -56,7 +57,7 @@ impl Caching {
         mark == CachingMark::Present
     }
 
-    /// Counts the partition's log as durable up to its end.
+    /// Counts the partition's log as durable up to its end, although it is only in memory, and schedules its write within `flush.ms`.
     pub fn cache(&self, partition: &Rc<OpenPartition>) {
         partition.replica_mut().log_mut().cache_writes();
         if partition.places().due(Deadline::WriteBack).is_none()
@@ -88,7 +89,7 @@ fn is_enabled(partition: &OpenPartition) -> bool {
         && !is_internal(partition.topic().as_str())
 }
 
-/// Whether the mark remains from an earlier config, and everything that was acknowledged from memory is written.
+/// Whether the `write.caching` file can be removed: the topic no longer uses write caching, and all bytes acknowledged from memory are written.
 pub fn has_outdated_mark(partition: &OpenPartition) -> bool {
     partition.caching_mark() == CachingMark::Present
         && !is_enabled(partition)
@@ -97,7 +98,7 @@ pub fn has_outdated_mark(partition: &OpenPartition) -> bool {
 
 async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
     let lock = partition.directory().lock().await;
-    // A partition that has gone idle meanwhile would keep the mark until the next start.
+    // Do not create the file if the partition has gone idle meanwhile, because nothing would remove it before the next start.
     let is_wanted = !context.is_stopping() && partition.places().is_active();
     let is_created = match &lock {
         Some(lock) if is_wanted => lock.change(caching_mark::create).await.is_ok(),
@@ -110,7 +111,7 @@ async fn create_mark(context: Rc<WriterContext>, partition: Rc<OpenPartition>) {
     });
 }
 
-/// Removes the caching mark file. The partition must have no acknowledged bytes that are only in memory.
+/// Removes the partition's `write.caching` file. The partition must have no acknowledged bytes that are only in memory.
 pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
     if partition.caching_mark() == CachingMark::Present {
         partition.set_caching_mark(CachingMark::Absent);

@@ -50,14 +50,14 @@ impl Checkpointer {
         let _in_flight = checkpoints.begin();
         partition.until(OpenPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
-        // Both belong to the snapshot, which does not cover appends during its fdatasync.
+        // Read the time and the log size now, so that they match the checkpoint. It does not cover appends during the fdatasync.
         let at = self.context.clock().monotonic();
         let size_bytes = partition.replica().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
             self.await_sync(partition, snapshot.offset()).await?;
         }
         if Planted::ProducerSnapshotAhead.is_here() {
-            // Appends continue meanwhile, as they do when another task holds the directory lock.
+            // Injected bug for tests: let appends continue, as they do when another task holds the directory lock, and then retake the producers.
             executor::sleep(Duration::from_millis(500)).await;
             snapshot.take_producers_again(partition.replica().producers());
         }

@@ -1,4 +1,4 @@
-//! The operations on a partition that gets no more writes.
+//! The operations on a partition that is closed for writes: truncating its files, and revoking its journal entries.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -13,16 +13,16 @@ use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_storage::journal::ring::BlockSequence;
 
-/// Revocations that run together share their syncs of the journal.
+/// How many partitions have their journal entries revoked concurrently. Those that run together share their syncs of the journal.
 const REVOCATIONS_AT_ONCE_MAX: usize = 64;
 
-/// Its holder alone may change the partition's directory.
+/// A partition that gets no more writes. Only the holder of this value may change the partition's directory.
 pub struct ClosedPartition {
     entries: Entries,
     lock: DirectoryLock,
 }
 
-/// Where a start could still find bytes of the partition.
+/// The partition's entries in the journal and the ack buffer, which a restart could still replay.
 #[derive(Clone)]
 struct Entries {
     id: TopicPartition,
@@ -33,7 +33,7 @@ struct Entries {
 }
 
 impl Entries {
-    /// The newer bytes go first, so that a crash in between leaves no gap.
+    /// Invalidates the entries. The ack buffer goes first, because it has the newer bytes, so a crash in between leaves no gap in the log.
     async fn revoke(self) -> Result<(), WriteError> {
         if let Some(buffer) = &self.ack_buffer {
             buffer.void(self.last_buffer_block).await?;
@@ -57,8 +57,8 @@ impl ClosedPartition {
         Self { entries, lock }
     }
 
-    /// Revokes the partition's entries in the ack buffer and the journal, so that no replay revives removed records. Then runs `truncate_files` with the
-    /// directory's path, on a thread that may block. The records that stay must have been checkpointed before the close.
+    /// Revokes the partition's entries in the ack buffer and the journal, so that no replay revives removed records. Then runs `truncate_files`
+    /// with the directory's path, on a thread that may block. The records that stay must have been checkpointed before the close.
     pub async fn truncate<T: Send + 'static>(
         &self,
         truncate_files: impl FnOnce(&Path) -> T + Send + 'static,
@@ -67,8 +67,8 @@ impl ClosedPartition {
         Ok(self.lock.change(truncate_files).await)
     }
 
-    /// For replicas that are deleted and may return under the same topic id. Completes when none of their entries can be
-    /// replayed any more, or the log directory is offline.
+    /// Revokes the journal and ack buffer entries of deleted replicas, which may later return to this broker under the same topic id. Completes
+    /// when none of their entries can be replayed any more, or the log directory is offline.
     pub async fn revoke_all(partitions: &[Self]) {
         for group in partitions.chunks(REVOCATIONS_AT_ONCE_MAX) {
             let spawn = |closed: &Self| executor::spawn_local(closed.entries.clone().revoke());

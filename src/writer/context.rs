@@ -19,7 +19,7 @@ use corelog_storage::reading::read_ahead::ReadAhead;
 
 pub struct WriterSetup {
     pub log_dir: LogDir,
-    /// `None`: the writer has no journal.
+    /// The shard's open journal file. `None` if the writer has no journal.
     pub ring: Option<OpenRing>,
     pub config: Arc<BrokerConfig>,
     pub clock: Clock,
@@ -30,9 +30,9 @@ pub struct WriterSetup {
     pub disk_activity: DiskActivity,
     /// How many shards write to this directory.
     pub shard_count: u16,
-    /// The memory for acknowledged bytes that are not in their segments yet. At the limit, acks wait.
+    /// The write-back memory: the limit on acknowledged bytes that are not in their segments yet. At the limit, acks wait.
     pub write_back_bytes: usize,
-    /// The further memory for bytes that are not acknowledged yet. At the limit, appends wait.
+    /// Additional memory for appended bytes that are not acknowledged yet. When it is used up, appends wait.
     pub unacknowledged_bytes: usize,
 }
 
@@ -96,7 +96,7 @@ impl WriterContext {
         WriteError::LogDirOffline(error.to_string().into())
     }
 
-    /// A borrow, because all cores share the config's reference count. Never hold it across an await.
+    /// Borrows the config instead of cloning the `Arc`, whose reference count all cores would contend for. Never hold it across an await.
     pub fn config(&self) -> Ref<'_, Arc<BrokerConfig>> {
         self.config.borrow()
     }

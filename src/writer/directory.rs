@@ -31,7 +31,7 @@ impl Directory {
         &self.path
     }
 
-    /// Tasks get the lock in FIFO order. `None` if the partition is closed, because another partition may have its path.
+    /// Waits for the lock, in FIFO order. Returns `None` if the partition is closed, because another partition may then have its path.
     pub async fn lock(&self) -> Option<DirectoryLock> {
         self.mutex.take().await.map(|lock| self.guard(lock))
     }

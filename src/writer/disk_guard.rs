@@ -17,8 +17,8 @@ use std::time::Duration;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::FileSystemSpace;
 
-/// The file system is measured again once the broker has allocated this fraction of the space left below the next mark. So several
-/// brokers on one disk do not pass a mark together unnoticed.
+/// The file system is measured again once the broker has allocated `1 / BUDGET_DIVISOR` of the space left below the next disk usage
+/// watermark. So several brokers on one disk do not pass a watermark together unnoticed.
 const BUDGET_DIVISOR: u64 = 8;
 const BUDGET_BYTES_MIN: u64 = 256 * 1024;
 
@@ -26,13 +26,13 @@ const BUDGET_BYTES_MIN: u64 = 256 * 1024;
 /// this time, and preallocated space is released within it.
 const ROOM_SETTLES_IN: Duration = Duration::from_secs(1);
 
-/// How long the disk counts as full for leadership after it refused space that the file system reports as free, as under a quota.
+/// How long the disk counts as full in leadership decisions after an allocation failed despite reported free space, as under a quota.
 const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
 
 /// How far the usage must fall below a watermark before appends are accepted again.
 const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 
-/// Ordered from the most room to none.
+/// The disk guard level: which appends the log directory still accepts. Ordered from the most free space to none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     Free,
@@ -51,7 +51,7 @@ pub struct DiskMarks {
 impl Room {
     pub const ALL: [Self; 3] = [Self::Free, Self::Reserve, Self::Full];
 
-    /// The inverse of `room as u64`. An unknown level counts as full.
+    /// The inverse of `room as u64`. An unknown number gives `Full`.
     pub fn of_level(level: u64) -> Self {
         Self::ALL
             .into_iter()
@@ -59,10 +59,10 @@ impl Room {
             .unwrap_or(Self::Full)
     }
 
-    /// The level at `used_ratio`. `self` is the previous level, which matters because of the hysteresis.
+    /// The disk guard level at disk usage `used_ratio`. `self` is the previous level, which matters because of the hysteresis.
     #[must_use]
     pub fn at(self, used_ratio: f64, marks: DiskMarks) -> Self {
-        // The usage must fall some way below a watermark that it has exceeded.
+        // Hysteresis: once a watermark is exceeded, the usage must fall `DISK_GUARD_HYSTERESIS_RATIO` below it to leave that level.
         let has_passed = |room: Self, mark: f64| {
             let leave = if self >= room {
                 mark - DISK_GUARD_HYSTERESIS_RATIO
@@ -88,7 +88,7 @@ impl Room {
         }
     }
 
-    /// Whether a batch may be appended. `is_own`: the broker itself wrote the batch.
+    /// Whether a batch may be appended at this level. `is_own` says that the broker itself wrote the batch, and not a producer.
     pub fn takes(self, is_own: bool) -> bool {
         match self {
             Self::Free => true,
@@ -102,7 +102,7 @@ impl Room {
 /// because the next measurement replaces them.
 #[derive(Debug)]
 pub struct DiskGuard {
-    /// Indexes of `Room::ALL`.
+    /// The current and the previous level, each as an index into `Room::ALL`.
     room: AtomicU8,
     room_before: AtomicU8,
     settled_at_ns: AtomicU64,
@@ -127,12 +127,12 @@ impl Default for DiskGuard {
 }
 
 impl DiskGuard {
-    /// The current level, which says which appends are accepted.
+    /// The current disk guard level, which says which appends are accepted.
     pub fn room(&self) -> Room {
         Room::ALL[usize::from(self.room.load(Relaxed))]
     }
 
-    /// Sets the level, and returns the previous level.
+    /// Sets the disk guard level, and returns the previous level.
     pub fn set_room(&self, room: Room, now: Monotonic) -> Room {
         let before = self.room.swap(room as u8, Relaxed);
         if before != room as u8 {
@@ -143,7 +143,7 @@ impl DiskGuard {
         Room::ALL[usize::from(before)]
     }
 
-    /// Records a measurement. Returns the previous level and the new level.
+    /// Records a measurement of the file system's usage. Returns the previous disk guard level and the new one.
     pub fn on_measured(
         &self,
         space: FileSystemSpace,
@@ -164,7 +164,7 @@ impl DiskGuard {
         (self.set_room(room, now), room)
     }
 
-    /// The space left before produce is refused, as last measured.
+    /// The space left below `log.dirs.high.watermark`, above which produce requests are refused, as last measured.
     pub fn headroom_bytes(&self) -> u64 {
         self.headroom_bytes.load(Relaxed)
     }
@@ -174,12 +174,13 @@ impl DiskGuard {
         self.budget_bytes.load(Relaxed) >= bytes as i64
     }
 
-    /// Call this before allocating `bytes`.
+    /// Deducts `bytes` from what may be allocated until the next measurement. Call this before allocating them.
     pub fn charge(&self, bytes: u64) {
         self.budget_bytes.fetch_sub(bytes as i64, Relaxed);
     }
 
-    /// Call this when an allocation for a batch has failed, after measuring the file system again.
+    /// Call this when an allocation for a batch has failed, after measuring the file system again. If the disk still seems to have space, it
+    /// counts as full in leadership decisions for `REFUSAL_COUNTS_FOR`.
     pub fn on_refused(&self, now: Monotonic) {
         if self.room() == Room::Free {
             self.refused_until_ns
@@ -187,13 +188,13 @@ impl DiskGuard {
         }
     }
 
-    /// The level that decides whether this broker gives up leadership. A worse level counts only after `ROOM_SETTLES_IN`.
+    /// The disk guard level that decides whether this broker gives up leadership. A worse level counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_keep_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.min(room)
     }
 
-    /// The level that decides whether this broker is offered leadership. A better level counts only after `ROOM_SETTLES_IN`.
+    /// The disk guard level that decides whether this broker is offered leadership. A better level counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_begin_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.max(room)

@@ -1,6 +1,6 @@
-//! Detects that the disk stalls writes at its limit, and then rations the background work that causes those stalls.
+//! Detects that the disk stalls writes because it is at its throughput or IOPS limit, and then slows the background work that causes the stalls.
 //!
-//! A throttled volume grants its bytes and operations in short periods. Once a period's grant is used up, journal writes wait for the next.
+//! A throttled cloud volume grants its bytes and operations in short periods. Once a period's grant is used up, journal writes wait for the next.
 //!
 //! ```text
 //! work         on other disks                on a limited disk                            because
@@ -19,29 +19,29 @@ const STALLED_WRITE: Duration = Duration::from_millis(25);
 /// The disk counts as limited after two separate stalls within this time. One stall may be a hiccup.
 const SECOND_STALL_WITHIN: Duration = Duration::from_secs(5);
 
-/// Successful rationing hides the limit, so it continues for this long after the last stall.
+/// How long after the last stall the disk still counts as limited. Slowing the background work prevents stalls, and so hides the limit.
 const LIMITED_FOR: Duration = Duration::from_secs(60);
 
-/// Shared deadlines are multiples of this, or of the wait if that is shorter.
+/// On a limited disk, all shards align their sync deadlines to multiples of this period, or of the requested wait if that is shorter.
 const SHARED_PERIOD_MAX: Duration = Duration::from_secs(1);
 
-/// Write-back must be faster than the journal, or its backlog would never shrink.
+/// The write-back rate on a limited disk, as a percentage of the journal's write rate. It must exceed 100, or the backlog would never shrink.
 const WRITE_BACK_PERCENT_OF_JOURNAL: i64 = 125;
 
-/// In addition, for the whole broker. It finishes the backlog after the producers have stopped.
+/// Additional write-back rate for the whole broker, whatever the journal's rate. It finishes the backlog after the producers have stopped.
 const WRITE_BACK_BASE_BYTES_PER_SECOND: f64 = 16e6;
 
-/// Credit and debt beyond this are dropped.
+/// The upper bound on `credit_bytes`, the token bucket for write-back, in both directions.
 const CREDIT_BYTES_MAX: i64 = 1024 * 1024;
 
-/// Write-back that waits for credit checks again after this time. A longer time between two checks earns no more.
+/// Delayed write-back checks its credit again after this time. It is also the longest time for which one check adds credit at the base rate.
 pub const CREDIT_RECHECK: Duration = Duration::from_millis(10);
 
 pub struct DiskLimit {
     base_bytes_per_second: f64,
     last_stall_end: Option<Monotonic>,
     limited_until: Monotonic,
-    /// A background write may start unless this is negative.
+    /// A token bucket for write-back. Journal writes and time add to it, and write-back takes from it. While it is negative, write-back waits.
     credit_bytes: i64,
     credited_at: Monotonic,
 }
@@ -61,7 +61,7 @@ impl DiskLimit {
         if took < STALLED_WRITE {
             return;
         }
-        // A write that began before the last stall ended was a part of that stall.
+        // Count only a separate stall: a write that began before the last stall ended was a part of that stall.
         let is_second = |end| (took..=took + SECOND_STALL_WITHIN).contains(&now.since(end));
         if self.last_stall_end.replace(now).is_some_and(is_second) || self.is_limited(now) {
             self.limited_until = now + LIMITED_FOR;
@@ -72,7 +72,7 @@ impl DiskLimit {
         now < self.limited_until
     }
 
-    /// On a limited disk, shortens `wait` so that it ends when the same wait of other shards does. It stays above zero.
+    /// On a limited disk, shortens `wait` to end on a multiple of a shared period, so that all shards sync together. The result stays above zero.
     pub fn shared_wait(&self, wait: Duration, now: Monotonic) -> Duration {
         if wait.is_zero() || !self.is_limited(now) {
             return wait;
@@ -89,7 +89,7 @@ impl DiskLimit {
         self.add_credit(-(cost_bytes as i64));
     }
 
-    /// Nothing is saved up while no write-back waits, so the next backlog does not start with a burst.
+    /// Drops any saved credit when no write-back is waiting, so that the next backlog does not start with a burst.
     pub fn on_write_back_drained(&mut self, now: Monotonic) {
         self.earn_base_rate(now);
         self.credit_bytes = self.credit_bytes.min(0);
@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(end_ms(1_000, 70_321), 71_321, "the disk has recovered");
     }
 
-    /// The writes of 500 kB that start in one second, with an endless backlog.
+    /// How many write-back writes of 500 kB `limit` lets start in one second, with an endless backlog.
     fn write_count(mut limit: DiskLimit, journaled_bytes_per_ms: usize) -> usize {
         limit.on_journaled(usize::from(u16::MAX) * 100);
         limit.on_write_back_drained(at(4_000));

@@ -4,7 +4,7 @@
 //! work          in flight per shard   rate of the whole broker
 //! write-back    1 MiB                 none, unless the disk is at its limit (see `disk_limit`)
 //! catch-up      2 writes              replica.catchup.busy.bytes.per.second
-//! throttled     see the window        leader.replication.throttled.rate and follower.replication.throttled.rate
+//! throttled     flow-control window   leader.replication.throttled.rate and follower.replication.throttled.rate
 //! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
 //! scrubbing     1 read                replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second
@@ -13,8 +13,8 @@
 //! download      no disk access        remote.log.manager.fetch.max.bytes.per.second
 //! ```
 //!
-//! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
-//! so that both speed up with the producers. No configured rate depends on the disk's speed.
+//! Work above these limits waits here, and not in the device's queue, where it would delay journal writes. Each append raises the allowance
+//! for compaction and deletion, so that both speed up with the producers. No configured rate depends on the disk's speed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -30,39 +30,40 @@ use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_io::semaphore::{Permit, Semaphore};
 
-/// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
+/// The most write-back bytes (background segment writes) that one shard has in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
 const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
 
-/// Catch-up writes of one shard in flight, while catch-up yields to clients.
+/// The most catch-up writes that one shard has in flight, while catch-up yields to clients.
 const CATCH_UP_WRITES_MAX: usize = 2;
 
 /// A shard counts as busy for this long after a client's request.
 const BUSY_FOR: Duration = Duration::from_millis(250);
 
-/// Compaction reads a new byte twice and writes it at most once.
+/// The extra compaction I/O allowed for each byte appended to a compacted topic. Compaction reads a new byte twice and writes it at most once.
 const COMPACTION_BYTES_PER_APPENDED_BYTE: u64 = 3;
 
-/// Earned bytes beyond this are dropped, so that work does not start with a burst.
+/// The upper bound on the extra compaction or deletion bytes that appends can accumulate, so that this work does not start with a burst.
 const EARNED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// A shorter wait is added to the next one.
+/// The shortest sleep for rate limiting. A shorter delay is carried over to the next one.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 
 /// The longest wait that one piece of work can cause, so that a raised rate or a shutdown takes effect soon.
 const COST_SECONDS_MAX: f64 = 60.0;
 
-/// A wait for a replication throttle rereads the rate this often.
+/// How often a task that waits for a throttle reads the configured rate again.
 const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
 
-/// Bytes that were charged to a throttle. A throttle pays its debts in the order in which all shards charged them.
+/// A claim on a throttle for some bytes, which may proceed once the debt is paid. Debts are paid in the order in which all shards made them.
 #[derive(Clone, Copy, Debug)]
 pub struct ThrottleDebt {
     throttle: Throttle,
     total_bytes: u64,
 }
 
-/// What clients ask of a shard. Its writers share one, because the background work that depends on it has one rate for all directories.
+/// The client load on a shard, which sets the pace of background work. All writers of the shard share it, because each kind of background
+/// work has one rate for all log directories.
 #[derive(Default)]
 pub struct ShardLoad {
     appended_bytes: Cell<u64>,
@@ -128,7 +129,7 @@ impl DiskScheduler {
         self.remote_rates.set(rates);
     }
 
-    /// The number of client requests since startup. Live batches from a leader count as requests too.
+    /// The number of client requests since startup. Batches replicated from a leader count as requests too, except during catch-up.
     pub fn served_count(&self) -> u64 {
         self.load.served_count.get()
     }
@@ -137,7 +138,7 @@ impl DiskScheduler {
         self.load.served_count.update(|count| count + 1);
     }
 
-    /// Since the start, as leader and as follower.
+    /// The bytes that this shard has appended since startup, as leader and as follower.
     pub fn appended_bytes(&self) -> u64 {
         self.load.appended_bytes.get()
     }
@@ -156,7 +157,7 @@ impl DiskScheduler {
         }
     }
 
-    /// The bytes between two early syncs that suit the disk now.
+    /// How many bytes the shard should currently write between two early syncs, which run ahead of `flush.ms` (see `sync_interval`).
     pub(crate) fn sync_interval_bytes(&self) -> u64 {
         self.sync_interval.borrow().bytes()
     }
@@ -180,7 +181,7 @@ impl DiskScheduler {
         self.limit.borrow_mut().on_journaled(size_bytes);
     }
 
-    /// Whether write-back that is not urgent must wait. Ask again within `CREDIT_RECHECK`.
+    /// Whether non-urgent write-back must wait, because the disk is at its limit. If so, call this again within `CREDIT_RECHECK`.
     pub(crate) fn delays_write_back(&self) -> bool {
         let now = self.clock.monotonic();
         self.limit.borrow_mut().delays_write_back(now)
@@ -210,14 +211,14 @@ impl DiskScheduler {
             .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
     }
 
-    /// Completes when a catch-up write that yields to clients may start. The write holds the slot until it completes.
+    /// Completes when a catch-up write that yields to clients may start. Keep the returned permit until the write completes.
     pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Permit {
         let slot = self.catch_up_writes.acquire(1).await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
         slot
     }
 
-    /// In bytes per second. A rate of 0 counts as 1.
+    /// The replication throttle rate of the leader or follower side, in bytes per second. A configured rate of 0 counts as 1.
     pub fn throttle_rate(&self, side: ThrottleSide) -> f64 {
         let rates = self.rates.get();
         match side {
@@ -306,7 +307,7 @@ impl DiskScheduler {
             }
         };
         let cost = Duration::from_secs_f64(cost_seconds.min(COST_SECONDS_MAX));
-        // Free work does not wait for the debt of other shards.
+        // Work that costs nothing starts at once, even if other shards have used up the shared rate.
         if cost.is_zero() {
             return cost;
         }

@@ -6,10 +6,10 @@ use corelog_storage::log::Extent;
 
 /// Reports the progress of a partition's writes. The writer holds no borrow of the replica during these calls.
 pub trait WriteEvents {
-    /// The appends of this event-loop iteration are on their way to the disk. Followers can get them at the same time.
+    /// The disk writes of this event-loop iteration's appends are starting. The owner can send the batches to followers at the same time.
     fn on_writing(&self);
 
-    /// More of the log may be written or synced. `Log::marks` has the positions.
+    /// More of the log may now be written or synced. `Log::marks` has the positions. Returns whether any ack still waits for a sync.
     fn on_durable(&self) -> SyncNeed;
 
     /// The log directory is offline, so nothing more becomes durable.
@@ -30,7 +30,7 @@ pub trait WaitingAppends {
     /// Appends the batches that fit now.
     fn append(&self);
 
-    /// Refuses all batches, because the writer cannot make room.
+    /// Fails all waiting batches with `error`, because the writer cannot get the disk space or the segment that they need.
     fn refuse(&self, error: WriteError);
 }
 
@@ -39,6 +39,6 @@ pub struct WaitingAppend {
     pub extent: Extent,
     /// The time against which `segment.ms` is checked.
     pub append_time: TimestampMs,
-    /// False if the batch may use the memory reserve.
+    /// Whether the batch must wait while append memory is at its limit. False if it may use the reserve (`AppendPriority::Reserve`).
     pub needs_memory: bool,
 }

@@ -8,8 +8,8 @@
 //! no journal, or stopping        everything goes to the segment now
 //! ```
 //!
-//! An iteration consists of the core's tasks that were runnable when the first of them appended a batch. Followers get the new bytes at
-//! the same time, whichever way they take.
+//! The ack buffer is a file in the page cache, and the journal is the shard's write-ahead log. An iteration consists of the core's tasks that
+//! were runnable when the first of them appended a batch. In all cases, the new bytes are sent to followers at the same time.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -34,7 +34,8 @@ use corelog_io::reached::Reached;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
-/// If its ack waits for a sync, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.
+/// Multiplies `log.journal.bypass.bytes` for a partition whose ack waits for a sync. A write that bypasses the journal then needs its own
+/// fdatasync, so the journal is cheaper up to a larger size.
 const SYNCED_BYPASS_FACTOR: u64 = 8;
 
 pub struct Flusher {
@@ -50,9 +51,9 @@ pub struct Flusher {
     memory: Rc<AppendMemory>,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
-    /// Partitions with write caching whose newest bytes wait for memory or for a shorter backlog, oldest first.
+    /// Partitions with `write.caching` whose newest bytes wait for write-back memory or for a shorter backlog of disk writes, oldest first.
     uncached: PartitionList,
-    /// Any smaller entry fits into a block.
+    /// The upper bound on the journal bypass threshold, so that every journal entry fits into a block.
     entry_bytes_max: u64,
     /// A timer will wake the flusher for delayed write-back.
     has_recheck: Cell<bool>,
@@ -149,7 +150,7 @@ impl Flusher {
             partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
-            // Newer bytes may have waited for this write.
+            // Queue the partition again: newer bytes may have waited for this journal write before they can enter the ack buffer.
             if self.buffering_of(partition).is_some() && !partition.replica().log().is_all_durable()
             {
                 self.queue.add(partition);
@@ -178,13 +179,13 @@ impl Flusher {
             }
             partition.report_writing();
         } else if !partition.replica().log().is_all_durable() {
-            // A checkpoint or a roll may have sent the new bytes to the segment already.
+            // A checkpoint or a roll has already taken the new bytes for a segment write, but the followers still need them.
             partition.report_writing();
         }
         self.start_awaited_writes(partition);
     }
 
-    /// `None` unless the partition's new bytes are acknowledged from the ack buffer.
+    /// The ack buffer stage, if the partition's new bytes are to be acknowledged from the ack buffer.
     fn buffering_of(&self, partition: &OpenPartition) -> Option<&Buffering> {
         self.buffering
             .as_ref()
@@ -208,7 +209,7 @@ impl Flusher {
         !self.context.is_stopping() && self.caching.applies_to(partition)
     }
 
-    /// Leaves the partition's new bytes to write caching or to their segment. False if they need the journal.
+    /// Routes the partition's new bytes to write caching or straight to their segment, if either applies. Returns false if they need the journal.
     fn avoids_journal(&self, partition: &Rc<OpenPartition>) -> bool {
         if self.is_cached(partition) {
             self.uncached.add(partition);
@@ -224,7 +225,7 @@ impl Flusher {
         true
     }
 
-    /// Acknowledges the waiting partitions' bytes from memory, as far as the memory and the backlog allow.
+    /// Acknowledges the bytes of the waiting `write.caching` partitions from memory, as far as the write-back memory and its backlog allow.
     fn cache_waiting(self: &Rc<Self>) {
         while let Some(partition) = self.uncached.first() {
             if partition.check_usable().is_ok() && uncovered_bytes(&partition) > 0 {
@@ -242,7 +243,7 @@ impl Flusher {
         }
     }
 
-    /// Fills blocks with the waiting partitions' bytes, as far as the journal and the memory allow.
+    /// Writes the waiting partitions' new bytes in journal blocks, as far as the journal and the write-back memory allow.
     fn journal_waiting(self: &Rc<Self>) {
         let (mut block, mut ranges) = (BlockBuilder::default(), Vec::new());
         while let Some(partition) = self.unjournaled.first() {
@@ -322,7 +323,8 @@ impl Flusher {
         }
     }
 
-    /// If it returns true, the flusher runs again within `CREDIT_RECHECK`. Write-back is never delayed if acks could soon wait for it.
+    /// Whether write-back must wait because the disk is at its limit. If so, the flusher runs again within `CREDIT_RECHECK`. Write-back is never
+    /// delayed if acks could soon wait for it.
     fn delays_write_back(self: &Rc<Self>) -> bool {
         let has_space = |journal: &Rc<Journal>| !is_nearly_full(&journal.ring());
         let delays = self.write_back.has_backlog()
@@ -362,7 +364,8 @@ impl Flusher {
     }
 }
 
-/// A journal entry would not count until the cached bytes before it are written, which may take `flush.ms`.
+/// Whether transactional batches follow bytes that `write.caching` holds only in memory. They must then go straight to the segment: a journal
+/// entry would not be durable until those earlier bytes are written, which may take `flush.ms`.
 fn transaction_follows_cached(partition: &OpenPartition) -> bool {
     let replica = partition.replica();
     replica.has_unwritten_transactions() && replica.log().marks().has_cached_writes()

@@ -1,4 +1,5 @@
-//! Writes, syncs and frees the blocks of the shard's journal ring. A block counts as written once all earlier blocks are written too.
+//! Writes, syncs and frees the blocks of the journal: the shard's write-ahead log, in a circular file (the ring). A block counts as written
+//! once all earlier blocks are written too.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -26,20 +27,22 @@ use corelog_storage::journal::rings::JournalInUse;
 use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::JournalRange;
 
-/// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
+/// The most journal writes in flight. Further appends accumulate for later blocks, so on a slow disk more partitions reach
+/// `log.journal.bypass.bytes` and skip the journal.
 const BLOCKS_IN_FLIGHT_MAX: usize = 2;
 
-/// Whether the syncs that free the ring must not be delayed. Freeing starts at the latest when the ring is half full.
+/// Whether the journal is so full that the syncs that free its space must not be delayed. Freeing starts at the latest when it is half full.
 pub fn is_short_of_space(ring: &Ring) -> bool {
     ring.used_bytes() > ring.size_bytes() / 3 * 2 || !ring.has_room()
 }
 
-/// Whether write-back must not be delayed either. This comes later, so that its backlog does not start as a burst during those syncs.
+/// Whether the journal is so full that write-back must not be delayed. The threshold is above that of `is_short_of_space`, so that the
+/// write-back backlog does not start as a burst during the syncs that free the journal.
 pub fn is_nearly_full(ring: &Ring) -> bool {
     ring.used_bytes() > ring.size_bytes() / 5 * 4 || !ring.has_room()
 }
 
-/// The log ranges that one block makes durable.
+/// The log ranges that one journal block makes durable.
 pub type BlockRanges = Vec<(Rc<OpenPartition>, JournalRange)>;
 
 struct InFlight {
@@ -56,7 +59,7 @@ pub struct Journal {
     ring: RefCell<Ring>,
     summaries: RefCell<RecentSummaries>,
     in_use: Cell<Option<JournalInUse>>,
-    /// Starts with the oldest block that is not written.
+    /// The submitted blocks in order, starting with the oldest one that is not written yet.
     in_flight: RefCell<VecDeque<InFlight>>,
     /// The ranges of the written blocks, until the flusher takes them.
     written: RefCell<BlockRanges>,
@@ -89,7 +92,7 @@ impl Journal {
         self.in_flight.borrow().len()
     }
 
-    /// Whether a block may be submitted. While a partial block is in flight, appends gather for the next one.
+    /// Whether a journal block may be submitted. Not while a partly filled block is in flight, so that appends accumulate for the next one.
     pub fn is_ready(&self) -> bool {
         let in_flight = self.in_flight.borrow();
         in_flight.len() < BLOCKS_IN_FLIGHT_MAX
@@ -97,7 +100,7 @@ impl Journal {
             && self.ring.borrow().has_room()
     }
 
-    /// The limit for the next block, before `submit` adds the summaries.
+    /// The maximum size of the next journal block, leaving space for the summary of the previous block, which `submit` adds.
     pub fn block_bytes_max(&self) -> usize {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
         self.ring
@@ -106,14 +109,14 @@ impl Journal {
             .saturating_sub(reserved_bytes)
     }
 
-    /// Writes an empty block if the header has no room for the newest block's summary.
+    /// Writes an empty block that carries the newest block's summary, if that summary is too large for the journal's header.
     pub fn repeat_large_summary(self: &Rc<Self>) {
         if self.summaries.borrow().needs_block() && self.is_ready() {
             self.submit(BlockBuilder::default(), Vec::new(), false);
         }
     }
 
-    /// Starts the write of a block. Panics unless the ring has room.
+    /// Starts the write of a journal block. Panics unless the ring file has space for it.
     pub fn submit(self: &Rc<Self>, mut block: BlockBuilder, ranges: BlockRanges, is_partial: bool) {
         self.context.disk().on_journaled(block.size_bytes());
         let (head, position) = self
@@ -156,7 +159,7 @@ impl Journal {
         self.changes.notify();
     }
 
-    /// The next header reports that the ack buffer has had this many blocks.
+    /// Sets the number of ack buffer blocks that the journal's next header records. Recovery uses it to detect a stale ack buffer.
     pub fn report_buffered(&self, below: BlockSequence) {
         if self.ring.borrow().buffered_below() != below {
             self.ring.borrow_mut().set_buffered_below(below);
@@ -169,7 +172,7 @@ impl Journal {
         self.written.take()
     }
 
-    /// Completes when the blocks below `end`, which must be written, survive a power loss.
+    /// Syncs the journal if needed. Completes when the blocks below `end`, which must already be written, survive a power loss.
     pub async fn sync(&self, end: BlockSequence) -> Result<(), WriteError> {
         let is_synced = || self.ring.borrow().progress().synced_below >= end;
         if is_synced() {
@@ -183,7 +186,7 @@ impl Journal {
         self.sync_unless(|| false).await
     }
 
-    /// One fdatasync runs at a time, and none after a failure.
+    /// Syncs the journal file, unless `is_synced` holds once earlier syncs have finished. One fdatasync runs at a time, and none after a failure.
     async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), WriteError> {
         let _lock = self.syncs.take().await;
         self.context.check_online()?;
@@ -202,7 +205,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Completes when no entry of a closed partition can be replayed any more. Its log must be in synced segments, unless it is being deleted.
+    /// Writes and syncs a revoke entry for a closed partition, so that none of its journal entries can be replayed any more. Its log must be in
+    /// synced segments, unless it is being deleted.
     pub async fn revoke(
         self: &Rc<Self>,
         id: TopicPartition,
@@ -222,7 +226,7 @@ impl Journal {
         self.sync(end).await
     }
 
-    /// Writes and syncs the header, and so frees the blocks before `tail`. Their bytes must be in synced segments. One call at a time.
+    /// Writes and syncs the journal's header, which frees the blocks before `tail`. Their bytes must be in synced segments. Calls must not overlap.
     pub async fn store_header(&self, tail: RingPlace) -> Result<(), WriteError> {
         self.until(|ring| ring.progress().written_below >= tail.sequence)
             .await?;
@@ -274,7 +278,7 @@ impl Journal {
                     self.context.metrics().count(Counter::ShortageRetries, 1);
                     executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
                 }
-                // The ring is preallocated, so a lack of space is a fault of the file system.
+                // The journal file is preallocated, so a lack of space is a fault of the file system.
                 Some(Shortage::Space) | None => return Err(self.fail(&error)),
             }
         }
@@ -288,7 +292,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Takes the log directory offline. The shard's next tick fails the acks that are not in a block yet.
+    /// Takes the log directory offline, and fails the acks of the blocks in flight. Other pending acks fail at the shard's next tick.
     fn fail(&self, error: &DiskError) -> WriteError {
         let why = self.context.fail(error);
         self.on_offline();

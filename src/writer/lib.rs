@@ -1,4 +1,4 @@
-//! The write path. A [`Writer`] makes the appends of one shard durable in one log directory.
+//! The write path. A [`Writer`] makes the appends of one shard durable in one log directory. Durable means that a process kill cannot lose them.
 //!
 //! ```text
 //! open      Writer::open                  returns the PartitionWriter of a recovered replica

@@ -1,5 +1,5 @@
-//! The health of a log directory, shared by all shards. One I/O error takes the directory offline until the broker restarts. Its disk guard
-//! level, in contrast, can both worsen and recover.
+//! The health of a log directory, shared by all shards. One I/O error takes the directory offline until the broker restarts. In contrast, its
+//! disk guard level (how full the disk is) can both worsen and recover.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -29,7 +29,7 @@ struct Inner {
     rates: Arc<BrokerRates>,
 }
 
-/// The configured rates hold for all log directories together.
+/// The rate limiter state that all log directories of a broker share, because the configured rates apply to them together.
 #[derive(Debug, Default)]
 struct BrokerRates {
     paid_until: PaidUntil,
@@ -92,7 +92,7 @@ impl LogDir {
         &self.inner.guard
     }
 
-    /// The file system, as last measured.
+    /// The usage of the directory's file system, as last measured.
     #[doc(hidden)]
     pub fn space(&self) -> DirectorySpace {
         *(self.inner.space.lock()).unwrap_or_else(PoisonError::into_inner)

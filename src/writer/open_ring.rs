@@ -1,4 +1,4 @@
-//! A shard's journal ring with its open file. Startup opens it and passes it to the writer.
+//! A shard's journal (its write-ahead log) with its open ring file. Startup opens it and passes it to the writer.
 
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};
@@ -18,7 +18,7 @@ impl OpenRing {
         Self { ack_buffer, ..self }
     }
 
-    /// `None` if the file cannot be opened. The shard then runs without a journal.
+    /// Opens the journal's ring file. Returns `None` if that fails. The shard then runs without a journal.
     pub async fn open(prepared: PreparedRing) -> Option<Self> {
         match LogFile::open(&prepared.path, OpenMode::Existing).await {
             Ok(file) => Some(Self {
@@ -28,7 +28,7 @@ impl OpenRing {
             }),
             Err(error) => {
                 tracing::warn!(target: "corelog_shard::open_ring", %error, "a shard runs without its journal until the next start, so small batches are slower");
-                // If the manifest stays, the next start reads an empty ring.
+                // Ignore a failure to remove the journal manifest: the next start then just reads an empty journal.
                 let _stays = blocking::run(move || prepared.in_use.end()).await;
                 None
             }

@@ -1,4 +1,4 @@
-//! The part of the disk scheduler that all shards share, so that a rate holds for the whole broker.
+//! The rate limiter state of the disk scheduler. All shards share it, so that each configured rate applies to the whole broker.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use corelog_base::config::ThrottleSide;
 use corelog_io::clock::Monotonic;
 
-/// Work may make up for this much unused time, such as the delay of a late timer.
+/// The most idle time that rate-limited work may catch up on, such as the delay of a late timer.
 const UNUSED_MAX: Duration = Duration::from_millis(5);
 
-/// A throttle saves up at most this much time. That makes up for the reads and round trips between two runs.
+/// A throttle saves up at most this many seconds of its rate. That makes up for the disk reads and round trips between two transfers.
 const THROTTLE_CREDIT_SECONDS_MAX: f64 = 0.1;
 
 /// The kinds of background work that are rate-limited.
@@ -25,12 +25,12 @@ pub enum Background {
     RemoteFetch,
 }
 
-/// For each kind of work, the time at which its rate has paid for everything done so far.
+/// For each kind of background work, the time by which everything done so far fits within its rate. Further work waits until then.
 #[derive(Debug, Default)]
 pub struct PaidUntil(Mutex<[Monotonic; 6]>);
 
 impl PaidUntil {
-    /// Adds `cost`, and returns the time from `now` until it is paid.
+    /// Charges work that takes `cost` at its configured rate. Returns how long the caller must wait from `now` to stay within that rate.
     pub fn add(&self, work: Background, cost: Duration, now: Monotonic) -> Duration {
         let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let until = &mut times[match work {
@@ -49,11 +49,11 @@ impl PaidUntil {
 #[derive(Clone, Copy, Debug)]
 pub enum Throttle {
     Replication(ThrottleSide),
-    /// Between log directories.
+    /// The throttle on replica moves between log directories (`replica.alter.log.dirs.io.max.bytes.per.second`).
     Moves,
 }
 
-/// The budgets of the throttles. They count bytes instead of time, so a new rate also applies to bytes that already wait.
+/// The token buckets of the replication and move throttles. They count bytes instead of time, so a new rate also applies to waiting bytes.
 #[derive(Debug, Default)]
 pub struct ThrottleBudgets(Mutex<[Budget; 3]>);
 
@@ -65,7 +65,7 @@ struct Budget {
 }
 
 impl ThrottleBudgets {
-    /// Adds `size_bytes`, and returns the total charged so far. The bytes are paid for when `paid_bytes` reaches that total.
+    /// Charges `size_bytes` to the throttle, and returns the total charged so far. The bytes may proceed when `paid_bytes` reaches that total.
     pub fn charge(&self, throttle: Throttle, size_bytes: u64, rate: f64, now: Monotonic) -> u64 {
         self.with(throttle, rate, now, |budget| {
             budget.charged_bytes += size_bytes;
@@ -73,7 +73,7 @@ impl ThrottleBudgets {
         })
     }
 
-    /// The total that has been paid for by `now`. The time since the previous call pays at `rate`, in bytes per second.
+    /// The total bytes that the throttle has allowed by `now`. The time since the previous call counts at `rate`, in bytes per second.
     pub fn paid_bytes(&self, throttle: Throttle, rate: f64, now: Monotonic) -> f64 {
         self.with(throttle, rate, now, |budget| budget.paid_bytes)
     }

@@ -22,7 +22,7 @@ pub struct PartitionWriter {
     pub(crate) partition: Rc<OpenPartition>,
 }
 
-/// Batches that the owner has added to the log in memory.
+/// Describes the batches that the partition's owner has just added to the log in memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Appended {
     pub size_bytes: usize,
@@ -38,12 +38,12 @@ pub struct WriteStatus {
     /// The partition had recent appends.
     pub is_active: bool,
     pub is_making_room: bool,
-    /// The next segment is being named after the log end offset. The owner must not append meanwhile.
+    /// A roll is in progress. The new segment is named after the log end offset, so the owner must not append meanwhile.
     pub is_rolling: bool,
     pub is_checkpointing: bool,
     /// The last preallocation failed.
     pub is_out_of_space: bool,
-    /// A write is being retried after this error.
+    /// Set while a write is being retried after this error, a lack of file descriptors or kernel memory.
     pub shortage: Option<Arc<DiskError>>,
 }
 
@@ -55,7 +55,7 @@ impl PartitionWriter {
         }
     }
 
-    /// Whether the memory allows one more batch, of any size.
+    /// Whether the memory limit for unwritten batches allows one more batch, of any size.
     #[inline]
     pub fn has_memory(&self, priority: AppendPriority) -> bool {
         self.writer.memory.has_room(priority)
@@ -73,7 +73,8 @@ impl PartitionWriter {
         writer.flusher.mark_dirty(partition);
     }
 
-    /// Makes room for the `waiting` batches, and for those that will follow, in the background. Call this after each attempt to append.
+    /// Preallocates space or rolls the segment in the background, for the `waiting` batches and those that will follow. Call this after each
+    /// attempt to append.
     pub fn make_room(&self, waiting: impl WaitingAppends + 'static) {
         self.writer.preparer.make_room(&self.partition, waiting);
     }
@@ -102,7 +103,8 @@ impl PartitionWriter {
         self.writer.preparer.roll_if(&self.partition, is_due).await;
     }
 
-    /// Repeats `on_durable`, and schedules the checkpoint of a high watermark that has advanced without an append.
+    /// Call this when the replica becomes leader or follower. Calls `WriteEvents::on_durable` again, and schedules a checkpoint if the high
+    /// watermark has advanced without an append.
     pub fn on_role_changed(&self) {
         self.writer.syncer.advance(&self.partition);
         if self.partition.needs_checkpoint() {
@@ -110,7 +112,7 @@ impl PartitionWriter {
         }
     }
 
-    /// Segments of this size have left the log below the recovery point.
+    /// Records that `size_bytes` of segments below the recovery point were deleted, evicted or compacted away.
     pub fn on_removed(&self, size_bytes: u64) {
         self.partition.checkpoints().on_removed(size_bytes);
     }
@@ -120,10 +122,10 @@ impl PartitionWriter {
         self.partition.config()
     }
 
-    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to the bytes that are already acknowledged.
+    /// Applies a new topic config. A shorter `flush.ms`, or turning `write.caching` off, also applies to bytes that are already acknowledged.
     pub fn set_config(&self, config: TopicConfig) {
         if config.flush_ms < self.config().flush_ms {
-            // This also ends the old deadline, which later batches would inherit.
+            // Flush the ack buffer now. This also clears the old `flush.ms` deadline, which later batches would otherwise inherit.
             self.writer.buffer_flush.flush(&self.partition);
         }
         self.partition.set_config(config);
@@ -164,7 +166,7 @@ impl PartitionWriter {
         if partition.needs_checkpoint()
             && let Err(error) = self.checkpoint().await
         {
-            // An older high watermark needs no recovery.
+            // The failure is harmless if only the high watermark has changed: an older stored value needs no recovery.
             let is_harmless = partition.is_closed() || !partition.has_grown();
             return if is_harmless { Ok(()) } else { Err(error) };
         }
@@ -176,7 +178,7 @@ impl PartitionWriter {
         Ok(())
     }
 
-    /// From now on no write or sync starts, and bytes that are only in memory are dropped. [`Self::close`] must follow.
+    /// Stops the partition's writes: no further write or sync starts, and bytes that are only in memory are dropped. [`Self::close`] must follow.
     pub fn begin_close(&self) {
         self.partition.set_closed();
     }
@@ -192,7 +194,7 @@ impl PartitionWriter {
             .cache()
             .forget_log(partition.replica().log().tail(), log_id);
         context.files().retire(Retired::Log(log_id)).await;
-        // Reads and rebuilds of index files use paths, which the next log in this directory reuses.
+        // Stop all loads and rebuilds of index files. They open files by path, and the next log in this directory reuses those paths.
         let sealed: Vec<_> = partition.replica().log().sealed().iter().cloned().collect();
         for segment in sealed {
             segment.retire().await;

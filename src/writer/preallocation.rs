@@ -1,10 +1,10 @@
 //! Limits how much preallocated space a partition may hold, and releases the excess.
 //!
-//! The limit covers the unused end of the active segment and the spare file. It is the smaller of:
+//! The limit covers the unused end of the active segment and the spare file for the next segment. It is the smaller of:
 //! - a quarter of the partition's log plus `BASE_BYTES`;
 //! - an equal share, among the active partitions, of half the space left below `log.dirs.high.watermark`.
 //!
-//! The second term falls to zero as the disk fills, so the disk guard trips on records and not on preallocated space.
+//! The second term falls to zero as the disk fills. So the disk guard refuses writes only when records fill the disk, not preallocated space.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const RELEASE_INTERVAL: Duration = Duration::from_millis(250);
 pub struct Preallocation {
     context: Rc<WriterContext>,
     activity: Rc<Activity>,
-    /// Allocations that exhaust the guard's budget together share one measurement.
+    /// Serializes the measurements of free disk space, so that concurrent allocations that each need one share a single measurement.
     checks: FifoLock,
 }
 
@@ -49,7 +49,8 @@ impl Preallocation {
         of_log_bytes.min(self.context.log_dir().guard().headroom_bytes() / 2 / active_count)
     }
 
-    /// Completes when the disk guard is recent enough to judge an allocation of `bytes`. The limits may have changed by then.
+    /// Measures the free disk space again, unless the disk guard's last measurement still covers an allocation of `bytes`. The preallocation
+    /// limits may have changed when this completes.
     pub async fn refresh_guard(&self, bytes: u64) {
         let guard = self.context.log_dir().guard();
         if guard.budget_covers(bytes) {
@@ -61,7 +62,7 @@ impl Preallocation {
         }
     }
 
-    /// Runs as long as the writer does.
+    /// Releases excess preallocated space every `RELEASE_INTERVAL`. Runs as long as the writer does.
     pub async fn run(self: Rc<Self>) {
         loop {
             executor::sleep(RELEASE_INTERVAL).await;
@@ -69,7 +70,8 @@ impl Preallocation {
         }
     }
 
-    /// Limits fall when the disk fills, when more partitions become active, and when retention shortens a log.
+    /// Releases the preallocated space of partitions that are well above their limit. A limit falls when the disk fills, when more partitions
+    /// become active, and when retention shortens a log.
     pub async fn release_excess(&self) {
         for partition in self.activity.active() {
             let limit_bytes = self.limit_bytes(&partition);

@@ -30,7 +30,7 @@ use corelog_storage::log::{Admission, SegmentKey};
 use corelog_storage::segment::next_segment::NextSegment;
 use corelog_storage::segment::segment_name;
 
-/// The longest wait in `let_seals_catch_up`.
+/// The longest time that a roll waits for earlier segments to be sealed, in `let_seals_catch_up`.
 const ROLL_AWAITS_SEAL_MS: u64 = 500;
 
 /// The space that a partition needs for a waiting batch, or will need soon.
@@ -40,7 +40,7 @@ enum Need {
     Segment {
         first_bytes: u64,
     },
-    /// The file for the next segment, once the active segment is half full.
+    /// A preallocated spare file for the next segment. It is created once the active segment is half full.
     Spare(FilePosition),
 }
 
@@ -69,7 +69,8 @@ impl Preparer {
         })
     }
 
-    /// Starts the partition's one task that makes room, if it needs any.
+    /// Starts the partition's background task that preallocates space, rolls and appends the waiting batches. Does nothing if that task is
+    /// already running or has nothing to do.
     pub fn make_room(
         self: &Rc<Self>,
         partition: &Rc<OpenPartition>,
@@ -112,7 +113,7 @@ impl Preparer {
         }
     }
 
-    /// Completes when the memory allows the first waiting batch, or the partition has become unusable.
+    /// Waits until there is append memory for the first waiting batch, or the partition has become unusable.
     async fn await_memory(
         &self,
         partition: &OpenPartition,
@@ -129,7 +130,7 @@ impl Preparer {
         future::or(self.memory.wait(), unneeded).await
     }
 
-    /// Completes when the partition has the next thing that it needs.
+    /// Carries out the partition's current `Need`, if any: extends the active segment, rolls to a new one, or creates the spare file.
     async fn prepare(
         &self,
         partition: &Rc<OpenPartition>,
@@ -147,7 +148,7 @@ impl Preparer {
             return Err(WriteError::NoRoom(Room::Full));
         }
         guard.charge(growth_bytes);
-        // The need may have changed while another task held the lock.
+        // Compute the need again, because it may have changed while another task held the directory lock.
         let prepared = match self.need(partition, waiting.first()) {
             None => return Ok(()),
             Some(Need::Step(to)) => self.prepare_step(partition, to, &lock).await,
@@ -209,11 +210,11 @@ impl Preparer {
             dir::sync_dir(directory)
         });
         let created = created.await;
-        // The next append waits for preallocation.
+        // Release the directory lock, which the next append needs to preallocate space.
         drop(lock);
         match created {
             Ok(()) => {}
-            // The next append creates the file, and its sync covers the directory.
+            // Ignore a lack of resources: the next append creates the file, and its sync covers the directory.
             Err(error) if error.shortage().is_some() => {
                 tracing::debug!(%error, "cannot create the segment that follows an expired segment");
             }
@@ -223,8 +224,8 @@ impl Preparer {
         drop(partition.until(OpenPartition::is_sealed_up).await);
     }
 
-    /// A checkpoint needs all rolled segments sealed, which never happens if segments fill faster than they are sealed. So a roll waits
-    /// for the seals while a checkpoint is pending. The wait is limited, because a seal may lack a file descriptor.
+    /// Delays a roll until earlier segments are sealed, if a checkpoint is pending. A checkpoint needs all rolled segments sealed, which would
+    /// never happen if segments filled faster than they are sealed. The wait is limited, because a seal may lack a file descriptor.
     async fn let_seals_catch_up(&self, partition: &OpenPartition, first: Option<WaitingAppend>) {
         let is_roll = matches!(self.need(partition, first), Some(Need::Segment { .. }));
         if is_roll && partition.checkpoints().is_in_flight() {
@@ -260,7 +261,7 @@ impl Preparer {
         if !is_half_full || spare != Spare::Absent {
             return None;
         }
-        // The other half of the limit stays with the active segment.
+        // The spare file gets at most half of the partition's preallocation limit. The other half stays with the active segment.
         let prepared = segment_space(partition, 0, limit_bytes / 2);
         let fits = prepared.0 + partition.preallocated_bytes() <= limit_bytes;
         (fits && prepared > FilePosition::ZERO).then_some(Need::Spare(prepared))
@@ -318,7 +319,7 @@ impl Preparer {
                 .await?;
             let allocated = file.allocate(to.0).await;
             if allocated.is_err() {
-                // A failed allocation may still have extended the file, up to the disk's last block.
+                // Restore the old length: a failed allocation may still have extended the file, up to the disk's last block.
                 let _ = file.truncate(before.0).await;
             }
             allocated
@@ -332,8 +333,8 @@ impl Preparer {
         Ok(())
     }
 
-    /// Creates the next segment, from the spare file if there is one, and rolls to it. The file gets a segment's name only when nothing
-    /// else can fail. Otherwise that name could remain while the previous segment grows; see [`NextSegment`].
+    /// Creates the next segment, from the spare file if there is one, and rolls to it. The file gets a segment's name only when nothing else
+    /// can fail. Otherwise a failed roll could leave an empty segment file while the previous segment keeps growing; see [`NextSegment`].
     async fn prepare_segment(
         &self,
         partition: &Rc<OpenPartition>,
@@ -462,7 +463,8 @@ impl Preparer {
     }
 }
 
-/// Call this before naming a segment. If a power cut kept that name and lost the previous segment's, the log would lose its start.
+/// Syncs the partition's directory if it has new entries. Call this before giving a new segment its name: if a power loss kept that name and
+/// lost the previous segment's, the log would lose its start.
 async fn sync_names(partition: &OpenPartition, lock: &DirectoryLock) -> Result<(), FileError> {
     if partition.new_names().needs_sync() {
         let names = partition.new_names().mark();
@@ -472,7 +474,7 @@ async fn sync_names(partition: &OpenPartition, lock: &DirectoryLock) -> Result<(
     Ok(())
 }
 
-/// The initial size of a new segment. It follows the size of the previous segment, because a log that rolls by age may stay small.
+/// The space to preallocate for a new segment. It depends on the size of the previous segment, because a log that rolls by age may stay small.
 fn segment_space(partition: &OpenPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
     let before_bytes = partition.replica().log().active().size().0;
     let bytes_max = partition

@@ -42,7 +42,7 @@ impl WriteQueue {
         self.has_work.raise();
     }
 
-    /// Waits for work. The list may be empty after a `wake`.
+    /// Waits for work, and takes the queued partitions. The result may be empty after a `wake`.
     pub async fn next(&self) -> Vec<Rc<OpenPartition>> {
         self.has_work.wait().await;
         self.dirty.take()

@@ -1,4 +1,5 @@
-//! Frees the journal. Once enough of the ring is used, a round moves everything in it into synced segments, while the rest fills.
+//! Frees space in the journal (the shard's write-ahead log, in a ring file). Once enough of it is used, a reclaim round moves all its bytes
+//! into synced segments, while new blocks fill the remaining space.
 //!
 //! ```text
 //! note the ring's head
@@ -25,18 +26,19 @@ use corelog_io::planted::Planted;
 use corelog_storage::appender::Urgency;
 use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 
-/// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
+/// How often the journal's header is updated to record the newest blocks as written. If those blocks are damaged before that update, replay
+/// treats them as an interrupted write, and reports no loss.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A round starts when the ring holds this much, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries, or is half full. A round
-/// costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
+/// A reclaim round starts when the journal holds this much, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries, or is half full.
+/// A round costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
 const ROUND_BYTES_MIN: u64 = 128 * 1024 * 1024;
 const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 
-/// The most write-backs that a round queues at a time. The round's other partitions continue to gather bytes meanwhile.
+/// The most partitions whose segment writes a reclaim round requests at a time. Its other partitions continue to accumulate bytes meanwhile.
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
-/// What a header says about the ring's blocks, and about those of the ack buffer.
+/// What a journal header records: how far the journal's blocks are written and synced, and how many blocks the ack buffer has had.
 type Reported = (RingProgress, BlockSequence);
 
 fn to_report(ring: &Ring) -> Reported {
@@ -70,7 +72,7 @@ impl Reclaimer {
         })
     }
 
-    /// Runs until the log directory goes offline.
+    /// Keeps the journal's header current and frees journal space, until the log directory goes offline.
     pub async fn run(self: Rc<Self>) {
         let mut reported = Reported::default();
         while let Ok(progress) = self.step(reported).await {
@@ -79,7 +81,8 @@ impl Reclaimer {
         self.journal.on_offline();
     }
 
-    /// Waits until there is more to report than `reported`, and stores a header. Returns what that header reports at least.
+    /// Waits until the journal has progressed beyond `reported`, and writes its header, after a reclaim round if one is due. Returns a lower
+    /// bound on the progress that this header records.
     async fn step(&self, reported: Reported) -> Result<Reported, WriteError> {
         let is_due = |ring: &Ring| {
             ring.used_bytes() >= round_bytes(ring.size_bytes(), self.write_back.journaled_count())
@@ -105,7 +108,7 @@ impl Reclaimer {
         self.context.disk().shared_wait(HEADER_INTERVAL, now)
     }
 
-    /// Empties the ring for a clean stop. The flusher must not use the journal any more.
+    /// Empties and closes the journal for a clean stop. The flusher must not use the journal any more.
     pub async fn close(&self) -> Result<(), WriteError> {
         self.reclaim().await?;
         self.journal.close().await
@@ -123,7 +126,7 @@ impl Reclaimer {
         };
         let written = self.with_headers(moved).await?;
         if self.context.disk().is_limited() && !self.context.is_stopping() {
-            // The other shards sync then too.
+            // On a disk at its limit, wait for the moment at which all shards sync together, unless the journal runs short of space first.
             let is_urgent = self.journal.until(is_short_of_space);
             let _elapsed = executor::timeout(self.header_wait(), is_urgent).await;
         }
@@ -137,7 +140,7 @@ impl Reclaimer {
         self.journal.store_header(head).await
     }
 
-    /// Completes `work`, and meanwhile keeps reporting new blocks in the header. The caller holds `headers`.
+    /// Runs `work`, and meanwhile keeps recording newly written blocks in the journal's header. The caller must hold the `headers` lock.
     async fn with_headers<T>(&self, work: impl Future<Output = T>) -> Result<T, WriteError> {
         let (mut work, mut reported_below) = (pin!(work), None);
         loop {
@@ -145,7 +148,7 @@ impl Reclaimer {
                 return Ok(result);
             }
             let ring = self.journal.ring();
-            // Headers without news would count as progress of a disk whose segment writes hang.
+            // Write the header only if there are new blocks. Otherwise its writes would hide from the watchdog that segment writes hang.
             let written_below = Some(ring.progress().written_below);
             if std::mem::replace(&mut reported_below, written_below) != written_below {
                 self.journal.store_header(ring.tail()).await?;
@@ -153,8 +156,8 @@ impl Reclaimer {
         }
     }
 
-    /// Returns the offset up to which each partition's segments hold its log. A partition that is closed meanwhile needs nothing: it was
-    /// deleted, or synced for a truncation.
+    /// Writes the logs of `group` to their segments, and returns the offset that each has reached there. A partition that is closed meanwhile
+    /// needs nothing more: it was deleted, or synced for a truncation.
     async fn move_to_segments(
         &self,
         group: &[Rc<OpenPartition>],
@@ -172,7 +175,7 @@ impl Reclaimer {
     }
 }
 
-/// The used size of the ring at which a round starts.
+/// How many bytes of the journal must be in use for a reclaim round to start.
 fn round_bytes(ring_bytes: u64, partition_count: usize) -> u64 {
     (ROUND_BYTES_MIN + ROUND_BYTES_PER_PARTITION * partition_count as u64).min(ring_bytes / 2)
 }

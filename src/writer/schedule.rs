@@ -23,7 +23,7 @@ impl Schedule {
         }
     }
 
-    /// Adds or moves the partition, unless it is closed.
+    /// Sets the partition's deadline to `due`, replacing any earlier one. A closed partition is only removed.
     pub fn set(&self, partition: &Rc<OpenPartition>, due: Monotonic) {
         self.remove(partition);
         if !partition.is_closed() {

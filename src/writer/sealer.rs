@@ -64,7 +64,7 @@ impl Sealer {
             if partition.check_usable().is_err() {
                 return;
             }
-            // Meanwhile the file is longer than its batches, which recovery would also fix.
+            // Retry after the lack of resources. Until then the file is longer than its batches, which recovery would also fix.
             self.context.metrics().count(Counter::ShortageRetries, 1);
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
@@ -80,14 +80,15 @@ impl Sealer {
             }
             let stored = index_tail.write_if_there_is_space(directory);
             if stored.is_err() {
-                // The files' contents are unknown. Missing indexes are rebuilt.
+                // Remove the index files, because their contents are unknown after the error. Missing indexes are rebuilt.
                 partition_files::remove_indexes(directory, base_offset)?;
             }
             Ok::<_, FileError>(stored)
         });
         let stored = match stored.await {
             Ok(stored) => stored,
-            // Once the recovery point had passed the segment, a restart would take its largest timestamp from an incomplete index.
+            // The partial indexes could not be removed, so fail. Once the recovery point had passed the segment, a restart would take the
+            // segment's largest timestamp from an incomplete index.
             Err(error) => return partition.fail(&error),
         };
         let shown = segment.path.display();

@@ -1,4 +1,4 @@
-//! Writes chunks to their segments, and handles the completions.
+//! Writes chunks (aligned buffers of appended batches) to their segments, and handles the completions.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,7 +43,8 @@ impl SegmentWriter {
     /// Completes when the chunk is written and the log has recorded that, or when the write has failed.
     pub async fn perform(&self, partition: &Rc<OpenPartition>, write: TailWrite, urgency: Urgency) {
         let size_bytes = write.chunk.padded_len();
-        // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
+        // Rate-limit only the catch-up writes that an ack waits for. Write-back is exempt, because all partitions wait for the memory that it
+        // frees. So is a single page, which two consecutive runs of batches share, because it delays no other write.
         let is_paced =
             partition.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
         let slot = if is_paced {
@@ -77,7 +78,7 @@ impl SegmentWriter {
         self.syncer.sync_ahead(now, is_paced);
     }
 
-    /// Retries while descriptors or kernel memory are short, because the batches already have their offsets.
+    /// Writes the chunk. Retries after a lack of file descriptors or kernel memory, because the batches already have offsets and cannot be refused.
     async fn write(&self, partition: &OpenPartition, write: &TailWrite) -> Result<(), DiskError> {
         let mut was_short = false;
         let result = loop {

@@ -9,7 +9,7 @@ use corelog_io::blocking;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::FileSystemSpace;
 
-/// Returns `None` if the measurement failed.
+/// Measures the file system's usage and updates the disk guard. Returns `None` if the measurement failed.
 pub async fn check_space(context: &WriterContext) -> Option<FileSystemSpace> {
     let directory = context.log_dir().path().to_owned();
     match blocking::run(move || FileSystemSpace::of(&directory)).await {
@@ -29,7 +29,7 @@ pub async fn check_space(context: &WriterContext) -> Option<FileSystemSpace> {
     }
 }
 
-/// Updates the directory's disk guard, and logs a change of its level.
+/// Updates the directory's disk guard with the measured `space`, and logs any change in which appends it accepts.
 pub fn note_space(log_dir: &LogDir, space: FileSystemSpace, config: &BrokerConfig, now: Monotonic) {
     let marks = DiskMarks {
         high: config.disk_high_watermark,

@@ -1,4 +1,5 @@
-//! Chooses how many bytes a shard writes between two early syncs, from the latencies of its writes and syncs.
+//! Chooses how many bytes a shard writes between two early syncs, from the latencies of its writes and syncs. An early sync runs before
+//! `flush.ms` requires one, so that the device's write cache stays small and each flush of it is short.
 //!
 //! ```text
 //! observed in one window                the disk                                     the interval
@@ -7,42 +8,43 @@
 //! writes are stalled most of the time   is at its limit, and syncs use up its IOPS   is the longest for a while
 //! ```
 //!
-//! Only a trial tells a long flush at the shortest interval from a high fixed cost. Each trial that fails stalls writes for twice as long,
-//! so the next one waits.
+//! At the shortest interval, a long flush and a high fixed cost look alike. Only a trial of a doubled interval distinguishes them. A failed
+//! trial stalls writes for twice as long, so the next trial is delayed.
 //!
-//! Long flushes also look like the last row. So the longest interval is held only for a limited time, which doubles while the stalls last.
+//! Long flushes can also look like the table's last row. So the longest interval is kept only for a limited time (a hold), which doubles for
+//! as long as the stalls continue.
 
 use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// A shorter interval costs CPU and throughput, and saves little latency.
+/// The shortest interval between early syncs. A shorter one costs CPU and throughput, and saves little latency.
 const INTERVAL_BYTES_MIN: u64 = 2 << 20;
 const INTERVAL_BYTES_MAX: u64 = 32 << 20;
 
 const WINDOW: Duration = Duration::from_millis(400);
 
-/// A sync's fixed cost is that of the fastest syncs so far, and at least this many writes to commit the file system's journal. The rest of
-/// a sync is the flush.
+/// A sync's fixed cost is at least the time of this many writes, which commit the file system's own journal, and at least the time of the
+/// fastest syncs so far. The rest of a sync's time counts as the flush of the device's cache.
 const WRITES_PER_SYNC: u32 = 4;
 const SHORT_FLUSH: Duration = Duration::from_millis(1);
 const LONG_FLUSH: Duration = Duration::from_millis(3);
 
-/// After this many windows at the shortest interval, their fastest syncs count as the fixed cost, which may have risen.
+/// After this many measurement windows at the shortest interval, their fastest syncs become the new fixed cost, which may have risen.
 const SHORTEST_WINDOWS_UNTIL_RELEARNING: u32 = 25;
 
-/// The windows between a failed trial of a longer interval and the next trial. The pause doubles with each failure in a row.
+/// How many measurement windows pass between a failed trial of a longer interval and the next trial. The pause doubles with each failure in a row.
 const TRIAL_PAUSE_WINDOWS_MIN: u32 = 64;
 const TRIAL_PAUSE_WINDOWS_MAX: u32 = 512;
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
-/// One stalled window may be a single hiccup.
+/// After this many stalled measurement windows in a row, the longest interval is held. One stalled window may be a single hiccup.
 const STALLED_WINDOWS_UNTIL_HOLD: u32 = 2;
 const HOLD_MIN: Duration = Duration::from_secs(16);
 const HOLD_MAX: Duration = Duration::from_secs(128);
 
-/// A hold ends early after this many windows in a row without such stalls.
+/// The hold at the longest interval ends early after this many measurement windows in a row that are not mostly stalled.
 const CALM_WINDOWS_UNTIL_RELEASE: u32 = 3;
 
 #[derive(Default)]
@@ -59,11 +61,11 @@ struct Window {
 pub struct SyncInterval {
     bytes: u64,
     window: Window,
-    /// The lowest mean of any window since the fixed cost was last relearned.
+    /// The lowest mean sync time of any measurement window since the fixed cost was last reset.
     fastest_syncs: Duration,
-    /// The latest windows in a row that had the shortest interval: their number and their lowest mean.
+    /// The latest consecutive windows at the shortest interval: how many there are, and their lowest mean sync time.
     at_shortest: (u32, Duration),
-    /// The interval has doubled once from the shortest.
+    /// Whether a trial is running: the interval has just doubled from the shortest.
     is_on_trial: bool,
     windows_until_trial: u32,
     next_trial_pause_windows: u32,
@@ -206,7 +208,7 @@ mod tests {
         throttle_us: 0,
     };
 
-    /// Writes 128 KiB at a time, for a minute on each disk. Returns the interval at each write to the last disk, after its first 20 s.
+    /// Simulates writes of 128 KiB for a minute on each disk. Returns the sync interval at each write to the last disk, after its first 20 s.
     fn intervals(disks: &[Disk]) -> Vec<u64> {
         let (mut interval, mut now, mut intervals) =
             (SyncInterval::new(), Monotonic::ZERO, Vec::new());

@@ -1,5 +1,5 @@
 //! Syncs logs with group commit: one round of fdatasyncs covers every partition that requested a sync before the round began. The journal
-//! is synced once per round, and a segment only if it has bytes that bypassed the journal.
+//! (the shard's write-ahead log) is synced once per round, and a segment only if it has bytes that bypassed the journal.
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -30,19 +30,19 @@ use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::marks::SyncPlan;
 
-/// The partitions that a writer syncs at a time. A larger round continues in groups of this size.
+/// The most partitions that a writer syncs concurrently. A larger round of syncs continues in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
 
-/// Takes the place of `log.flush.ahead.bytes` during a paced catch-up, whose writes would otherwise fill the device's cache.
+/// The upper bound on `log.flush.ahead.bytes` during a rate-limited catch-up, whose writes would otherwise fill the device's cache.
 const CATCH_UP_SYNC_AHEAD_BYTES: u64 = 256 * 1024;
 
-/// The shortest time between two early syncs.
+/// The shortest time between two early syncs (see `sync_ahead`).
 const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
 
 /// A longer `flush.ms` is capped at one year.
 const FLUSH_MS_MAX: u64 = 365 * 24 * 3_600_000;
 
-/// Why a sync failed. Unless the cause was a shortage, the disk's contents are unknown.
+/// Why a sync failed. Unless the cause was a lack of resources, such as file descriptors, the disk's contents are unknown.
 #[derive(Debug, thiserror::Error)]
 enum SyncError {
     #[error(transparent)]
@@ -72,17 +72,17 @@ pub struct Syncer {
     context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
-    /// The partitions of the next round.
+    /// The partitions for the next round of syncs.
     waiting: PartitionList,
-    /// Partitions with written bytes that no fdatasync covers yet, by the end of their `flush.ms`.
+    /// Partitions with written bytes that no fdatasync covers yet, ordered by when their `flush.ms` expires.
     unsynced: Schedule,
-    /// The bytes written since the last round began. Any fdatasync flushes the device's whole cache.
+    /// The bytes written since the last round of syncs began. One count covers all files, because any fdatasync flushes the device's whole cache.
     unsynced_bytes: Cell<u64>,
     /// When the last early sync was requested.
     last_ahead: Cell<Option<Monotonic>>,
     /// `log.flush.ahead.bytes`, if it is set.
     configured_ahead_bytes: Option<u64>,
-    /// The next round is an early sync after a whole interval.
+    /// Whether the next round is an early sync after a full `ahead_bytes` of writes. Its duration is used to tune that interval.
     is_early_round: Cell<bool>,
     is_running: Cell<bool>,
 }
@@ -107,7 +107,7 @@ impl Syncer {
         })
     }
 
-    /// Puts the partition into the next round.
+    /// Adds the partition to the next round of syncs.
     pub fn request(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         self.waiting.add(partition);
         self.start_rounds();
@@ -143,14 +143,14 @@ impl Syncer {
         self.advance(partition);
     }
 
-    /// If the partition's flush of the ack buffer is written, the next tick syncs it.
+    /// If a flush of the partition's bytes from the ack buffer has just been written, schedules its sync for the next tick.
     pub fn follow_flush(&self, partition: &Rc<OpenPartition>, now: Monotonic) {
         if partition.end_written_flush() && is_unsynced(partition) {
             self.unsynced.set(partition, now);
         }
     }
 
-    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to records that are already acknowledged.
+    /// Applies a changed topic config. A shorter `flush.ms`, or turning `write.caching` off, also applies to records that are already acknowledged.
     pub fn on_reconfigured(&self, partition: &Rc<OpenPartition>) {
         self.write_cached(partition);
         if is_unsynced(partition) {
@@ -180,7 +180,7 @@ impl Syncer {
         }
     }
 
-    /// Ends the partition's wait for `flush.ms`.
+    /// Cancels the partition's `flush.ms` timer.
     pub fn unschedule(&self, partition: &OpenPartition) {
         self.unsynced.remove(partition);
     }
@@ -208,8 +208,8 @@ impl Syncer {
             .unwrap_or_else(|| self.context.disk().sync_interval_bytes())
     }
 
-    /// Starts an early sync once `ahead_bytes` are written. Some devices stall all writes while they flush their cache, for longer the more
-    /// it holds. A sync of the journal flushes that cache, and unlike that of a growing segment it has no file system metadata to commit.
+    /// Starts an early sync, ahead of `flush.ms`, once `ahead_bytes` are written. Some devices stall all writes while they flush their cache, and
+    /// a fuller cache stalls them longer. Syncing the journal flushes that cache, and unlike a growing segment it has no metadata to commit.
     pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, is_paced: bool) {
         let has_passed = |last| is_paced || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
         let ahead_bytes = if is_paced {
@@ -286,14 +286,14 @@ impl Syncer {
         }
     }
 
-    /// `None` if the partition has nothing to sync.
+    /// Cancels the partition's `flush.ms` timer, and plans its syncs. Returns `None` if it has nothing to sync.
     fn plan(&self, partition: Rc<OpenPartition>) -> Option<(Rc<OpenPartition>, SyncPlan)> {
         self.unschedule(&partition);
         let plan = partition.replica().log().marks().plan_sync();
         (plan.segments.is_some() || plan.needs_journal).then_some((partition, plan))
     }
 
-    /// Completes when the segments are synced up to `end`, which they must hold.
+    /// Syncs the partition's segments up to `end`. The bytes up to `end` must already be written to them.
     pub async fn sync_segments(
         self: &Rc<Self>,
         partition: &Rc<OpenPartition>,
@@ -337,8 +337,8 @@ impl Syncer {
         }
     }
 
-    /// Syncs the segments of `partitions` with one syncfs. That call also reports errors in other programs' files. So unless the device has failed,
-    /// an error only leaves the segments unsynced, and their own fdatasyncs still report any error of theirs.
+    /// Syncs the segments of `partitions` with one syncfs. That call also reports errors in other programs' files, so only a device error takes
+    /// the log directory offline. Any other error just leaves the segments unsynced, and their own fdatasyncs then report any error of theirs.
     async fn sync_file_system<'a>(
         self: &Rc<Self>,
         partitions: impl Iterator<Item = &'a Rc<OpenPartition>>,
@@ -367,7 +367,7 @@ impl Syncer {
             }
             return;
         }
-        // syncfs need not flush the device's cache if no metadata changed, and before Linux 5.17 it hid some errors.
+        // Also sync the journal: syncfs need not flush the device's cache if no metadata changed, and before Linux 5.17 it hid some errors.
         if journal.sync_now().await.is_err() {
             return;
         }
@@ -468,7 +468,7 @@ fn awaits_buffer_flush(partition: &OpenPartition) -> bool {
     partition.places().due(Deadline::BufferFlush).is_some() || partition.flush().is_some()
 }
 
-/// `None` if `flush.ms` is unlimited.
+/// The topic's `flush.ms`, capped at `FLUSH_MS_MAX`. `None` if it is unlimited.
 pub fn flush_interval(partition: &OpenPartition) -> Option<Duration> {
     let flush_ms = partition.config().flush_ms;
     (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))

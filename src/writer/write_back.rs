@@ -8,8 +8,8 @@ use crate::partition::OpenPartition;
 use crate::partition::places::ListKind;
 use corelog_io::reached::Reached;
 
-/// With write caching: the broker's full chunks that wait for the disk. At the limit, acks continue at the disk's speed. A segment roll or a
-/// sync waits for this backlog, which takes half a second at 125 MB/s.
+/// The most bytes in full chunks that `write.caching` lets wait for the disk, for the whole broker. At this limit, acks slow down to the
+/// disk's speed. A segment roll or a sync waits for this backlog, which takes half a second at 125 MB/s.
 const CACHED_BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
 const CACHED_BACKLOG_BYTES_PER_SHARD_MIN: usize = 4 * 1024 * 1024;
 
@@ -23,7 +23,7 @@ pub struct WriteBack {
     backlog: PartitionList,
     journaled: PartitionList,
     was_oldest_last: Cell<bool>,
-    /// Since `backlog` was last empty, it has held a partition with bytes that are only in memory or in the ack buffer.
+    /// Whether `backlog`, since it was last empty, has held a partition with acknowledged bytes that are only in memory or in the ack buffer.
     has_cached_in_backlog: Cell<bool>,
     /// The lists may contain a closed partition.
     has_closed: Cell<bool>,
@@ -42,7 +42,7 @@ impl WriteBack {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
-            // The other half is for the topics that use the journal.
+            // Write caching gets at most half of the write-back memory. The other half is for the topics that use the journal.
             cached_backlog_bytes_max: (CACHED_BACKLOG_BYTES_MAX / usize::from(shard_count))
                 .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN)
                 .min(held_bytes_max / 2),
@@ -67,12 +67,12 @@ impl WriteBack {
         has_memory
     }
 
-    /// Whether more bytes may be acknowledged before they are on disk at all.
+    /// Whether `write.caching` may acknowledge more bytes that are only in memory.
     pub fn may_cache(&self) -> bool {
         self.has_memory() && self.cached_backlog_bytes.get() < self.cached_backlog_bytes_max
     }
 
-    /// Counts the partition's memory after a change of its log.
+    /// Updates the partition's share of the write-back memory after its log has changed.
     pub fn recount(&self, partition: &Rc<OpenPartition>) {
         let replica = partition.replica();
         let log = replica.log();
@@ -104,7 +104,7 @@ impl WriteBack {
         self.backlog.count() > 0
     }
 
-    /// Whether the backlog may wait: the journal holds all of its bytes, and memory is not short.
+    /// Whether the queued background writes may be delayed: the journal holds all their bytes, and at most half of the write-back memory is used.
     pub fn may_wait(&self) -> bool {
         !self.has_cached_in_backlog.get() && !self.is_short()
     }
@@ -113,8 +113,9 @@ impl WriteBack {
         self.held_bytes() > self.held_bytes_max / 2
     }
 
-    /// `None` if nothing needs to be written yet. A busy partition always has a write ready, and is acknowledged by its segment writes. So
-    /// while the memory is full, every second write frees the memory that the other partitions' acks wait for.
+    /// Picks the partition for the next background write. `None` if nothing needs to be written yet. While the write-back memory is full, every
+    /// second pick is the partition that has held memory longest. Otherwise a busy partition, which always has a write ready and is acknowledged
+    /// by its segment writes, would keep the other partitions' acks waiting for memory.
     pub fn next(&self) -> Option<Next> {
         let is_full = self.held_bytes() >= self.held_bytes_max;
         if is_full

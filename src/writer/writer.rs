@@ -57,7 +57,7 @@ use corelog_io::executor::{self, Task};
 use corelog_partition::fetch_waiters::WaitsForBytes;
 use corelog_partition::replica::Replica;
 
-/// The writer of one shard and one log directory. Each part depends only on parts that are listed before it.
+/// The writer of one shard and one log directory. Each field depends only on the fields before it.
 pub struct Writer {
     pub(crate) context: Rc<WriterContext>,
     pub(crate) journal: Option<Rc<Journal>>,
@@ -183,13 +183,13 @@ impl Writer {
         self.buffer_flush.flush_due_partitions();
         self.write_back.remove_closed();
         if let Some(journal) = &self.journal {
-            // After a failed store, the buffer's header may lack the newest block.
+            // Record the ack buffer's block count only while online: after a failed copy into the buffer, its header may lack the newest block.
             if let Some(buffer) = &self.ack_buffer
                 && self.context.check_online().is_ok()
             {
                 journal.report_buffered(buffer.ring().progress().written_below);
             }
-            // Another shard may have taken the directory offline.
+            // Wake the tasks that wait for the journal or the ack buffer, because another shard may have taken the directory offline.
             if self.context.check_online().is_err() {
                 journal.on_offline();
                 self.ack_buffer
@@ -233,12 +233,12 @@ impl Writer {
         check_space(&self.context).await
     }
 
-    /// From now on, appends go straight to their segments.
+    /// Begins a clean stop. From now on, appends go straight to their segments, without the ack buffer or the journal.
     pub fn begin_stop(&self) {
         self.context.set_stopping();
     }
 
-    /// Completes when the ack buffer and the journal are empty, so that the next start replays nothing.
+    /// Empties the ack buffer and the journal into the segments and closes the journal, so that the next start replays nothing.
     pub async fn close_journal(&self) -> Result<(), WriteError> {
         assert!(
             self.context.is_stopping(),

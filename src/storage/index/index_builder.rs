@@ -14,7 +14,7 @@ pub struct IndexBuilder {
     times: TimeIndex,
     /// The largest timestamp so far; it may be later than the time index's last entry.
     latest: Option<TimeIndexEntry>,
-    /// The entries that the files have and [`Self::thin`] has removed from memory.
+    /// How many entries are in the index files but no longer in memory, because [`Self::thin`] has removed them.
     only_in_files: IndexLengths,
 }
 
@@ -35,8 +35,8 @@ impl IndexBuilder {
         )
     }
 
-    /// Continues after the batches that the indexes cover. `latest` is the largest timestamp of those batches, if it is later than the time
-    /// index's last entry.
+    /// Creates a builder that continues the existing indexes `offsets` and `times`. `latest` is the largest timestamp of the batches that they
+    /// cover, if it is later than the time index's last entry.
     pub fn resume(
         offsets: OffsetIndex,
         times: TimeIndex,
@@ -115,7 +115,7 @@ impl IndexBuilder {
         self.latest
     }
 
-    /// How many entries the files have once everything is saved.
+    /// How many entries the index files will have once all entries in memory are written to them.
     pub fn lengths(&self) -> IndexLengths {
         let count = |entries: usize| {
             u32::try_from(entries).expect("a segment below 2 GiB has fewer batches")
@@ -126,7 +126,7 @@ impl IndexBuilder {
         }
     }
 
-    /// How many of the `saved` entries of the files are in memory.
+    /// Given the number of entries in the index files (`saved`), returns how many of those are still in memory after thinning.
     pub(super) fn in_memory(&self, saved: IndexLengths) -> IndexLengths {
         let of = |saved: u32, removed: u32| {
             saved
@@ -144,11 +144,11 @@ impl IndexBuilder {
         self.offsets.memory_bytes() + self.times.memory_bytes()
     }
 
-    /// Keeps the last entry of each `spacing_bytes` of the segment. The result is an index as a larger interval would have built it: the
-    /// time index still has the largest timestamp up to each entry of the offset index.
+    /// Thins the indexes in memory: keeps only the last entry in each `spacing_bytes` of the segment. The result is an index as a larger
+    /// `index.interval.bytes` would have built it: the time index still has the largest timestamp up to each entry of the offset index.
     ///
-    /// The files keep their `saved` entries, and never get the other removed ones. So no earlier result of [`Self::lengths`] may be saved
-    /// afterwards.
+    /// The index files keep the `saved` entries that they already have. Removed entries that were not saved yet are never written. So a result
+    /// of [`Self::lengths`] from before this call must not be saved afterwards.
     #[doc(hidden)]
     pub fn thin(&mut self, spacing_bytes: u64, saved: IndexLengths) {
         let saved = self.in_memory(saved);

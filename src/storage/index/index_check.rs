@@ -26,7 +26,7 @@ pub(crate) struct IndexCheck {
     problems: Vec<Problem>,
 }
 
-/// The entries of one file, and how far they are checked.
+/// The entries of one index file, and the next one to check.
 #[derive(Debug)]
 struct Checked<Entry> {
     path: PathBuf,
@@ -37,7 +37,8 @@ struct Checked<Entry> {
 }
 
 impl IndexCheck {
-    /// `next_segment` is set if the segment is sealed. For the active segment, only the entries that the checkpoint covers are checked.
+    /// Loads a segment's index files for checking. `next_segment` is set if the segment is sealed. For the active segment, only the entries
+    /// that the partition's checkpoint counts (`saved`) are checked.
     pub fn load(
         dir: &Path,
         base_offset: Offset,

@@ -43,8 +43,8 @@ impl IndexTail {
         }
     }
 
-    /// Writes and syncs both files, which then end with the captured entries. A new file survives a power loss only once its directory is
-    /// synced, which the following checkpoint does.
+    /// Appends the captured entries to both index files, drops anything after them, and syncs the files. A new file survives a power loss only
+    /// once its directory is synced, which the following checkpoint does.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         self.write_with_suffix(dir, "")
     }
@@ -78,7 +78,7 @@ impl IndexTail {
     }
 }
 
-/// Loads the entries of both files that a checkpoint declares valid. Any later entries are ignored.
+/// Loads the first entries of both index files, as many as the partition's checkpoint counts (`saved`). Any later entries are ignored.
 pub fn load_saved(
     dir: &Path,
     base_offset: Offset,
@@ -142,7 +142,7 @@ pub fn check_ends(
     Ok(last)
 }
 
-/// Also returns false if no batch can be read. Other checks find damage in the segment itself.
+/// Whether the segment's first batch has a timestamp. Also false if no batch can be read: other checks find damage in the segment itself.
 fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = path(dir, base_offset, SegmentFileKind::Log);
     let log = File::open(&path).map_err(FileError::of("open", &path))?;
@@ -155,8 +155,9 @@ fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, Fi
     }
 }
 
-/// Loads both indexes of a sealed segment in full, and checks their order. Also detects a lost tail: the last entry must point to a batch,
-/// and neither index may lack a later entry that was due. An index built with a longer interval may fail too, and is then rebuilt.
+/// Loads both indexes of a sealed segment in full, and checks their order. Also detects an index file that has lost its end: the last entry
+/// must point to a batch, and no later batch may be due an entry. An index built with a longer `index.interval.bytes` may fail this check
+/// too, and is then rebuilt.
 pub fn load_sealed(
     dir: &Path,
     base_offset: Offset,
@@ -193,7 +194,7 @@ pub fn load_sealed(
 /// Both indexes of a sealed segment, made from its batches.
 pub struct Rebuilt {
     pub indexes: IndexBuilder,
-    /// If the scan stopped before the segment's end, the segment is damaged there, and the indexes do not cover the rest.
+    /// Where the scan of the batches stopped. If that is before the segment's end, the segment is damaged there, and the rest is not indexed.
     pub scanned: ScanEnd,
     /// Whether the indexes were written to their files. On a full disk they are only in memory.
     pub is_stored: bool,
@@ -209,7 +210,7 @@ pub fn rebuild_sealed(
     rebuild_sealed_with(dir, base_offset, end, interval_bytes, true)
 }
 
-/// Like [`rebuild_sealed`]. Without `stores_damaged`, a damaged segment gets no index files, so the next start finds the damage again.
+/// Like [`rebuild_sealed`]. If `stores_damaged` is false, a damaged segment gets no index files, so the next start finds the damage again.
 pub(crate) fn rebuild_sealed_with(
     dir: &Path,
     base_offset: Offset,
@@ -260,7 +261,7 @@ fn check_last_entry(
         if names_another {
             return Ok(Err(IndexDamage::NoBatch { position }));
         }
-        // The last entry of a sealed segment has the largest timestamp of all its batches.
+        // In a sealed segment, the time index's last entry has the largest timestamp of all batches. A later timestamp means lost entries.
         if header.newest_record()
             > times
                 .last()

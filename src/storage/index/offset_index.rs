@@ -56,7 +56,7 @@ pub enum IndexDamage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetIndex {
     base_offset: Offset,
-    /// Relative offset and position. Both are below 2^31.
+    /// Each entry is a relative offset and a file position. Both are below 2^31.
     entries: Vec<(u32, u32)>,
 }
 
@@ -131,7 +131,7 @@ impl OffsetIndex {
             .map_or(start, |at| self.expand(self.entries[at]))
     }
 
-    /// Drops every entry of a batch that ends at `offset` or above.
+    /// Drops the entries of all batches whose last offset is `offset` or higher.
     pub fn truncate_to(&mut self, offset: Offset) {
         let kept = self
             .entries

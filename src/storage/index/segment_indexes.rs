@@ -10,7 +10,7 @@ use super::offset_index::{OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, OffsetIndexEntr
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex};
 use corelog_io::file_error::FileError;
 
-/// The least distance between two entries of a thinned index.
+/// The minimum distance in the segment between two entries of a thinned index (see `thinned`).
 const THINNED_INTERVAL_BYTES: u64 = 64 * 1024;
 
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct SegmentIndexes {
 
 impl SegmentIndexes {
     /// Loads the indexes from their files, or rebuilds them from the segment if the files are missing or damaged. Also returns whether the
-    /// files now hold the indexes. Blocks.
+    /// files now hold the indexes. Does blocking I/O.
     pub fn load(
         directory: &Path,
         base_offset: Offset,
@@ -54,7 +54,8 @@ impl SegmentIndexes {
         self.offsets.len() * OFFSET_INDEX_ENTRY_BYTES + self.times.len() * TIME_INDEX_ENTRY_BYTES
     }
 
-    /// Indexes with fewer entries, whose floors are at most a few intervals lower. They are for lookups only, never for the files.
+    /// Returns a sparser copy of the indexes, to save memory. A lookup in it starts at most a few `THINNED_INTERVAL_BYTES` earlier in the
+    /// segment. The copy is for lookups only, and must never be written to the index files.
     pub(crate) fn thinned(&self) -> Self {
         let mut offsets = OffsetIndex::new(self.offsets.base_offset());
         let mut next_position = THINNED_INTERVAL_BYTES;
@@ -101,7 +102,7 @@ impl From<IndexBuilder> for SegmentIndexes {
 
 /// See [`SegmentIndexes::floor_by_time`].
 pub fn floor_by_time(times: &TimeIndex, timestamp: TimestampMs) -> Offset {
-    // No record up to an entry's offset is later than the entry's timestamp, but earlier records may have that same timestamp.
+    // Look up `timestamp - 1`: an entry with exactly `timestamp` could skip earlier records that have the same timestamp.
     let before = TimestampMs(timestamp.0.saturating_sub(1));
     times
         .lookup(before)

@@ -26,7 +26,7 @@ pub struct TimeIndexEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimeIndex {
     base_offset: Offset,
-    // Two lists, since a pair of i64 and u32 would take 16 bytes.
+    // Two vectors instead of one vector of pairs, because padding would make each (i64, u32) pair take 16 bytes.
     timestamps: Vec<i64>,
     relative_offsets: Vec<u32>,
 }
@@ -89,7 +89,7 @@ impl TimeIndex {
         below.checked_sub(1).map(|at| self.entry(at))
     }
 
-    /// The last entry of a batch that ends below `offset`: the largest timestamp up to there.
+    /// The last entry whose offset is below `offset`. It holds the largest timestamp up to that entry's offset.
     pub fn last_below(&self, offset: Offset) -> Option<TimeIndexEntry> {
         let below = self
             .relative_offsets
@@ -97,7 +97,7 @@ impl TimeIndex {
         below.checked_sub(1).map(|at| self.entry(at))
     }
 
-    /// Drops every entry of a batch that ends at `offset` or above.
+    /// Drops the entries of all batches whose last offset is `offset` or higher.
     pub fn truncate_to(&mut self, offset: Offset) {
         let kept = self
             .relative_offsets

@@ -1,4 +1,5 @@
-//! The files of the ack buffers. An ack buffer has the format of a ring, but it lives in the page cache, and only its header is ever synced.
+//! Creates and sizes the ack buffer files. An ack buffer is a memory-mapped file from which a shard acknowledges small batches. It has the
+//! format of a journal ring file ("ring" below), but it lives in the page cache, and only its header is ever synced.
 //!
 //! ```text
 //!                     ring                                  ack buffer
@@ -22,7 +23,8 @@ use corelog_io::{atomic_file, page_cache};
 
 const EXTENSION: &str = "acks";
 
-/// For all shards together, in each log directory. Larger buffers make the segment writes larger, but the kernel writes them to disk twice a minute.
+/// The default total size of all shards' ack buffers in one log directory. Larger buffers allow larger segment writes, but cost more disk
+/// writes, because the kernel writes the buffers back twice a minute.
 const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 1024 * 1024;
 
@@ -37,7 +39,8 @@ pub fn path(data: &Path, shard: ShardId) -> PathBuf {
         .join(format!("{shard}.{EXTENSION}"))
 }
 
-/// The size of each buffer, or 0 for none. By default it is no larger than a ring, whose size follows the free disk space. Blocks.
+/// The size of each shard's ack buffer, or 0 for none. By default it is no larger than a journal ring file (`ring_bytes`), whose size
+/// depends on the free disk space. Does blocking I/O.
 pub fn size_bytes(
     data: &Path,
     configured_bytes: Option<u64>,
@@ -45,7 +48,7 @@ pub fn size_bytes(
     ring_bytes: u64,
 ) -> u64 {
     let default_bytes = || {
-        // The kernel's threshold holds for all disks together.
+        // The kernel's dirty page threshold applies to all disks together, so divide it among the log directories.
         let dirty_bytes_max = page_cache::dirty_bytes_max(data) / log_dir_count as u64;
         per_shard_bytes(dirty_bytes_max, shard_count).min(ring_bytes)
     };
@@ -58,7 +61,7 @@ fn per_shard_bytes(dirty_bytes_max: u64, shard_count: u16) -> u64 {
     wanted_bytes.min(dirty_bytes_max / shard_count)
 }
 
-/// Returns no buffers if one of them cannot be created. Blocks.
+/// Creates one ack buffer for each shard. Returns no buffers at all if one of them cannot be created. Does blocking I/O.
 pub(super) fn prepare(
     data: &Path,
     manifest: &Manifest,

@@ -1,4 +1,4 @@
-//! The format of a journal block, which is one disk write. Numbers are little-endian.
+//! The format of a journal block, which is one disk write to the journal (the shard's write-ahead log). Numbers are little-endian.
 //!
 //! ```text
 //!  0      3         4        8               24         32              40             48        length
@@ -9,8 +9,8 @@
 //! revoke  | 2 | topic id | partition |
 //! ```
 //!
-//! The CRC covers everything before it. The ring identity is random, so record bytes cannot imitate a block. The last entry may
-//! hold summaries (see `summary`).
+//! The CRC covers everything before it. The ring identity is a random id of the journal file, so record bytes cannot imitate a block.
+//! The last entry may hold block summaries, which help to salvage damaged blocks (see `summary`).
 
 use bytes::{Buf, BufMut};
 use uuid::Uuid;
@@ -39,11 +39,11 @@ pub const ENTRY_HEAD_BYTES: usize = 41;
 pub struct BlockHead {
     pub ring: RingId,
     pub sequence: BlockSequence,
-    /// The ring's state when the block was submitted.
+    /// How far the journal's blocks were written and synced when this block was submitted.
     pub progress: RingProgress,
 }
 
-/// `B` holds or locates the bytes of an append.
+/// One entry of a journal block. The type `B` holds the appended bytes, or says where they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry<B> {
     Append {
@@ -52,7 +52,7 @@ pub enum Entry<B> {
         position: FilePosition,
         bytes: B,
     },
-    /// Voids all earlier entries of the partition.
+    /// Cancels all earlier journal entries of the partition, so that they are not replayed.
     Revoke(TopicPartition),
 }
 
@@ -75,7 +75,7 @@ impl<B> Entry<B> {
     }
 }
 
-/// Collects the entries of one block.
+/// Collects the entries of one journal block.
 #[derive(Default)]
 pub struct BlockBuilder {
     entries: Vec<Entry<ByteRun>>,
@@ -103,7 +103,8 @@ impl BlockBuilder {
         });
     }
 
-    /// Like `append`, and lists the log's newest batches in the block's summary, as far as `bytes` holds them.
+    /// Like `append`, but also lists the entry's batches in the block summary. `newest_first` yields the log's batches, of which only those
+    /// within `bytes` are listed.
     pub(crate) fn append_batches(
         &mut self,
         partition: TopicPartition,
@@ -116,7 +117,7 @@ impl BlockBuilder {
         self.append(partition, segment, bytes);
     }
 
-    /// `None` if the summary lacks an entry.
+    /// Takes this block's summary. Returns `None` if the summary does not describe every entry of the block.
     pub(super) fn take_summary(&mut self) -> Option<SummaryBuilder> {
         Some(std::mem::take(&mut self.summary))
             .filter(|summary| summary.entry_count() == self.entries.len())
@@ -136,7 +137,7 @@ impl BlockBuilder {
         chunk.freeze()
     }
 
-    /// Fills `out`, which has the size of the block with its padding.
+    /// Encodes the block into `out`, which must have the size of the block including its padding.
     #[doc(hidden)]
     pub fn encode_into(self, head: BlockHead, out: &mut [u8]) {
         let (covered, mut after) = out.split_at_mut(HEAD_BYTES + self.entry_bytes);
@@ -146,7 +147,7 @@ impl BlockBuilder {
         after.fill(0);
     }
 
-    /// Everything before the CRC.
+    /// Encodes everything before the CRC, and passes it to `put` piece by piece.
     fn put_pieces(self, head: BlockHead, mut put: impl FnMut(&[u8])) {
         let mut fields = Vec::with_capacity(HEAD_BYTES);
         fields.put_slice(&MAGIC);
@@ -185,7 +186,7 @@ impl BlockBuilder {
     }
 }
 
-/// Where the bytes of an append lie in their block.
+/// Where the bytes of an append entry lie within their journal block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InBlock {
     pub start_bytes: usize,
@@ -201,7 +202,7 @@ pub struct Block {
 }
 
 impl Block {
-    /// The valid block at the start of `bytes`, if there is one and `is_wanted` accepts its head.
+    /// Decodes the journal block at the start of `bytes`. Returns `None` if there is no valid block, or if `is_wanted` rejects its head.
     pub fn decode(bytes: &[u8], is_wanted: impl Fn(&BlockHead) -> bool) -> Option<Self> {
         let mut fields = bytes
             .strip_prefix(&MAGIC)?
@@ -251,7 +252,7 @@ impl Block {
     }
 }
 
-/// Takes the head of an append. The entry holds the length of its bytes.
+/// Decodes the head of an append entry and advances `bytes` past it. The `bytes` field of the result is the length of the appended data.
 pub(super) fn take_append(bytes: &mut &[u8]) -> Option<Entry<usize>> {
     bytes.try_get_u8().ok().filter(|kind| *kind == APPEND)?;
     Some(Entry::Append {

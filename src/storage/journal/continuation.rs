@@ -1,4 +1,4 @@
-//! Checks a damaged entry that starts inside a batch against the segment, which has the start of that batch.
+//! Verifies a damaged journal entry that starts in the middle of a batch. The start of that batch is read from the segment file.
 
 use std::io;
 
@@ -6,13 +6,14 @@ use corelog_base::model::FilePosition;
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::fs::File;
 
-/// How far before the entry its batch's header is looked for, in growing steps.
+/// How many bytes before the entry's position to search the segment for the batch's header. The distances are tried in order.
 const LOOK_BACK_BYTES: [u64; 3] = [64 << 10, 2 << 20, 128 << 20];
 
-/// Record bytes can imitate headers, and each one costs a CRC of its batch.
+/// The most candidate batch headers to check. Record bytes can imitate headers, and each candidate costs a CRC over its batch.
 const HEADERS_CHECKED_MAX: usize = 16;
 
-/// How many of the entry's first `bytes` complete a batch of the segment, and continue it with intact batches.
+/// Returns how many leading `bytes` of a journal entry are intact. They must complete a batch that starts in `segment` before `position`,
+/// and may continue with further intact batches.
 pub fn verified_bytes(segment: &File, position: FilePosition, bytes: &[u8]) -> io::Result<usize> {
     if segment.metadata()?.size_bytes() < position.0 {
         return Ok(0);

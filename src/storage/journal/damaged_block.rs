@@ -1,4 +1,4 @@
-//! Recognizes a block whose CRC is wrong or whose end is missing, and corrects a flipped bit.
+//! Recognizes a journal block whose CRC is wrong or whose end is missing, and corrects a single flipped bit.
 
 use super::block::{Block, BlockHead, CRC_BYTES, HEAD_BYTES, MAGIC};
 use super::ring::{BlockSequence, RingId};
@@ -10,7 +10,7 @@ const LENGTH_AT: usize = 4;
 const RING_AT: usize = 8;
 const SEQUENCE_AT: usize = 24;
 
-/// The block at the start of `bytes` and its corrected bytes, if a single flipped bit is all its damage.
+/// Corrects the journal block at the start of `bytes` if its only damage is one flipped bit. Returns the block and its corrected bytes.
 pub fn corrected(
     bytes: &[u8],
     ring: RingId,
@@ -37,7 +37,7 @@ pub fn corrected(
             return Some((Block::decode(&block, is_wanted)?, block));
         }
     }
-    // A flipped bit in the length hides the CRC.
+    // If the flipped bit is in the length field, the CRC was read from the wrong place. So try each bit of the length.
     (0..u32::BITS).find_map(|bit| {
         let length = length ^ (1 << bit);
         let mut block = copy(length)?;
@@ -46,10 +46,10 @@ pub fn corrected(
     })
 }
 
-/// A block of which only the head shows that it belongs to the ring.
+/// A journal block that fails to decode, but whose head has the identity of this ring file.
 pub struct DamagedBlock<'a> {
     pub sequence: BlockSequence,
-    /// Up to the CRC, or as far as they exist.
+    /// The block's bytes up to its CRC, or up to the end of the file if that comes first.
     pub bytes: &'a [u8],
     pub length: usize,
 }

@@ -1,5 +1,5 @@
-//! Keeps releases without a journal out of a data directory whose journal may hold records. The guard is the first line of
-//! `meta.properties`, a second `node.id` entry whose value is a message:
+//! The downgrade guard. It stops older Corelog releases, which have no journal, from opening a data directory whose journal may hold
+//! records. The guard is the first line of `meta.properties`, a second `node.id` entry whose value is a message:
 //!
 //! ```text
 //! " node.id=[message]"    set: those releases take the first entry, and refuse to start as another node
@@ -17,7 +17,7 @@ use corelog_io::file_error::FileError;
 /// Identifies the node and cluster that own the data directory, like Kafka's file of the same name.
 pub const META_PROPERTIES: &str = "meta.properties";
 
-/// Later releases must recognise this exact line.
+/// The text of the downgrade guard line. Later releases must recognise this exact line.
 const LINE: &[u8] = b"node.id=[locked: a newer Corelog release may have acknowledged records in its journal. \
     Start that release and stop it with SIGTERM, then downgrade. Removing this line can lose those records]\n";
 
@@ -27,7 +27,7 @@ const CLEAR: u8 = b'#';
 /// An upper bound on the size of `meta.properties`.
 pub const META_PROPERTIES_BYTES_MAX: u64 = 1 << 20;
 
-/// Splits the content of `meta.properties` into the guard's line, which is empty if there is none, and the rest.
+/// Splits the content of `meta.properties` into the downgrade guard line, which is empty if there is none, and the rest.
 pub fn split(file: &[u8]) -> (&[u8], &[u8]) {
     match file {
         [SET | CLEAR, rest @ ..] if rest.starts_with(LINE) => file.split_at(1 + LINE.len()),
@@ -39,7 +39,7 @@ pub(super) fn is_set(data: &Path) -> Result<bool, FileError> {
     Ok(split(&read(data)?).0.first() == Some(&SET))
 }
 
-/// Sets the guard durably. Needs disk space only if the line does not exist yet.
+/// Sets the downgrade guard durably. Needs disk space only if the guard line does not exist yet.
 pub(super) fn set(data: &Path) -> Result<(), FileError> {
     match split(&read(data)?) {
         ([], rest) => {
@@ -49,7 +49,7 @@ pub(super) fn set(data: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Clears the guard durably. A guard that is already clear is written again, because a killed process may have left it unsynced.
+/// Clears the downgrade guard durably. A guard that is already clear is written again, because a killed process may have left it unsynced.
 pub(super) fn clear(data: &Path) -> Result<(), FileError> {
     match split(&read(data)?) {
         ([], _) => Ok(()),

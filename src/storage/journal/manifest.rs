@@ -1,5 +1,7 @@
-//! The manifest says which rings may hold records. It is absent while the journal is empty, and it lies outside the rings' directory, so
-//! that the loss of that directory is noticed.
+//! The journal manifest says which journal ring files may hold records. It is absent while the journal is empty. It lies outside the
+//! directory of the ring files, so that the loss of that directory is noticed.
+//!
+//! A partition is *held* if its journal entries are kept for a later replay, because the partition could not be opened yet.
 //!
 //! The file has two slots (see `slots`). Their format version is 2 if each ring has an ack buffer, and otherwise 1. The body, little-endian:
 //!
@@ -8,8 +10,8 @@
 //! | identity | boot id | ring count | is held | if held: topic id and partition, 20 bytes each
 //! ```
 //!
-//! The file cannot grow on a full disk. So if more partitions are held than the list has room for, the body has a mark for each partition
-//! with entries in the rings, in their order. Releases that do not know this layout report a damaged manifest.
+//! The file cannot grow on a full disk. So if more partitions are held than fit in the list, the body has a bitmap ("marks") instead: one
+//! bit for each partition with journal entries, in partition order. Releases that do not know this layout report a damaged manifest.
 //!
 //! ```text
 //!  0          16        32  34           36                             40
@@ -34,10 +36,11 @@ use corelog_io::{atomic_file, dir, fault_point};
 const MANIFEST_FILE: &str = "journal.manifest";
 const SLOT_BYTES: usize = 16 * 1024;
 
-/// The held partitions that the manifest lists by name. With more, it has marks.
+/// The most held partitions (see `Manifest::held`) that the manifest lists by topic id and partition. With more, it stores a bitmap.
 pub const HELD_PARTITIONS_MAX: usize = 800;
 
-/// More than a cluster has partitions. If the rings have entries of more, and marks are needed, the broker does not start.
+/// The most partitions that the manifest's bitmap can cover, which is more than a cluster can have. If the bitmap is needed and the
+/// journal has entries of more partitions, the broker does not start.
 pub(super) const MARKED_PARTITIONS_MAX: usize = 8 * (SLOT_BYTES - 128);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,12 +48,12 @@ pub struct Manifest {
     version: u8,
     generation: u64,
     identity: u128,
-    /// The machine's boot id at the time when the rings were written.
+    /// The machine's boot id at the time when the journal's ring files were written.
     pub boot_id: u128,
     pub ring_count: u16,
-    /// If set, only the entries of these partitions are still valid.
+    /// If set, only the journal entries of these partitions are still valid.
     pub held: Option<BTreeSet<TopicPartition>>,
-    /// Stored in place of `held`, which is known once `resolve_marks` has run.
+    /// The bitmap that is stored instead of `held` if that list is too long. After a read, `resolve_marks` computes `held` from it.
     marks: Option<Marks>,
 }
 
@@ -107,7 +110,7 @@ impl Manifest {
         }
     }
 
-    /// `None` if the rings have no ack buffers.
+    /// The identity of the shard's ack buffer, or `None` if this journal has no ack buffers.
     #[doc(hidden)]
     pub fn ack_buffer_id(&self, shard: ShardId) -> Option<RingId> {
         (self.version == ACK_BUFFER_VERSION).then(|| self.ring_id(shard).of_ack_buffer())
@@ -127,14 +130,15 @@ impl Manifest {
         })
     }
 
-    /// Creates the file and sets the guard.
+    /// Creates the manifest file, and sets the downgrade guard in `meta.properties`.
     pub fn create(&self, data: &Path) -> Result<(), FileError> {
         let bytes = slots::encode_first(self.version, &self.body(), SLOT_BYTES);
         atomic_file::replace(&Self::path(data), &bytes)?;
         guard::set(data)
     }
 
-    /// Sets `held` from the marks, if there are any. False if they were made for other partitions than `journaled`.
+    /// Computes `held` from the bitmap, if the manifest has one. `journaled` are the partitions with journal entries. Returns false if the
+    /// bitmap was made for a different set of partitions.
     pub(super) fn resolve_marks(&mut self, journaled: &BTreeSet<TopicPartition>) -> bool {
         let Some(marks) = &self.marks else {
             return true;
@@ -149,13 +153,13 @@ impl Manifest {
         fits
     }
 
-    /// Voids the entries of all partitions but `held`, which are at most `HELD_PARTITIONS_MAX`. Needs no disk space.
+    /// Invalidates the journal entries of all partitions except `held`, which may have up to `HELD_PARTITIONS_MAX` members. Needs no disk space.
     pub fn hold(&mut self, data: &Path, held: BTreeSet<TopicPartition>) -> Result<(), FileError> {
         assert!(held.len() <= HELD_PARTITIONS_MAX, "the list fits its slot");
         self.hold_among(data, held, &BTreeSet::new())
     }
 
-    /// The same for any number of the `journaled` partitions.
+    /// Like `hold`, but for any number of partitions. `journaled` are all partitions with journal entries, which the bitmap refers to.
     pub(super) fn hold_among(
         &mut self,
         data: &Path,
@@ -170,7 +174,7 @@ impl Manifest {
         };
         let file = File::options().write(true).open(&path);
         let file = file.map_err(FileError::of("open", &path))?;
-        // Both slots are written, so that damage to one cannot make void entries valid again.
+        // Write both slots of the file, so that damage to one slot cannot make the invalidated entries valid again.
         for _ in 0..2 {
             next.generation += 1;
             let (position, bytes) =
@@ -183,8 +187,8 @@ impl Manifest {
         Ok(())
     }
 
-    /// Clears the guard and removes the file. No entry may be valid any more. The directory is synced even if the file is absent: a killed
-    /// process may have just removed it. Needs no disk space.
+    /// Clears the downgrade guard and removes the manifest. Call this only when no journal entry is valid any more. The directory is synced
+    /// even if the file is absent: a killed process may have just removed it. Needs no disk space.
     pub fn remove(data: &Path) -> Result<(), FileError> {
         guard::clear(data)?;
         atomic_file::remove(&Self::path(data))?;

@@ -1,4 +1,5 @@
-//! The journal on disk: one ring per shard, in which small appends of all the shard's partitions share one write.
+//! The journal on disk. The journal is a shard's write-ahead log, in which small appends of all the shard's partitions share one write.
+//! Each shard has one circular file, called its ring. One write to a ring is a block, and one pass around the file is a lap.
 //!
 //! ```text
 //! journal.manifest        present while the rings may hold records: their identity and their number
@@ -7,11 +8,11 @@
 //! meta.properties         its first line is the guard, which makes older releases refuse the directory
 //! ```
 //!
-//! The guard is set after the manifest is created and before the first entry is written. It is cleared after all entries are void and
+//! The guard is set after the manifest is created and before the first entry is written. It is cleared after all entries are invalidated and
 //! before the manifest is removed. So an older release never runs while an entry is valid, and no crash leaves a guard without a manifest.
 //!
 //! Owns: the formats, the space in a ring, and replay into segment files.
-//! Must never know: when a block is written or freed (see `shard::write`), or what a batch's records mean.
+//! Must never know: when a block is written or freed (see the `corelog-writer` crate), or what a batch's records mean.
 //! Runs on: blocking threads, except for `block`, `summary` and `ring`, which do no I/O.
 //! After a crash: the entries are written into their segments before each partition is recovered. The rings get a new identity once those
 //! segments are synced, so a block is never replayed after its log has been appended to again.

@@ -1,4 +1,4 @@
-//! Shows a partition's segments as replay would leave them, without changing a file. The broker may be running.
+//! Lets tools read a partition's segments as they would be after journal replay, without changing a file. The broker may be running.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -14,14 +14,14 @@ use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
-/// The journal of a data directory, for tools.
+/// A read-only view of a data directory's journal (the shards' write-ahead logs), for command-line tools.
 #[derive(Debug, Default)]
 pub struct JournalView {
     journal: StoredJournal,
     losses: Vec<JournalLoss>,
-    /// The intact entries. Unlike a broker, a tool keeps them all, so that it reads a ring only once for any number of partitions.
+    /// The intact journal entries. Unlike a broker, a tool keeps this list in memory, so that it scans each ring file once for all partitions.
     entries: BTreeMap<TopicPartition, Vec<JournaledBytes>>,
-    /// The entries of the ack buffers with their bytes, which a running broker overwrites within moments.
+    /// The entries of the ack buffers, with a copy of their bytes, because a running broker overwrites those buffers within moments.
     buffered: BTreeMap<TopicPartition, Vec<(JournaledBytes, Vec<u8>)>>,
 }
 
@@ -73,7 +73,7 @@ impl JournalView {
                 }
             }
         })?;
-        // The rings may have been read once before the manifest turned out not to fit them.
+        // Without a usable manifest no entry is trusted. Drop any that the scan collected before the manifest turned out not to match the journal.
         if journal.losses().iter().any(|loss| loss.ring.is_none()) {
             entries.clear();
             buffered.clear();
@@ -90,12 +90,12 @@ impl JournalView {
         &self.losses
     }
 
-    /// False if no loss can affect the partition.
+    /// Whether the journal's reported losses may include records of `partition`.
     pub fn may_cover(&self, partition: TopicPartition) -> bool {
         self.journal.may_cover(partition)
     }
 
-    /// The bytes that the segments in `dir` lack. Read the segments after this call.
+    /// Returns the partition's bytes that are in the journal but missing from its segments in `dir`. Read the segments only after this call.
     pub fn overlay(
         &self,
         partition: TopicPartition,
@@ -123,7 +123,8 @@ impl JournalView {
     }
 }
 
-/// The bytes of one partition that are only in the journal. The broker's write-back memory bounds them, except after a power loss.
+/// The bytes of one partition that are only in the journal, by segment. Their size is bounded by the broker's write-back memory (its budget
+/// for bytes that are not in segments yet), except after a power loss.
 #[derive(Debug, Default)]
 pub struct PartitionOverlay(BTreeMap<Offset, SegmentOverlay>);
 
@@ -151,7 +152,8 @@ impl PartitionOverlay {
                 }
             }
         }
-        // A running broker may have reused the space of a block since the scan. It has then written that block's bytes to their segments.
+        // Skip blocks before the journal's current tail. A running broker may have reused their space since the scan, and in that case it has
+        // already written their bytes to the segments.
         let header = scan::header(ring_path)?.filter(|header| header.id == scanned.id);
         let tail = header.map(|header| header.tail.sequence);
         let mut overlay = Self::default();
@@ -188,7 +190,7 @@ impl PartitionOverlay {
         Ok(())
     }
 
-    /// The base offsets of the segments that lack bytes. The last one may have no file.
+    /// The base offsets of the segments that have bytes only in the journal. The last such segment may have no file yet.
     pub fn segments(&self) -> impl Iterator<Item = Offset> {
         self.0.keys().copied()
     }
@@ -198,12 +200,12 @@ impl PartitionOverlay {
     }
 }
 
-/// Pieces of one segment, by position. They do not overlap.
+/// The byte ranges of one segment that are only in the journal, by file position. They do not overlap.
 #[derive(Debug, Default)]
 pub struct SegmentOverlay(BTreeMap<u64, Vec<u8>>);
 
 impl SegmentOverlay {
-    /// Where entries overlap, the later bytes count, as in replay.
+    /// Adds `bytes` at position `start`. They replace any earlier bytes that they overlap, as in journal replay.
     fn add(&mut self, start: u64, bytes: Vec<u8>) {
         let end = start + bytes.len() as u64;
         let covered: Vec<u64> = self.within(start..end).map(|piece| piece.0).collect();

@@ -1,5 +1,5 @@
-//! Writes journal entries into segment files, for any number of partitions in one pass over their ring. Replay only adds or repeats
-//! bytes. Recovery then checks each log as if those bytes had been written there directly, and has them synced.
+//! Journal replay: writes journal entries into segment files, for any number of partitions in one pass over their ring file. Replay only
+//! adds or repeats bytes. Recovery then checks each log as if those bytes had been written there directly, and has them synced.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,25 +18,27 @@ use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
-/// The memory in which the replay of one ring gathers entries into larger writes. At the limit it writes all of them.
+/// The most memory in which the replay of one journal ring file merges entries into larger writes. Above it, all buffered entries are written.
 const GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// An unverified entry that lies further after the end of its segment file has a damaged position, and is ignored.
+/// The largest hole allowed between the end of a segment file and an unverified journal entry. An entry further away is assumed to have a
+/// damaged position, and is ignored.
 const UNVERIFIED_HOLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// A partition whose entries are to be replayed.
+/// A partition whose journal entries are to be replayed.
 #[derive(Clone, Debug)]
 pub struct ReplayTarget {
     pub partition: TopicPartition,
     pub dir: PathBuf,
-    /// No leader can restore what a damaged journal has lost. So the entries after a lost one, and unverified entries, are replayed too.
+    /// Whether the partition has no other replica, so that no leader can restore what a damaged journal has lost. If so, replay also writes
+    /// unverified entries and the entries after a lost one.
     pub is_only_replica: bool,
 }
 
-/// The number of bytes written.
+/// The result of replaying one partition: the number of bytes written to its segments.
 pub type Replayed = Result<u64, FileError>;
 
-/// Replays each target's entries, from its first valid one on.
+/// Replays the entries in `ring` into the segments of each partition in `targets`, which also gives the place of its first valid entry.
 pub fn replay(
     ring: &ScannedRing,
     targets: &[(ReplayTarget, InRing)],
@@ -84,7 +86,7 @@ pub fn replay(
     results
 }
 
-/// A partition whose write fails moves to `results`.
+/// Writes the buffered entries of all partitions. A partition whose write fails is removed from `writers`, and its error goes to `results`.
 fn flush_all(
     writers: &mut BTreeMap<TopicPartition, SegmentWriter<'_>>,
     results: &mut Vec<(TopicPartition, Replayed)>,
@@ -103,11 +105,11 @@ fn copy_of(error: &FileError) -> FileError {
     FileError::of(error.operation, &error.path)(source)
 }
 
-/// Decides which of a partition's entries apply to its files. It sees the entries in the order of writing.
+/// Decides which of a partition's journal entries are replayed into its segment files. It must see the entries in the order of writing.
 pub struct Placement {
-    /// The recovery point.
+    /// The partition's recovery point, as a segment and a position in it. Entries that end at or before it are ignored.
     from: (Offset, FilePosition),
-    /// The sizes that the entries so far give the segments.
+    /// The size of each segment, by base offset, once the entries admitted so far are written.
     segments: BTreeMap<Offset, u64>,
 }
 
@@ -120,7 +122,7 @@ impl Placement {
                 let point = checkpoint.recovery_point;
                 (point.segment, point.position)
             }
-            // Without a recovery point, any sealed segment of a compacted log may have been rewritten.
+            // A compacted log without a recovery point: replay only from the last segment on, because compaction may have rewritten any sealed one.
             Err(_) if cleaner::checkpoint::read(dir)?.is_some() => {
                 (last_segment.unwrap_or_default(), FilePosition::ZERO)
             }
@@ -131,7 +133,7 @@ impl Placement {
         Ok(Self { from, segments })
     }
 
-    /// Whether the entry applies. It may leave a hole of `hole_bytes_max` before it.
+    /// Whether a journal entry is to be replayed. The entry may start up to `hole_bytes_max` after the current end of its segment.
     pub fn admits(
         &mut self,
         segment: Offset,
@@ -140,7 +142,7 @@ impl Placement {
         hole_bytes_max: u64,
     ) -> bool {
         let end = position.plus(len_bytes as u64);
-        // A power loss can only lose the newest segment's directory entry, because a roll syncs the earlier entries.
+        // Only the newest segment file may be created. A power loss cannot lose an older one, because a roll syncs their directory entries.
         let may_create = match self.segments.keys().next_back() {
             Some(last) => segment > *last,
             None => segment == self.from.0,
@@ -158,7 +160,7 @@ impl Placement {
     }
 }
 
-/// Gathers the consecutive entries of one partition, and writes them together.
+/// Buffers the consecutive journal entries of one partition, and writes them to its segment together.
 struct SegmentWriter<'a> {
     target: &'a ReplayTarget,
     first: InRing,
@@ -167,7 +169,7 @@ struct SegmentWriter<'a> {
     segment: Offset,
     start: FilePosition,
     gathered: Vec<u8>,
-    /// Where each gathered entry ends, if they are not intact. Such entries never replace bytes that a segment has.
+    /// The end of each entry in `gathered`, if those entries are not intact. Such entries never replace bytes that the segment already has.
     doubtful_ends: Vec<usize>,
     written_bytes: u64,
 }
@@ -236,7 +238,7 @@ impl<'a> SegmentWriter<'a> {
             return Ok(());
         }
         let is_intact = read.trust == Trust::Intact;
-        // An entry may start below the recovery point, where recovery would not find the damage that it brings.
+        // If the entry is not intact, skip its part below the recovery point: recovery would not detect damage that replay wrote there.
         let skipped_bytes = match self.placement.from {
             (from_segment, from) if !is_intact && from_segment == segment => {
                 from.0.saturating_sub(position.0)
@@ -245,7 +247,7 @@ impl<'a> SegmentWriter<'a> {
         };
         let position = position.plus(skipped_bytes);
         let gathered_end = self.start.plus(self.gathered.len() as u64);
-        // An entry of an ack buffer repeats the end of the entry before it.
+        // An ack buffer entry starts by repeating the end of the previous entry. Drop that overlap from the buffer, so that both share one write.
         if is_intact
             && self.doubtful_ends.is_empty()
             && segment == self.segment
@@ -290,7 +292,7 @@ impl<'a> SegmentWriter<'a> {
         self.target.dir.join(name.to_string())
     }
 
-    /// Also frees the memory.
+    /// Writes the buffered entries to their segment file, and frees the buffer.
     fn flush(&mut self) -> Result<(), FileError> {
         let mut bytes = std::mem::take(&mut self.gathered);
         let doubtful_ends = std::mem::take(&mut self.doubtful_ends);
@@ -313,7 +315,7 @@ impl<'a> SegmentWriter<'a> {
         let len_bytes = bytes.len() as u64;
         let end = self.start.plus(len_bytes);
         let metadata = file.metadata().map_err(FileError::of("look up", &path))?;
-        // Recovery takes a length that ends inside a sector as proof that the segment was sealed and synced.
+        // Pad to a whole sector when extending the file: recovery treats a file that ends inside a sector as sealed and synced.
         if end.0 > metadata.size_bytes() {
             let padded_bytes = end.0.next_multiple_of(SECTOR_BYTES) - self.start.0;
             bytes.resize(padded_bytes as usize, 0);
@@ -326,7 +328,8 @@ impl<'a> SegmentWriter<'a> {
     }
 }
 
-/// Replaces each entry in `bytes` that contradicts the file by what the file has. Zeros in the file contradict nothing.
+/// Keeps doubtful journal entries from overwriting segment data. Each entry in `bytes` that differs from the file is replaced by the file's
+/// bytes. Zeros in the file do not count as a difference. `ends` are the end positions of the entries in `bytes`.
 fn keep_stored(
     file: &File,
     start: FilePosition,

@@ -1,4 +1,4 @@
-//! The space of one ring, and its header. Nothing here does I/O.
+//! Tracks the space in one ring, which is the circular file of a shard's journal, and encodes the ring's header. Nothing here does I/O.
 //!
 //! ```text
 //! | header | header | ... free ... | tail: oldest block | block | block | head ... free ... |
@@ -26,16 +26,16 @@ use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_io::reached::Reached;
 
-/// The two header pages.
+/// The size of the two header pages at the start of a journal ring file.
 pub const HEADER_BYTES: u64 = 2 * PAGE_BYTES as u64;
 
-/// A smaller ring is not used.
+/// The minimum size of a journal ring file or an ack buffer. If less space is allowed, the broker runs without that file.
 pub const RING_BYTES_MIN: u64 = 256 * 1024;
 
-/// A ring holds at least this many of its largest blocks.
+/// Limits the block size, so that a ring file holds at least this many blocks of the maximum size.
 const BLOCKS_MIN: u64 = 8;
 
-/// A ring's identity. It is chosen at random on each startup, and differs for each shard.
+/// The identity of a journal ring file. It is chosen at random on each startup, and differs for each shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingId(pub u128);
 
@@ -46,11 +46,12 @@ impl RingId {
     }
 }
 
-/// Counts the blocks of one ring identity from 0.
+/// The sequence number of a journal block. It starts at 0 for each new `RingId`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BlockSequence(pub u64);
 
-/// How far a ring's blocks are complete without a gap. It tells replay whether a missing block was acknowledged.
+/// The sequence numbers below which all blocks of a journal ring are written, and synced. Replay uses them to decide whether a missing
+/// block was acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingProgress {
     pub written_below: BlockSequence,
@@ -71,7 +72,7 @@ impl RingProgress {
     }
 }
 
-/// The place of a block, or of the next block.
+/// The location in a journal ring of a block, or of the next block to be written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingPlace {
     pub sequence: BlockSequence,
@@ -98,7 +99,7 @@ impl RingHeader {
         body
     }
 
-    /// Decodes the header from the first `HEADER_BYTES` of a ring.
+    /// Decodes the header from the first `HEADER_BYTES` of a journal ring file.
     pub fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
         let mut body = slots::decode(pages, PAGE_BYTES)?.body;
         let mut take = || {
@@ -122,7 +123,7 @@ impl RingHeader {
         take().filter(is_usable).ok_or(SlotsError::Damaged)
     }
 
-    /// How many blocks the shard's ack buffer has had at least, according to the first `HEADER_BYTES` of this ring.
+    /// A lower bound on the number of blocks ever stored in the shard's ack buffer. `pages` are the first `HEADER_BYTES` of this ring file.
     #[doc(hidden)]
     pub fn buffered_below(&self, pages: &[u8]) -> BlockSequence {
         let frame = slots::decode(pages, PAGE_BYTES).ok();
@@ -131,7 +132,7 @@ impl RingHeader {
         BlockSequence(count.unwrap_or_default())
     }
 
-    /// The space for blocks.
+    /// The bytes available for blocks: the file size without the header pages.
     pub(super) fn capacity_bytes(&self) -> u64 {
         self.size_bytes - HEADER_BYTES
     }
@@ -146,7 +147,7 @@ impl RingHeader {
     }
 }
 
-/// A ring that is being written. It starts empty, so none of its state comes from disk. Its invariants, which all builds check:
+/// A journal ring that is being written. It starts empty, so none of its state comes from disk. Its invariants, which all builds check:
 /// - `tail <= written <= head` and `synced <= written`.
 /// - The head is at most one lap ahead of the tail.
 /// - The head and the tail lie on page boundaries.
@@ -188,13 +189,13 @@ impl Ring {
         self.head.passed_bytes - self.header.tail.passed_bytes
     }
 
-    /// The space from `place` to the head.
+    /// The bytes from `place` to the ring's head, where the next block goes.
     #[doc(hidden)]
     pub fn bytes_after(&self, place: RingPlace) -> u64 {
         self.head.passed_bytes - place.passed_bytes
     }
 
-    /// The number of blocks in the shard's ack buffer that the next header reports.
+    /// The number of blocks stored in the shard's ack buffer so far, as the next write of this ring's header will record it.
     #[doc(hidden)]
     pub fn buffered_below(&self) -> BlockSequence {
         self.buffered_below
@@ -222,12 +223,12 @@ impl Ring {
         self.header.block_bytes_max()
     }
 
-    /// Whether a block of any size fits, even if it has to skip the end of the file.
+    /// Whether the ring has free space for a block of the maximum size, even if that block has to wrap to the start of the file.
     pub fn has_room(&self) -> bool {
         self.used_bytes() + 2 * self.block_bytes_max() as u64 <= self.header.capacity_bytes()
     }
 
-    /// Takes the space for the next block. Panics unless `has_room`.
+    /// Allocates the space for the next block, and returns its block head and its file position. Panics unless `has_room`.
     pub fn place(&mut self, size_bytes: usize) -> (BlockHead, FilePosition) {
         assert!(self.has_room() && size_bytes <= self.block_bytes_max());
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
@@ -246,7 +247,7 @@ impl Ring {
         (head, position)
     }
 
-    /// The positions that `place` would take.
+    /// The range of file positions that the next call of `place` would allocate for a block of `size_bytes`.
     #[doc(hidden)]
     pub fn next_positions(&self, size_bytes: usize) -> Range<u64> {
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
@@ -275,7 +276,7 @@ impl Ring {
         self.assert_invariants();
     }
 
-    /// The next version of the header, with `tail`: its position and its bytes. One header write may be in flight at a time.
+    /// Encodes the next version of the header, with `tail`, and returns its file position and bytes. Only one header write may be in flight.
     pub fn next_header(&mut self, tail: RingPlace) -> (FilePosition, Vec<u8>) {
         self.header_generation += 1;
         let header = RingHeader {

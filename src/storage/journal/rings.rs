@@ -1,5 +1,5 @@
-//! Prepares the ring files at start, and marks the journal as empty at a clean stop. A ring file is kept between starts: once a lap has
-//! written all of it, further writes change no file system metadata.
+//! Prepares the journal's ring files at start, and marks the journal as empty at a clean stop. A ring file is kept between starts: once
+//! all of it has been written once, further writes change no file system metadata.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,13 +17,13 @@ use corelog_io::{atomic_file, boot, dir, fault_point, random};
 /// This name cannot collide with a partition directory, whose name ends in a number.
 pub(super) const RINGS_DIRECTORY: &str = "__journal";
 
-/// A ring cannot grow while the broker runs, so the default has room for thousands of partitions that are created later.
+/// The upper bound on the default size of a ring file. It cannot grow while the broker runs, so it has space for thousands of future partitions.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// By default, all rings together take at most `1 / FREE_SPACE_DIVISOR` of the free space.
+/// By default, all journal ring files together take at most `1 / FREE_SPACE_DIVISOR` of the free disk space.
 const FREE_SPACE_DIVISOR: u64 = 50;
 
-/// One shard's ring, ready for its first block.
+/// One shard's journal ring file, ready for its first block.
 #[derive(Debug)]
 pub struct PreparedRing {
     pub path: PathBuf,
@@ -31,12 +31,12 @@ pub struct PreparedRing {
     pub in_use: JournalInUse,
 }
 
-/// Each shard holds one of these handles while its ring may have entries.
+/// A reference count on the journal manifest. Each shard holds one of these handles while its ring file may have entries.
 #[derive(Debug)]
 pub struct JournalInUse(Arc<PathBuf>);
 
 impl JournalInUse {
-    /// Declares that this shard's ring is empty and will stay empty. The last shard to call this removes the manifest. Blocks.
+    /// Declares that this shard's journal is empty and will stay empty. The last shard to call this removes the manifest. Does blocking I/O.
     pub fn end(self) -> Result<(), FileError> {
         Arc::into_inner(self.0).map_or(Ok(()), |data| Manifest::remove(&data))
     }
@@ -46,7 +46,7 @@ pub fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
     data.join(RINGS_DIRECTORY).join(format!("{shard}.ring"))
 }
 
-/// The size of each ring, or 0 if the broker is to run without a journal. Blocks.
+/// The size of each shard's journal ring file, or 0 if the broker is to run without a journal. Does blocking I/O.
 pub fn ring_bytes(
     data: &Path,
     configured_bytes: Option<u64>,
@@ -67,7 +67,7 @@ pub fn ring_bytes(
     Ok(usable_bytes(bytes))
 }
 
-/// The size of the largest ring within `bytes`, or 0.
+/// Rounds `bytes` down to a valid ring file size (whole pages). Returns 0 if it is below `RING_BYTES_MIN`.
 pub(super) fn usable_bytes(bytes: u64) -> u64 {
     if bytes < RING_BYTES_MIN {
         0
@@ -76,7 +76,8 @@ pub(super) fn usable_bytes(bytes: u64) -> u64 {
     }
 }
 
-/// Gives each shard an empty ring of `size_bytes` with a new identity, and removes all other rings. The journal must be empty. Blocks.
+/// Gives each shard an empty journal ring file of `size_bytes` with a new identity, and removes all other ring files. The journal must be
+/// empty. Does blocking I/O.
 pub fn prepare(
     data: &Path,
     shard_count: u16,
@@ -85,7 +86,7 @@ pub fn prepare(
     Ok(prepare_with_ack_buffers(data, shard_count, size_bytes, 0)?.rings)
 }
 
-/// Each list is empty, or has one element for each shard.
+/// The journal files of one data directory, ready for use. Each list is either empty or has one element for each shard.
 #[derive(Default)]
 pub struct PreparedJournal {
     pub rings: Vec<PreparedRing>,
@@ -136,7 +137,7 @@ pub fn prepare_with_ack_buffers(
     })
 }
 
-/// Undoes a `prepare` that has failed, so that its files take no space. Blocks.
+/// Undoes a `prepare` that has failed, so that its files take no space. Does blocking I/O.
 pub fn abandon(data: &Path) -> Result<(), FileError> {
     Manifest::remove(data)?;
     prepare(data, 0, 0).map(drop)

@@ -1,5 +1,5 @@
-//! Finds the valid blocks of one ring after a crash, and decides whether an acknowledged block is missing. Entries are passed on as they
-//! are read, so the memory that a scan takes depends only on the damage.
+//! Finds the valid blocks of one journal ring file after a crash, and decides whether an acknowledged block is missing. Entries go to a
+//! callback as they are read, so a scan's memory use depends only on the amount of damage.
 
 use std::io;
 use std::ops::Range;
@@ -21,7 +21,7 @@ use corelog_io::planted::Planted;
 /// The scan of an undamaged ring ends after this many bytes without a block, so a nearly empty ring is read quickly.
 const GAP_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// Why records of a ring are lost.
+/// Why records in a journal ring file are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RingDamage {
     #[error("the journal manifest is damaged")]
@@ -43,21 +43,21 @@ pub enum RingDamage {
     Hole(BlockSequence),
 }
 
-/// How far an entry can be relied on.
+/// How far a journal entry can be trusted, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
     /// Unverified, and it may start inside a batch. Only the segment can show which of its bytes are intact.
     Continuation,
-    /// Its block is damaged, or nothing shows that the entry is still valid.
+    /// The entry's block is damaged, or nothing shows that the entry is still valid.
     Unverified,
-    /// Its block is damaged, but the bytes match the block's summary.
+    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block summary.
     Summarized,
-    /// Its block is whole once a flipped bit is corrected.
+    /// The entry's block passes its CRC after one flipped bit is corrected.
     Corrected,
     Intact,
 }
 
-/// Where the bytes of an append lie in their ring. The order is that of writing.
+/// Where the bytes of an append entry lie in the journal ring file. Values sort in the order in which the entries were written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InRing {
     pub block: BlockSequence,
@@ -71,19 +71,19 @@ impl InRing {
     }
 }
 
-/// The bytes of an append, as they are being read.
+/// The bytes of an append entry, as a scan of the journal passes them to its callback.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadBytes<'a> {
     pub place: InRing,
     pub trust: Trust,
     pub bytes: &'a [u8],
-    /// In a damaged block: the log end offset after these bytes, if it is known.
+    /// The partition's log end offset after these bytes. Set only for entries salvaged from a damaged block, and only if it is known.
     pub log_end: Option<Offset>,
     /// Whether an earlier block is damaged or missing.
     pub follows_damage: bool,
 }
 
-/// Blocks that follow each other in the file and in their sequence. A ring without damage has at most two such runs.
+/// Journal blocks that are adjacent in the file and have consecutive sequence numbers. An undamaged ring file has at most two such runs.
 #[derive(Clone, Debug)]
 struct Run {
     blocks: Range<BlockSequence>,
@@ -97,18 +97,18 @@ pub struct ScannedRing {
     pub path: PathBuf,
     pub id: RingId,
     pub damage: Option<RingDamage>,
-    /// The valid whole blocks, in the order of writing.
+    /// The runs of valid, complete blocks, in the order of writing.
     runs: Vec<Run>,
     salvaged: Salvaged,
-    /// The first block that is not intact.
+    /// The sequence number of the first block that is not intact.
     intact_below: BlockSequence,
-    /// No entry has more.
+    /// An upper bound on the trust of every entry in this ring file.
     trust: Trust,
 }
 
 impl ScannedRing {
-    /// Passes the valid entries to `on_entry`, in the order of writing. `has_rebooted`: blocks that were not synced may be gone without any
-    /// damage. `trust` is that of the ring's `id`.
+    /// Scans a journal ring file, and passes its valid entries to `on_entry` in the order of writing. If `has_rebooted`, unsynced blocks may be
+    /// missing without counting as damage. `trust` says how reliable `id` is, and caps the trust of all entries.
     pub fn scan(
         path: PathBuf,
         (id, trust): (RingId, Trust),
@@ -140,7 +140,7 @@ impl ScannedRing {
             let bytes = window.at(position)?;
             let found = ring.block_at(bytes, position, header.tail.sequence);
             gap_bytes += PAGE_BYTES as u64;
-            // What a shortened file lacks is passed in one step.
+            // If the file is shorter than its header says, skip the missing part in one step.
             let mut step_bytes = if bytes.is_empty() {
                 header.size_bytes - position
             } else {
@@ -153,7 +153,8 @@ impl ScannedRing {
                     progress.written_below = progress.written_below.max(reported.written_below);
                     progress.synced_below = progress.synced_below.max(reported.synced_below);
                 }
-                // Most rings are read only once: blocks in order from the tail are valid whatever follows.
+                // Pass on intact blocks that are consecutive from the tail at once: they are valid whatever follows.
+                // So most files are read only once.
                 if found.run.blocks.start == hole && found.run.trust == Trust::Intact {
                     found.pass_on(bytes, &ring, &mut on_entry);
                     hole.0 += 1;
@@ -189,14 +190,14 @@ impl ScannedRing {
         }
     }
 
-    /// Like [`Self::scan`], for the ack buffer beside the ring at `ring_path`.
+    /// Like [`Self::scan`], but for the ack buffer at `path`. `ring_path` is the journal ring file of the same shard.
     pub fn scan_ack_buffer(
         (path, ring_path): (PathBuf, &Path),
         (id, trust): (RingId, Trust),
         has_rebooted: bool,
         on_entry: impl FnMut(Entry<ReadBytes<'_>>),
     ) -> Result<Self, FileError> {
-        // A running broker advances both headers, so the ring's comes first.
+        // Read the journal ring's header first. A running broker advances both headers, so the other order could make the buffer look stale.
         let pages = atomic_file::read(ring_path, HEADER_BYTES)?.unwrap_or_default();
         let own_ring = RingHeader::decode(&pages)
             .ok()
@@ -218,7 +219,7 @@ impl ScannedRing {
         Ok(buffer)
     }
 
-    /// Replaces the runs of damaged blocks by what is left of those blocks.
+    /// Removes the damaged blocks from `runs`, and stores the entries that can be salvaged from them in `salvaged`.
     fn salvage(
         &mut self,
         window: &mut Window,
@@ -256,7 +257,8 @@ impl ScannedRing {
         &self.salvaged.lost
     }
 
-    /// Without a header the tail is unknown. The whole file is then scanned, and the blocks that were freed count too.
+    /// Reads the ring file's header and records any damage. Without a valid header the tail is unknown, so this returns a substitute that makes
+    /// the scan cover the whole file, including blocks that were already freed.
     fn check_header(&mut self, found_bytes: u64) -> Result<RingHeader, FileError> {
         self.damage = Some(match header(&self.path)? {
             Some(header) if header.id == self.id => {
@@ -328,7 +330,7 @@ impl ScannedRing {
         }
     }
 
-    /// Drops the blocks that follow a torn one, unless the ring has lost entries. Returns whether it has.
+    /// Drops the blocks after the first torn or missing block, unless the ring file has lost acknowledged entries. Returns whether it has.
     fn keep_valid(&mut self, tail: BlockSequence, promised_below: BlockSequence) -> bool {
         self.runs.sort_by_key(|run| run.blocks.start);
         let first_missing = |trust| {
@@ -352,7 +354,7 @@ impl ScannedRing {
             .damage
             .is_some_and(|damage| hole < promised_below || !matches!(damage, RingDamage::Hole(_)));
         self.runs.retain(|run| match run.trust {
-            // In place of its unwritten sectors, a torn block has the entries of an earlier lap.
+            // Keep a damaged block only if it was acknowledged or the file ends in it. The unwritten sectors of a torn block hold stale entries.
             Trust::Continuation | Trust::Unverified | Trust::Summarized => {
                 has_lost && (run.blocks.start < promised_below || run.is_cut_short)
             }
@@ -361,7 +363,7 @@ impl ScannedRing {
         has_lost
     }
 
-    /// Reads the valid entries from block `from` on again, until `on_entry` returns false. Fails if the file has changed since the scan.
+    /// Rereads the valid entries, starting at block `from`, until `on_entry` returns false. Fails if the file has changed since the scan.
     pub fn read(
         &self,
         from: BlockSequence,
@@ -370,12 +372,13 @@ impl ScannedRing {
         let changed = || FileError::of("read again", &self.path)(io::ErrorKind::InvalidData.into());
         let mut window = Window::open(&self.path)?.ok_or_else(changed)?;
         let is_complete = self.read_runs(&mut window, from, &mut on_entry)?;
-        // Nothing reads the ring through the page cache again, and a container is charged for those pages.
+        // Nothing reads this file through the page cache again, and its cached pages count against the cgroup's memory limit.
         window.drop_cached_pages();
         if is_complete { Ok(()) } else { Err(changed()) }
     }
 
-    /// Returns false if a block is gone, as it may be while a tool reads the ring of a running broker.
+    /// Passes the valid and salvaged entries from block `from` on to `on_entry`. Returns false if a block has disappeared since the scan,
+    /// which can happen while a tool reads the journal of a running broker.
     fn read_runs(
         &self,
         window: &mut Window,
@@ -434,7 +437,7 @@ impl ScannedRing {
         Ok(())
     }
 
-    /// Returns the disk space outside the valid blocks to the file system, so that replay can use it on a full disk. A damaged ring is
+    /// Returns the disk space outside the valid blocks to the file system, so that replay can use it on a full disk. A damaged ring file is
     /// left as it is.
     pub fn release_free_space(&self) -> io::Result<()> {
         if self.damage.is_some() || self.trust != Trust::Intact {
@@ -458,7 +461,7 @@ impl ScannedRing {
 
 struct FoundBlock {
     run: Run,
-    /// `None` if no checksum covers it.
+    /// The written and synced sequence numbers from the block's head. `None` if the block is damaged, so that they cannot be trusted.
     progress: Option<RingProgress>,
     entries: Vec<Entry<InBlock>>,
     corrected: Option<Vec<u8>>,
@@ -487,7 +490,7 @@ impl FoundBlock {
     }
 }
 
-/// The header of a ring, if the file has a valid one.
+/// Reads the header of a journal ring file. Returns `None` if the file has no valid header.
 pub fn header(path: &Path) -> Result<Option<RingHeader>, FileError> {
     let pages = atomic_file::read(path, HEADER_BYTES)?;
     Ok(pages.and_then(|pages| RingHeader::decode(&pages).ok()))

@@ -1,12 +1,13 @@
-//! A small record that is updated in place, also on a full disk. Updates alternate between two slots, so a torn write leaves the previous
-//! version intact. Each slot holds a [`NumberedFrame`], and the valid frame with the higher number is the current version.
+//! Stores a small value, such as the journal manifest or a ring file's header, that is updated in place, even on a full disk. Updates
+//! alternate between two slots, so a torn write leaves the previous version (generation) intact. Each slot holds a [`NumberedFrame`], and
+//! the valid frame with the higher number is the current version.
 
 use corelog_io::checksum_frame::NumberedFrame;
 
-/// The format version of the manifest, the ring headers and the blocks.
+/// The format version of the journal's manifest, ring file headers and blocks.
 pub const JOURNAL_VERSION: u8 = 1;
 
-/// The version of a manifest whose rings have ack buffers. Releases that would ignore the buffers refuse it.
+/// The manifest version of a journal with ack buffers. Older releases, which would ignore the buffers, refuse this version.
 pub const ACK_BUFFER_VERSION: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +18,7 @@ pub enum SlotsError {
     Version(u8),
 }
 
-/// One generation of a record: its position in the file, and its bytes.
+/// Encodes one version (`generation`) of the stored value. Returns the file position of its slot, and the bytes to write there.
 pub fn encode(version: u8, generation: u64, body: &[u8], slot_bytes: usize) -> (u64, Vec<u8>) {
     let frame = NumberedFrame {
         version,
@@ -28,7 +29,7 @@ pub fn encode(version: u8, generation: u64, body: &[u8], slot_bytes: usize) -> (
     (generation % 2 * slot_bytes as u64, frame.encode())
 }
 
-/// Both slots of a new record.
+/// Encodes the initial content of both slots, each with `body`.
 pub fn encode_first(version: u8, body: &[u8], slot_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for generation in 0..2 {
@@ -38,10 +39,10 @@ pub fn encode_first(version: u8, body: &[u8], slot_bytes: usize) -> Vec<u8> {
     bytes
 }
 
-/// The current generation of a record that `encode_first` has written.
+/// The generation that is current right after `encode_first`, which writes generations 0 and 1.
 pub const FIRST_GENERATION: u64 = 1;
 
-/// The newest valid generation.
+/// Decodes both slots, and returns the valid frame with the highest generation.
 pub fn decode(bytes: &[u8], slot_bytes: usize) -> Result<NumberedFrame<'_>, SlotsError> {
     let slots = bytes.chunks(slot_bytes).take(2);
     let valid = slots.filter_map(|slot| NumberedFrame::decode(slot).ok());

@@ -1,4 +1,5 @@
-//! The journal as the previous process left it: the entries that await replay, and the rings that have lost entries.
+//! The journal (the shards' write-ahead logs) as the previous process left it: the entries that await replay, and the ring files that have
+//! lost entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -26,8 +27,8 @@ use corelog_io::{boot, parallel};
 
 pub use super::replay::ReplayTarget;
 
-/// The offsets that are skipped for each lost byte whose batches are unknown. Each record has another offset delta, so even a compressed
-/// record takes more than a bit.
+/// How many offsets a log skips for each lost journal byte whose batches are unknown, so that no offset is reused. This is an upper bound:
+/// each record has a different offset delta, so even a compressed record takes more than one bit.
 const OFFSETS_PER_LOST_BYTE: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -43,37 +44,38 @@ pub enum JournalError {
     TooManyHeld { count: usize },
 }
 
-/// A file that has lost acknowledged records.
+/// A journal file that has lost acknowledged records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalLoss {
     pub path: PathBuf,
     pub damage: RingDamage,
-    /// The shard and the number of shards when the ring was written. `None`: all rings are affected.
+    /// The shard that wrote the file, and the number of shards at that time. `None` if the loss affects the ring files of all shards.
     pub ring: Option<(ShardId, u16)>,
 }
 
-/// Shared by all threads that open partitions. The default is an empty journal. It holds no entries, only where each partition's start.
+/// The journal found at startup, shared by all threads that open partitions. It keeps no entry data in memory, only where each partition's
+/// entries start. The default value is an empty journal.
 #[derive(Debug, Default)]
 pub struct StoredJournal {
     data: PathBuf,
     ring_count: u16,
-    /// By `Source`, and then by shard.
+    /// The scanned journal files, indexed by `Source` and then by shard.
     rings: [Vec<ScannedRing>; Source::ALL.len()],
     losses: Vec<JournalLoss>,
-    /// The partitions with entries in the rings, whether or not the manifest has voided them.
+    /// The partitions with entries in the journal files, whether or not the manifest has invalidated those entries.
     journaled: BTreeSet<TopicPartition>,
-    /// The manifest's list of held partitions at startup.
+    /// The manifest's list of held partitions at startup: those whose entries an earlier start kept, because it could not open them.
     held_before: Option<BTreeSet<TopicPartition>>,
-    /// Never locked during I/O.
+    /// The partitions whose journal entries are still valid. This lock is never held during I/O.
     waiting: Mutex<Waiting>,
-    /// Locked while the file is updated. No thread waits for this lock.
+    /// Locked while the manifest file is updated. Threads only use `try_lock`, so none waits for this lock.
     manifest: Mutex<Option<Manifest>>,
     is_free_space_released: AtomicBool,
 }
 
 type Waiting = BTreeMap<TopicPartition, PartitionEntries>;
 
-/// The kinds of files that hold entries, in the order of their replay.
+/// The kinds of files that hold journal entries, in the order in which they are replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     Ring,
@@ -86,22 +88,22 @@ impl Source {
 
 #[derive(Debug, Default)]
 struct PartitionEntries {
-    /// By `Source`. At least one is present.
+    /// The partition's entries in the ring file and in the ack buffer, indexed by `Source`. At least one is present.
     sources: [Option<RingEntries>; Source::ALL.len()],
-    /// `None` until they are replayed.
+    /// The result of replaying the entries. `None` until they are replayed.
     replayed: Option<Replayed>,
 }
 
-/// The valid entries of one partition in one source. They all lie in the file of one shard.
+/// The valid entries of one partition in one `Source` (ring file or ack buffer). They all lie in the file of one shard.
 #[derive(Debug)]
 struct RingEntries {
     ring: usize,
     first: InRing,
-    /// Where the newest entry with a reliable head ends.
+    /// The segment and position at which the newest entry with a reliable entry head ends.
     end: (Offset, FilePosition),
-    /// The newest block that shows how far the log reached.
+    /// The newest journal block from which the partition's log end offset is known.
     last_known: Option<BlockSequence>,
-    /// The log end offset that damaged blocks show.
+    /// The log end offset according to the entries salvaged from damaged blocks.
     log_end: Offset,
 }
 
@@ -123,7 +125,8 @@ impl RingEntries {
         read: ReadBytes<'_>,
     ) {
         if read.trust > Trust::Unverified {
-            // An unverified entry may have named a partition of another ring. An overlap shows that a revoke entry is lost.
+            // Discard the earlier entries in two cases. They came from another ring file, where an unverified entry may have named this
+            // partition by mistake. Or this entry overlaps them after a damaged block, which shows that a revoke entry was lost.
             if self.ring != ring
                 || source == Source::Ring && read.follows_damage && start < self.end
             {
@@ -139,12 +142,12 @@ impl RingEntries {
 }
 
 impl StoredJournal {
-    /// Reads the rings of the data directory, and changes nothing. Blocks.
+    /// Scans the journal files of the data directory, and changes nothing. Does blocking I/O.
     pub fn read(data: &Path) -> Result<Self, JournalError> {
         Self::read_with(data, |_, _| {})
     }
 
-    /// Also passes every entry to `on_entry`, including those that turn out to be void.
+    /// Like `read`, but also passes every entry to `on_entry`, including entries that turn out to be revoked or invalidated.
     pub(super) fn read_with(
         data: &Path,
         mut on_entry: impl FnMut(Source, Entry<ReadBytes<'_>>),
@@ -169,7 +172,8 @@ impl StoredJournal {
             }
             Some(Err(SlotsError::Damaged)) => RingDamage::Manifest,
         };
-        // Each ring's header has its identity too, but only the manifest knows which entries are void.
+        // The manifest is unusable. Take each ring file's identity from its own header, but treat all entries as unverified, because only
+        // the manifest knows which of them were invalidated.
         for shard in (0..u16::MAX).map(ShardId) {
             let Some(header) = scan::header(&ring_path(data, shard))? else {
                 break;
@@ -191,7 +195,7 @@ impl StoredJournal {
         Ok(journal)
     }
 
-    /// Returns false if the manifest's marks do not fit the rings.
+    /// Scans the files that `manifest` lists. Returns false if its bitmap of held partitions does not match the partitions in those files.
     fn read_rings(
         &mut self,
         mut manifest: Manifest,
@@ -201,7 +205,7 @@ impl StoredJournal {
         let is_void = manifest.held.as_ref().is_some_and(BTreeSet::is_empty);
         for shard in (0..manifest.ring_count).map(ShardId).filter(|_| !is_void) {
             let has_rebooted = manifest.boot_id != boot::id();
-            // A running broker moves bytes from the buffer to the ring, so a tool that reads them in this order misses none.
+            // Read the ack buffer first. A running broker moves bytes from it to the ring file, so a tool that reads in this order misses none.
             if let Some(id) = manifest.ack_buffer_id(shard)
                 && !Planted::AckBufferIgnored.is_here()
             {
@@ -282,13 +286,14 @@ impl StoredJournal {
         &self.losses
     }
 
-    /// False if an earlier start has already moved the partition's entries to its segments, so that no loss can affect it.
+    /// Whether the journal's losses can affect `partition`. False if an earlier start has already moved its entries to its segments.
     pub fn may_cover(&self, partition: TopicPartition) -> bool {
         let held = self.held_before.as_ref();
         held.is_none_or(|held| held.contains(&partition))
     }
 
-    /// The offsets that the partition may have used in damaged blocks. Its `ring` is unknown without the manifest.
+    /// The offsets that the partition may have used in damaged journal blocks. `ring` is the shard whose journal it wrote to, or `None` if
+    /// that is unknown because the manifest is lost.
     #[doc(hidden)]
     pub fn lost_entries(&self, partition: TopicPartition, ring: Option<ShardId>) -> LostEntries {
         let (waiting, mut all) = (self.waiting(), LostEntries::default());
@@ -312,7 +317,7 @@ impl StoredJournal {
         all
     }
 
-    /// How many partitions have entries that wait for replay.
+    /// How many partitions have journal entries that wait for replay.
     pub fn waiting_count(&self) -> usize {
         self.waiting().len()
     }
@@ -321,7 +326,7 @@ impl StoredJournal {
         self.waiting().contains_key(&partition)
     }
 
-    /// Writes the partition's entries into the segments in `dir`, and returns the number of bytes. They are not synced yet. Blocks.
+    /// Writes the partition's journal entries into the segments in `dir`, without a sync. Returns the bytes written. Does blocking I/O.
     pub fn replay(&self, partition: TopicPartition, dir: &Path) -> Result<u64, FileError> {
         self.replay_into(ReplayTarget {
             partition,
@@ -330,7 +335,7 @@ impl StoredJournal {
         })
     }
 
-    /// The same as [`Self::replay`]. It reads the partition's whole ring, unless [`Self::replay_ahead`] has done the work.
+    /// Like [`Self::replay`], but takes a `ReplayTarget`. Reads the partition's whole ring file, unless [`Self::replay_ahead`] has done the work.
     pub fn replay_into(&self, target: ReplayTarget) -> Result<u64, FileError> {
         let partition = target.partition;
         self.replay_new(vec![target], 1);
@@ -346,7 +351,7 @@ impl StoredJournal {
         }
     }
 
-    /// Replays many partitions in one pass over each ring, and keeps each result for [`Self::replay_into`]. Blocks.
+    /// Replays many partitions in one pass over each ring file, and keeps each result for [`Self::replay_into`]. Does blocking I/O.
     pub fn replay_ahead(&self, targets: Vec<ReplayTarget>, thread_count: usize) {
         self.forget_failures(&targets);
         self.replay_new(targets, thread_count);
@@ -361,7 +366,7 @@ impl StoredJournal {
         }
     }
 
-    /// Replays the targets that have no result yet. On a full disk, the rings give up their free space for that.
+    /// Replays the partitions in `targets` that have no result yet. If the disk is full, releases the unused space of the journal files and retries.
     fn replay_new(&self, mut targets: Vec<ReplayTarget>, thread_count: usize) {
         self.replay_rings(&targets, thread_count);
         let waiting = self.waiting();
@@ -436,7 +441,7 @@ impl StoredJournal {
         results.into_iter().flatten().collect()
     }
 
-    /// The file with the partition's valid entries, and where they start.
+    /// The journal file of kind `source` that has the partition's valid entries, and the place of the first of them.
     pub(super) fn entries_of(
         &self,
         source: Source,
@@ -447,7 +452,8 @@ impl StoredJournal {
         Some((&self.rings[source as usize][entries.ring], entries.first))
     }
 
-    /// Moves the rings that have lost entries out of the way of new ones. No entry may be waiting. Blocks.
+    /// Moves the journal files that have lost entries to `__set_aside/`, so that new files can replace them. No entry may still wait for
+    /// replay. Does blocking I/O.
     pub fn set_damaged_rings_aside(&self) -> Result<(), FileError> {
         assert_eq!(self.waiting_count(), 0, "a waiting entry needs its ring");
         for ring in self.rings.iter().flatten() {
@@ -461,7 +467,8 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// Durably voids the entries of all partitions except `unopened`. Called at startup, once the opened partitions are synced. Blocks.
+    /// Durably invalidates the journal entries of all partitions except `unopened`. Called at startup, once the opened partitions are synced.
+    /// Does blocking I/O.
     pub fn hold_only(&self, unopened: &BTreeSet<TopicPartition>) -> Result<(), JournalError> {
         let held = self.waiting_where(|it| unopened.contains(it));
         if !held.is_empty() {
@@ -474,7 +481,7 @@ impl StoredJournal {
         Ok(self.hold(|partition| unopened.contains(partition))?)
     }
 
-    /// Entries that stay beyond this start must survive a power loss.
+    /// Syncs the ack buffer files. They are normally never synced, but entries that are kept for a later start must survive a power loss.
     fn sync_ack_buffers(&self) -> Result<(), FileError> {
         for ScannedRing { path, .. } in &self.rings[Source::AckBuffer as usize] {
             match File::open(path) {
@@ -488,7 +495,7 @@ impl StoredJournal {
         Ok(())
     }
 
-    /// Durably voids the entries of partitions that were opened and synced after the start. Blocks.
+    /// Durably invalidates the journal entries of the `done` partitions, which were opened and synced after startup. Does blocking I/O.
     pub fn release(&self, done: &BTreeSet<TopicPartition>) -> Result<(), FileError> {
         if self.waiting_where(|it| done.contains(it)).is_empty() {
             return Ok(());
@@ -504,7 +511,8 @@ impl StoredJournal {
         };
         let held = self.waiting_where(&is_held);
         let is_void = held.is_empty();
-        // Update the manifest even if it is removed next. Once the guard is clear, an older release may change the logs, which rules out replay.
+        // Update the manifest even if it is removed next. Once the downgrade guard is clear, an older release may change the logs, and the
+        // entries must then never be replayed.
         if let Some(manifest) = &mut *manifest {
             manifest.hold_among(&self.data, held, &self.journaled)?;
         }
@@ -513,7 +521,7 @@ impl StoredJournal {
             Manifest::remove(&self.data)?;
         } else {
             match guard::set(&self.data) {
-                // The guard is set already, unless `meta.properties` was lost.
+                // Ignore a lack of disk space or other resources: the downgrade guard is already set, unless `meta.properties` was lost.
                 Err(error) if error.shortage().is_some() => {}
                 set => set?,
             }

@@ -1,4 +1,5 @@
-//! A block's summary lists its partitions and batches. Later blocks and the ring's header repeat the summary, so it survives damage to the block.
+//! Block summaries. The summary of a journal block lists its partitions and batches. Later blocks and the ring file's header repeat the
+//! summary, so it survives damage to the block.
 //!
 //! ```text
 //!  0                        16       20         28               36           40        length
@@ -32,17 +33,17 @@ pub(super) const NO_PARTITION: TopicPartition = TopicPartition {
     partition: PartitionIndex(0),
 };
 
-/// The blocks that may repeat a summary. The first always does, and the others if their last page has room.
+/// How many later journal blocks may repeat a block's summary. The next block always does, and the others if their last page has space.
 pub(super) const REPEATS_MAX: usize = 8;
 
-/// The part of a header page that its frame leaves free.
+/// The space for summaries in a header page of the ring file: what is left after the header's own fields.
 const IN_HEADER_BYTES_MAX: usize = PAGE_BYTES - 128;
 
 const HEAD_BYTES: usize = 40;
 const IS_REVOKE: u8 = 1;
 const HAS_TOPIC: u8 = 2;
 
-/// A batch or a lead.
+/// The size and CRC of a batch, or of a lead (the bytes of an entry before its first listed batch).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checksummed {
     pub size_bytes: u32,
@@ -58,7 +59,7 @@ impl Checksummed {
     }
 }
 
-/// The entries of a summary, encoded while their block is built.
+/// Encodes the entries of a block summary while the journal block is being built.
 #[derive(Default)]
 pub(super) struct SummaryBuilder {
     bytes: Vec<u8>,
@@ -134,25 +135,25 @@ impl SummaryBuilder {
     }
 }
 
-/// The encoded summaries of a ring's newest blocks, newest first.
+/// The encoded summaries of the newest blocks in a journal ring file, newest first.
 #[derive(Default)]
 pub struct RecentSummaries(VecDeque<Vec<u8>>);
 
 impl RecentSummaries {
-    /// What the next block must leave free for the summary of its predecessor.
+    /// The bytes that the next journal block must leave free for the summary of the previous block.
     pub fn reserved_bytes(&self) -> usize {
         let newest = self.0.front();
         newest.map_or(0, |summary| ENTRY_HEAD_BYTES + summary.len())
     }
 
-    /// The space that `place` takes for the block.
+    /// The bytes that `place` would allocate in the ring file for `block`, including summaries and padding.
     pub fn placed_bytes(&self, block: &BlockBuilder, ring: &Ring) -> usize {
         (block.size_bytes() + self.reserved_bytes())
             .next_multiple_of(PAGE_BYTES)
             .min(ring.block_bytes_max().max(block.size_bytes()))
     }
 
-    /// Adds summaries to the complete `block`, and takes its space in the ring.
+    /// Allocates space in `ring` for the finished `block`, and adds as many recent summaries to the block as fit into that space.
     pub fn place(
         &mut self,
         block: &mut BlockBuilder,
@@ -176,7 +177,7 @@ impl RecentSummaries {
         (head, position)
     }
 
-    /// What follows the frame in a header page.
+    /// The newest summaries that fit into a header page of the ring file, to be written after the header's own fields.
     pub fn for_header(&self) -> Vec<u8> {
         those_that_fit(self.0.iter(), IN_HEADER_BYTES_MAX)
     }
@@ -198,23 +199,23 @@ fn those_that_fit<'a>(summaries: impl Iterator<Item = &'a Vec<u8>>, room_bytes: 
     out
 }
 
-/// What a summary says about the bytes of an append.
+/// What a block summary records about the data of one append entry.
 pub(super) struct Contents {
     pub lead: Option<Checksummed>,
-    /// In log order.
+    /// The size and CRC of each batch, in log order.
     pub batches: Vec<Checksummed>,
     pub log_end: Offset,
 }
 
 pub(super) struct Summary {
     pub sequence: BlockSequence,
-    /// Of the block in its ring, with the padding.
+    /// The block's range in the ring file, including its padding.
     pub positions: Range<u64>,
     pub entries: Vec<Entry<Contents>>,
 }
 
 impl Summary {
-    /// The intact summaries anywhere in `bytes`. The ring identity is random, so record bytes cannot imitate one.
+    /// Finds the intact summaries anywhere in `bytes`. Each starts with the inverted random ring identity, so record bytes cannot imitate one.
     pub fn find_all(bytes: &[u8], ring: RingId) -> impl Iterator<Item = Self> {
         let mark = (!ring.0).to_le_bytes();
         (0..bytes.len())

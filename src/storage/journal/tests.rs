@@ -1,4 +1,4 @@
-//! One test for each case of the recovery table. Replay does not interpret bytes, so the segments hold letters.
+//! One test for each case of the recovery table in `journal/mod.rs`. Replay does not interpret bytes, so the segments hold plain letters.
 
 mod damage;
 mod faults;
@@ -41,7 +41,7 @@ const fn partition(index: i32) -> TopicPartition {
     }
 }
 
-/// A data directory with two rings, and an empty first segment for `A` and `B`. Blocks go to the first ring.
+/// A data directory with two journal ring files, and an empty first segment for partitions `A` and `B`. Blocks go to the first ring file.
 struct Data {
     dir: tempfile::TempDir,
     rings: Vec<PreparedRing>,
@@ -85,7 +85,7 @@ impl Data {
         self.dir_of(partition).join(name.to_string())
     }
 
-    /// Without the zeros at the segment's end.
+    /// The content of a segment file as text, without the zero padding at its end.
     fn text(&self, partition: TopicPartition, base_offset: i64) -> String {
         let text = fs::read_to_string(self.segment(partition, base_offset)).unwrap();
         text.trim_end_matches('\0').to_owned()
@@ -113,7 +113,7 @@ impl Data {
         position
     }
 
-    /// One block for each letter of `A`'s first segment.
+    /// Appends `letters` to the first segment of partition `A` through the journal, one block for each letter. Returns the blocks' positions.
     fn write_letters(&mut self, letters: &str) -> Vec<FilePosition> {
         let write = |at: usize| self.write(appending(A, 0, at as u64, &letters[at..=at]));
         (0..letters.len()).map(write).collect()
@@ -159,7 +159,7 @@ impl Data {
         StoredJournal::read(self.path()).unwrap()
     }
 
-    /// Replays `A` and `B`, and returns the damage.
+    /// Replays the journal into partitions `A` and `B`, and returns the journal damage that was found.
     fn replay(&self) -> Vec<RingDamage> {
         let journal = self.read();
         for partition in [A, B] {
@@ -363,7 +363,7 @@ fn case_09_a_revoke_voids_the_earlier_entries_of_its_partition_only() {
     assert_eq!([data.text(A, 0), data.text(B, 0)], ["n", "x"]);
 }
 
-/// Segment 0 of `A` was compacted to `-` after its entries were written.
+/// A data directory in which segment 0 of partition `A` was compacted to the text `-` after its journal entries were written.
 fn with_a_compacted_segment() -> Data {
     let mut data = Data::new();
     data.write_letters("ab");

@@ -1,4 +1,4 @@
-//! The part of a ring's file that is in memory.
+//! A read buffer that slides over a journal ring file, so that a scan never holds the whole file in memory.
 
 use std::io;
 use std::ops::Range;
@@ -34,7 +34,7 @@ impl Window {
         }))
     }
 
-    /// The bytes from `position` on: enough for any block, or all up to the end of the file.
+    /// The bytes from `position` on: at least the maximum size of a journal block, or all up to the end of the file.
     pub fn at(&mut self, position: u64) -> Result<&[u8], FileError> {
         if position >= self.size_bytes {
             return Ok(&[]);
@@ -53,7 +53,7 @@ impl Window {
         Ok(&self.bytes[(position - self.start) as usize..])
     }
 
-    /// The first bytes of `positions`, at most as many as a block can have.
+    /// The bytes in the range `positions`, limited to the maximum size of a journal block.
     pub fn up_to_a_block(&mut self, positions: Range<u64>) -> Result<&[u8], FileError> {
         let len_bytes = (positions.end - positions.start).min(CHUNK_BYTES_MAX as u64) as usize;
         let bytes = self.at(positions.start)?;

@@ -26,7 +26,7 @@ const RULES: RecoveryRules = RecoveryRules {
 
 const END: i64 = 4;
 
-/// Each offset has its own epoch and its own producer.
+/// The batch at `offset`. Each offset has its own leader epoch and its own producer.
 fn batch(offset: i64) -> Vec<u8> {
     BatchBuilder::new()
         .base_offset(Offset(offset))
@@ -67,7 +67,8 @@ fn recovered(dir: &Path) -> Recovered {
     recover(dir, PARTITION, &RULES).unwrap()
 }
 
-/// The offsets in the segments of a log that starts at 0, is undamaged, and knows all its epochs and producers.
+/// Recovers the log and returns the offsets in its local segments. Asserts that it starts at 0, is undamaged, and knows all its leader
+/// epochs and producers.
 fn local_offsets(dir: &Path) -> Range<i64> {
     let log = recovered(dir);
     let end = log.log_end_offset.0;

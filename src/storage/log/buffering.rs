@@ -1,4 +1,5 @@
-//! Connects a log with the shard's ack buffer: what to copy into it, and how those bytes reach the disk afterwards.
+//! Connects a log with the shard's ack buffer, the memory-mapped file from which small batches are acknowledged: what to copy into the
+//! buffer, and how those bytes reach the disk afterwards.
 
 use super::Log;
 use crate::journal::block::BlockBuilder;
@@ -7,10 +8,11 @@ use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_base::model::{FilePosition, TopicPartition};
 
 impl Log {
-    /// The size of the entry that would make the whole log durable. `None` if that takes bytes of an earlier segment.
+    /// The size of the ack buffer entry that would make the whole log durable. `None` if it would need bytes of an earlier segment.
     ///
-    /// An entry repeats the durable bytes of its first sector. A power loss may take their segment write after the buffer has freed them.
-    /// Replay would then leave zeros before the entry in that sector, and recovery would report a torn write as damage.
+    /// An entry starts on a sector boundary, so it repeats some bytes that are already durable. A power loss may drop the segment write of those
+    /// bytes after the ack buffer has freed them. Replay would then leave zeros before the entry in that sector, and recovery would report a
+    /// torn write as damage.
     #[doc(hidden)]
     pub fn buffer_entry_bytes(&self) -> Option<u64> {
         let end = self.appender.end();
@@ -19,7 +21,7 @@ impl Log {
         Some(new_bytes + start % SECTOR_BYTES)
     }
 
-    /// Adds that entry to `block`, and returns its end for [`Self::on_buffered`].
+    /// Adds the bytes that are not durable yet to `block`, as one ack buffer entry. Returns the entry's end, for [`Self::on_buffered`].
     #[doc(hidden)]
     pub fn add_to_buffer_block(
         &self,
@@ -50,7 +52,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Requests segment writes, after which the log's entry has at most `entry_bytes_max`.
+    /// Requests segment writes for enough of the new bytes that the log's ack buffer entry for the rest has at most `entry_bytes_max`.
     #[doc(hidden)]
     pub fn bypass_ack_buffer(&mut self, entry_bytes_max: u64) {
         let durable_bytes = self.marks.durable_reach().bytes;
@@ -59,15 +61,15 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Requests the write of the buffered bytes below `end_bytes`: to the segment if `threshold_bytes` have gathered, and otherwise to the
-    /// journal. Returns false if they are on their way already.
+    /// Requests a disk write of the bytes below `end_bytes` that are only in the ack buffer. They go to the segment if at least
+    /// `threshold_bytes` have accumulated, and otherwise to the journal. Returns false if their write was already requested.
     #[doc(hidden)]
     pub fn flush_buffered(&mut self, end_bytes: u64, threshold_bytes: u64) -> bool {
         assert!(end_bytes <= self.marks.buffered_bytes());
         self.appender.flush_buffered(end_bytes, threshold_bytes)
     }
 
-    /// Whether buffered bytes wait for [`Self::add_to_block`].
+    /// Whether bytes in the ack buffer are waiting for a journal write, through [`Self::add_to_block`].
     #[doc(hidden)]
     pub fn is_journal_due(&self) -> bool {
         self.appender.is_journal_due()

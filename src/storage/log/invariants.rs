@@ -1,4 +1,4 @@
-//! Checks the invariants that `log.rs` lists. Release builds check only the order of the marks, in `marks.rs`.
+//! Checks the invariants that `log.rs` lists, in debug builds. Release builds check only the order of the `LogMarks`, in `marks.rs`.
 
 use super::Log;
 
@@ -37,7 +37,7 @@ mod tests {
     use crate::recovery::recovered::{ActiveSegmentInfo, SealedSegmentInfo};
     use crate::segment::segment_times::SegmentTimes;
 
-    /// Its active segment has the offsets 5 to 9.
+    /// A log with one sealed segment that ends at offset `end`, and an active segment with the offsets 5 to 9.
     fn log_sealed_to(end: i64) -> Log {
         let sealed = SealedSegmentInfo {
             base_offset: Offset::ZERO,

@@ -1,14 +1,14 @@
-//! The batches that a log's next journal entry may hold.
+//! Remembers the size and CRC of a log's newest batches, so that the summary of the next journal block can list them.
 
 use std::collections::VecDeque;
 
 use crate::journal::summary::Checksummed;
 use corelog_base::record::RecordBatchHeader;
 
-/// After a burst, the list keeps memory for this many batches.
+/// When the list becomes empty, its capacity shrinks to this many batches.
 const SPARE_BATCHES_MAX: usize = 64;
 
-/// Consecutive batches up to the log's end.
+/// The size and CRC of each of the last batches of a log, oldest first.
 #[derive(Default)]
 pub(super) struct NewestBatches {
     batches: VecDeque<Checksummed>,
@@ -16,7 +16,8 @@ pub(super) struct NewestBatches {
 }
 
 impl NewestBatches {
-    /// Also forgets the batches that start before the log's last `uncovered_bytes`, which do not include the new batches.
+    /// Adds new batches. First drops the batches that the next journal entry cannot hold: those that start before the last `uncovered_bytes`
+    /// of the log, not counting the new batches.
     pub fn append(&mut self, headers: &[RecordBatchHeader], uncovered_bytes: u64) {
         while self.size_bytes > uncovered_bytes
             && let Some(oldest) = self.batches.pop_front()

@@ -25,10 +25,10 @@ pub enum ReadPlan {
     /// The bytes are in memory. `run` holds complete batches, or is empty if the search for the first batch continues at `rest`.
     Memory {
         run: ByteRun,
-        /// Where to continue, if the step budget or the segment ended before the read reached one of its limits.
+        /// Where to continue, if the read used up its work budget (`ReadSteps`) or reached the segment's end before a size or offset limit.
         rest: Option<ReadPlace>,
     },
-    /// The bytes are on disk, and `reader` reads them.
+    /// The bytes are on disk. The `reader` module performs the read.
     Disk(SegmentRead),
     Nothing,
     Corrupt {
@@ -71,7 +71,7 @@ pub struct SegmentRead {
     pub wanted: Wanted,
 }
 
-/// The readable bytes of a segment: its file up to the start of `unwritten`, followed by `unwritten`.
+/// The readable bytes of a segment: its file up to the start of `unwritten`, followed by the in-memory bytes in `unwritten`.
 #[derive(Clone)]
 pub struct Readable {
     pub unwritten: ByteRun,
@@ -85,17 +85,17 @@ impl Readable {
     }
 }
 
-/// The batch boundary at or before the wanted offset.
+/// Where a read starts to scan a segment: a batch boundary at or before the wanted offset.
 pub enum Floor {
     At(FilePosition),
-    /// The end position and the next offset of a batch that was read.
+    /// Right after a batch that was already read: that batch's end position, and the next offset.
     AfterBatch {
         end: FilePosition,
         next: Offset,
     },
-    /// From the index of the active segment.
+    /// An entry from the offset index of the active segment.
     Indexed(OffsetIndexEntry),
-    /// To be looked up in the segment's index, which may have to be read first.
+    /// Not known yet: it must be looked up in this sealed segment's offset index, which may have to be loaded from disk first.
     InIndexOf(Rc<SealedSegment>),
 }
 
@@ -110,7 +110,7 @@ impl Floor {
         }
     }
 
-    /// The floor's file position, if finding it needs no disk read.
+    /// The file position at which to start scanning for `offset`, or `None` if finding it needs a disk read.
     fn in_memory(&self, offset: Offset) -> Option<FilePosition> {
         match self {
             Self::At(position) | Self::AfterBatch { end: position, .. } => Some(*position),
@@ -257,8 +257,9 @@ impl Log {
         })
     }
 
-    /// The offset at which to continue after a read of `key` found nothing. The segment's last batches may be missing, and a reader must not
-    /// wait there forever. Returns `None` if the wanted batch may still become visible, or may just have been too large.
+    /// The offset at which to continue after a read of the sealed segment `key` found nothing: the start of the next segment. The segment's last
+    /// batches may be missing, and a reader must not wait for them forever. Returns `None` if the wanted batch may still become visible, or
+    /// may just have been too large.
     pub fn after_hole(&self, key: SegmentKey, wanted: Wanted) -> Option<Offset> {
         let segment = self.sealed.find(wanted.offset)?;
         let next = segment.next_offset();
@@ -298,8 +299,8 @@ impl Log {
         }
     }
 
-    /// Whether memory holds intact, consecutive batches from `start` to `opened_at`. The appender copied them from the segment's last page,
-    /// which recovery does not verify below the recovery point.
+    /// Whether memory holds intact, consecutive batches from `start` to `opened_at`. Those bytes were copied from the segment's last page when
+    /// the log was opened, and recovery does not verify them below the recovery point.
     fn is_tail_page_intact(&self, key: SegmentKey, start: FilePosition) -> bool {
         let end = self.opened_at.position;
         let run = self.in_memory(key, start, end, end, &mut ReadSteps::unbounded());
@@ -339,7 +340,7 @@ impl Log {
         }
     }
 
-    /// An upper bound on the data from the batch that holds `offset` up to `end`. Does not inspect any batch.
+    /// An upper bound on the bytes between the batch that holds `offset` and `end`. Uses only the offset index, and inspects no batch.
     pub fn ahead_at_most(&self, offset: Offset, end: LogMark) -> Ahead {
         if offset >= end.offset {
             return Ahead::Bytes(0);
@@ -391,8 +392,9 @@ impl Log {
         views
     }
 
-    /// Plans the search for the largest timestamp between the log start offset and the batch boundary `end`, with one entry per segment. A
-    /// segment that holds one of the `misleading` batches is scanned batch by batch, because its largest timestamp may come from that batch.
+    /// Plans the search for the largest timestamp between the log start offset and the batch boundary `end`, with one entry per segment.
+    /// `misleading` has the base offsets of batches whose header claims a later timestamp than any of their readable records. A segment with
+    /// such a batch is scanned batch by batch, because its largest timestamp may come from that batch.
     pub fn plan_newest(&self, end: LogMark, misleading: &[Offset]) -> Vec<NewestOf> {
         let (start, below) = (self.start, end.offset);
         let mut segments = Vec::new();
@@ -423,7 +425,7 @@ impl Log {
         }
         let indexes = self.active.indexes();
         let is_misled = misleading.iter().any(|it| *it >= base);
-        // The batches up to an entry of the offset index are covered by the time index.
+        // The time index already has the largest timestamp up to the last offset index entry, so only later batches need a scan.
         let indexed = indexes.offsets().lookup(below.plus(-1));
         let (from, floor, newest) = if base >= start && !is_misled {
             let newest = indexes.times().last_below(below);
@@ -447,7 +449,7 @@ impl Log {
         segments
     }
 
-    /// The segment's bytes that are in memory, from `start` on. Returns `None` for a cleaned segment: memory holds only the bytes as appended.
+    /// The segment's bytes that are in memory, from `start` on. Returns `None` for a compacted segment: memory holds only the original bytes.
     fn in_memory(
         &self,
         key: SegmentKey,
@@ -488,7 +490,7 @@ impl Log {
     }
 
     fn readable(&self, segment: Offset, size: FilePosition, end: LogMark) -> Readable {
-        // Compaction may have rewritten the segment since `end` was taken, but only if all of it lies below `end`.
+        // Read a sealed segment in full if it lies wholly below `end`. Compaction may have rewritten it since, making `end.position` stale.
         let sealed = self.sealed.find(segment);
         let end = if sealed.is_some_and(|sealed| sealed.next_offset() <= end.offset) {
             size
@@ -515,7 +517,7 @@ impl Log {
         run.to_contiguous()
     }
 
-    /// Bytes that the appender holds.
+    /// The part of the range `wanted` that the appender still holds in memory, because it is not written to the segment yet.
     pub(super) fn unwritten(&self, segment: Offset, wanted: Range<FilePosition>) -> ByteRun {
         let (chunks, end) = (self.appender.chunks_from(segment, wanted.start), wanted.end);
         gather(chunks, segment, wanted, end, usize::MAX)

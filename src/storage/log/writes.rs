@@ -1,4 +1,5 @@
-//! Connects a log's appender with its marks: what to write to the journal and to the segments, what to sync, and their completions.
+//! The write side of a log: what to write to the journal (the shard's write-ahead log) and to the segments, and what to sync. Completed
+//! writes and syncs advance the log's `LogMarks`.
 
 use std::path::PathBuf;
 
@@ -15,22 +16,22 @@ use super::{Log, SegmentKey};
 pub struct JournalPart {
     pub segment: Offset,
     pub bytes: ByteRun,
-    /// For [`Log::on_journaled`].
+    /// Pass this to [`Log::on_journaled`] once the entry is written.
     pub range: JournalRange,
 }
 
 impl Log {
-    /// The bytes at the end that are neither in the journal nor left to a segment write.
+    /// How many bytes at the log end are not yet assigned to a journal write or a segment write.
     pub fn uncovered_bytes(&self) -> u64 {
         self.appender.uncovered_bytes()
     }
 
-    /// The memory of the chunks that are not in their segments yet.
+    /// The memory of the chunks (write buffers) that are not written to their segments yet.
     pub fn held_bytes(&self) -> usize {
         self.appender.held_bytes()
     }
 
-    /// What waits only for the disk, while the log has bytes that were acknowledged from memory.
+    /// The bytes in full chunks that wait for their segment write. 0 unless the log has bytes that `write.caching` acknowledged from memory.
     #[doc(hidden)]
     pub fn cached_backlog_bytes(&self) -> usize {
         if self.marks().has_cached_writes() {
@@ -45,7 +46,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// The log's next journal entry, which is shorter than `threshold_bytes` plus one sector.
+    /// Takes the bytes for the log's next journal entry, which is shorter than `threshold_bytes` plus one sector.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalPart> {
         let range = self.appender.take_for_journal(threshold_bytes)?;
         let (end, len_bytes) = (range.end.mark, range.end.bytes - range.start_bytes);
@@ -118,7 +119,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// The segment files that `plan` must sync.
+    /// The segment files that must be synced to carry out `plan`.
     pub fn files_to_sync(&self, plan: SyncPlan) -> Vec<(SegmentKey, PathBuf)> {
         let Some(end) = plan.segments.map(|end| end.mark) else {
             return Vec::new();

@@ -21,7 +21,8 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// Version 2 is used only if the partition has transactional state, so that earlier releases can read all other snapshots.
+/// The frame of format version 2. It is used only if the partition has transactional state, so that earlier releases can read all other
+/// producer snapshots.
 const TRANSACTIONAL_FRAME: ChecksumFrame = ChecksumFrame {
     version: 2,
     ..FRAME
@@ -47,7 +48,7 @@ struct SnapshotBody {
     producers: Vec<ProducerRow>,
 }
 
-/// The body of version 2.
+/// The body of a producer snapshot in format version 2, which adds the transaction state.
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 struct TransactionalBody {
     sequences: SnapshotBody,
@@ -71,7 +72,7 @@ struct BatchRow {
     timestamp: i64,
 }
 
-/// Why there is no usable snapshot. Recovery then rebuilds the producer state from the batches.
+/// Why there is no usable producer snapshot. Recovery then rebuilds the producer state from the batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotDamage {
     #[error("the file is missing")]
@@ -111,7 +112,7 @@ pub fn encode(state: &ProducerState, offset: Offset) -> Vec<u8> {
     frame.wrap(&bytes.expect("plain numbers always serialize"))
 }
 
-/// Reads the bytes of a file that is named after `offset`. Every producer counts as replayed at `now_ns`. The
+/// Decodes the producer snapshot for `offset`. Every producer counts as having been read from the log at `now_ns`. The
 /// aborted-transaction index is left empty; [`read`] loads it too.
 pub fn decode(file: &[u8], offset: Offset, now_ns: u64) -> Result<ProducerState, SnapshotDamage> {
     decode_with_digest(file, offset, now_ns).map(|(state, _)| state)

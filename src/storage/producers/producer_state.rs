@@ -9,7 +9,7 @@ use corelog_base::model::{
 };
 use corelog_base::record::RecordBatchHeader;
 
-/// The most idempotent producers that one partition remembers. At the limit, the sixteenth that wrote least recently is forgotten, as if
+/// The most idempotent producers that one partition remembers. At this limit, the least recently active 1/16 of them are forgotten, as if
 /// `producer.id.expiration.ms` had passed. Those producers may continue with any sequence, and their retries are appended again.
 pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
 
@@ -24,7 +24,7 @@ const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 /// sooner by default (`delivery.timeout.ms`). Kafka keeps such a producer until its next check, which runs every 10 minutes.
 const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
 
-/// The wall clock, the monotonic clock, and `producer.id.expiration.ms`.
+/// What is needed to decide whether a producer has expired: the wall clock, the monotonic clock, and `producer.id.expiration.ms`.
 #[derive(Clone, Copy, Debug)]
 pub struct Expiry {
     pub now: TimestampMs,
@@ -112,18 +112,18 @@ pub(crate) struct ProducerEntry {
     pub(crate) sequences_known: u32,
     /// When this replica learned of the last batch, by the monotonic clock.
     seen_ns: u64,
-    /// Whether the last batch had just been produced at `seen_ns`. If it came from recovery or catch-up, only its timestamp gives its age.
+    /// Whether the last batch had just been produced at `seen_ns`. False if it came from recovery or catch-up: only its timestamp then gives its age.
     is_live: bool,
 }
 
-/// Orders producers of different partitions by their last batch. The offset breaks ties.
+/// When a producer last wrote, in a form that can be compared across partitions to find the least recent producers. The offset breaks ties.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LastWrite {
-    /// Only the order within its partition is known, so this counts the producers that wrote there later. Clients choose the timestamp,
-    /// so it only breaks ties.
+    /// The last batch came from recovery or catch-up, so only its order within the partition is known. The first field counts the producers
+    /// that wrote there later. Clients choose the timestamp, so it only breaks ties.
     Replayed(Reverse<usize>, TimestampMs, Offset),
-    /// In nanoseconds of the monotonic clock.
+    /// The last batch was seen as it was produced, at this time in nanoseconds of the monotonic clock.
     Live(u64, Offset),
 }
 
@@ -133,10 +133,10 @@ pub enum LastWrite {
 /// producer (never seen, expired, or forgotten at the limit) may start at any sequence, except that it must start at 0 on a log that was
 /// never written. A new epoch starts at sequence 0. Sequences wrap from 2^31 - 1 to 0.
 ///
-/// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree: compaction may then remove that batch,
-/// and a replica that is rebuilt afterwards must not hold the producer to the sequence of an older one. Two exceptions protect producers
-/// that write old timestamps from duplicates: a producer that was seen live must also have been silent for the expiration time, and a
-/// retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up. A producer with an open transaction is never forgotten.
+/// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree. Compaction may then remove that batch,
+/// and a replica that is rebuilt afterwards must not expect the sequence that follows an older batch. Two exceptions protect producers
+/// that write old timestamps from duplicates: a producer that has written since startup must also have been silent for the expiration time,
+/// and a retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up. A producer with an open transaction is never forgotten.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     producers: FxHashMap<ProducerId, ProducerEntry>,
@@ -255,8 +255,8 @@ impl ProducerState {
         entry.expect("it was just recorded").is_live = false;
     }
 
-    /// To be called before [`Self::check`]: forgets the batch's producer if it was replayed and has expired, unless the batch is a retry
-    /// or continues the known sequence.
+    /// Forgets the batch's producer if it has expired and is known only from recovery or catch-up, unless the batch is a retry or continues
+    /// the known sequence. Call this before [`Self::check`].
     pub fn forget_if_expired(
         &mut self,
         header: &RecordBatchHeader,
@@ -285,7 +285,7 @@ impl ProducerState {
         }
     }
 
-    /// True also for an unknown producer.
+    /// Whether the producer has expired under `producer.id.expiration.ms`. Also true for an unknown producer.
     pub fn has_expired(&self, producer_id: ProducerId, expiry: Expiry) -> bool {
         self.producers
             .get(&producer_id)
@@ -329,7 +329,7 @@ impl ProducerState {
         self.producers.is_empty()
     }
 
-    /// The producer count to store in a checkpoint. 0 means that there is no snapshot.
+    /// The producer count to store in the partition's checkpoint. 0 means that the checkpoint has no producer snapshot.
     pub fn snapshot_count(&self) -> u32 {
         let count = self.len().max(usize::from(!self.transactions.is_empty()));
         u32::try_from(count).expect("producers are bounded")
@@ -398,13 +398,13 @@ impl ProducerState {
         self.forget_oldest(PRODUCERS_PER_PARTITION_MAX / 16 + 1);
     }
 
-    /// Of the producers that have no open transaction.
+    /// When each producer without an open transaction last wrote.
     #[doc(hidden)]
     pub fn last_writes(&self) -> impl Iterator<Item = LastWrite> {
         self.idle_producers().map(|(_, write)| write)
     }
 
-    /// Keeps open transactions.
+    /// Forgets the producers whose last write is `newest` or older, except those with an open transaction.
     #[doc(hidden)]
     pub fn forget_up_to(&mut self, newest: LastWrite) {
         for (id, _) in self.idle_producers().filter(|(_, write)| *write <= newest) {
@@ -413,7 +413,7 @@ impl ProducerState {
         self.producers.shrink_to_fit();
     }
 
-    /// Those without an open transaction, newest first.
+    /// The producers without an open transaction and their last writes, newest first.
     fn idle_producers(&self) -> impl Iterator<Item = (ProducerId, LastWrite)> + use<> {
         let producers = self.producers.iter();
         let mut idle: Vec<_> = producers
@@ -472,7 +472,7 @@ impl ProducerEntry {
     fn has_expired(&self, expiry: Expiry) -> bool {
         let age_ms = expiry.now.0.saturating_sub(self.last().timestamp.0);
         let is_old = u64::try_from(age_ms).is_ok_and(|age_ms| age_ms >= expiry.after_ms);
-        // A placeholder has no timestamp, and stands for a batch that is about to be retried.
+        // A placeholder (see `is_placeholder`) has no timestamp and stands for a batch that is about to be retried, so only silence expires it.
         let must_be_silent = self.is_live || self.is_placeholder();
         is_old && (!must_be_silent || self.silent_ms(expiry) >= expiry.after_ms)
     }
@@ -506,7 +506,8 @@ impl ProducerEntry {
         self.batches.push(batch);
     }
 
-    /// Returns false if the entry has no batch left.
+    /// Drops the remembered batches that a truncation to `log_end_offset` has removed. If none is left, a placeholder makes `first_lost` the next
+    /// expected batch. Returns false if the entry ends up empty.
     fn truncate_from_end(
         &mut self,
         log_end_offset: Offset,

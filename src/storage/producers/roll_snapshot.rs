@@ -1,12 +1,12 @@
-//! The producer snapshots that a tiered log takes when it rolls a segment, in `<20 digits of the new segment's base offset>.roll`. An upload
-//! and an eviction need the producers at a segment's end.
+//! The producer snapshots that a tiered log takes when it rolls a segment, in `<20 digits of the new segment's base offset>.roll`. Uploading
+//! a segment to the remote store and evicting it from the local disk both need the producer state at the segment's end.
 //!
 //! ```text
 //! | checksum frame "CLRS", 16 bytes | leader epoch of the last batch, i32 little-endian | the bytes of a producer snapshot |
 //! ```
 //!
-//! The files are not synced, because a replay of the log rebuilds one that is missing or torn. Two logs with the same epoch at an offset are
-//! equal up to that offset, so the epoch exposes a file from before a truncation.
+//! The files are not synced, because a replay of the log rebuilds one that is missing or torn. Two logs with the same leader epoch at an
+//! offset are equal up to that offset, so a different epoch identifies a stale file from before a truncation.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ pub struct RollSnapshot {
 }
 
 impl RollSnapshot {
-    /// `state` must be the state after every batch below `offset`, and `epochs` are those of the log.
+    /// Takes a snapshot of `state`, which must be the producer state after every batch below `offset`. `epochs` are the log's leader epochs.
     pub fn take(state: &ProducerState, offset: Offset, epochs: &LeaderEpochs) -> Self {
         Self {
             offset,
@@ -44,7 +44,7 @@ impl RollSnapshot {
         }
     }
 
-    /// The log must be synced up to the snapshot's offset. Blocks.
+    /// Writes the `.roll` file, without syncing it. The log must already be synced up to the snapshot's offset. Does blocking I/O.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         let path = path_of(dir, self.offset);
         let bytes = FRAME.wrap(&[&self.last_epoch.0.to_le_bytes(), &self.producers[..]].concat());
@@ -54,7 +54,8 @@ impl RollSnapshot {
     }
 }
 
-/// The producer snapshot at `offset` of the log with these `epochs`. `None` if its file is missing, damaged or outdated. Blocks.
+/// Reads the producer snapshot at `offset`. `None` if its file is missing or damaged, or does not match the log's leader `epochs`. Does
+/// blocking I/O.
 pub fn read(
     dir: &Path,
     offset: Offset,
@@ -66,7 +67,8 @@ pub fn read(
     Ok(body.and_then(|body| Some(body.strip_prefix(&expected)?.to_vec())))
 }
 
-/// The state from which a replay up to `end` can start, and its offset. The log's first segment begins at `base`. Blocks.
+/// The newest stored producer state below `end` and its offset, from which a replay of the log can continue. Without a usable `.roll` file,
+/// that is the state at `base`, the base offset of the first local segment. Does blocking I/O.
 pub fn latest_below(
     dir: &Path,
     base: Offset,
@@ -86,7 +88,7 @@ pub fn latest_below(
     Ok((base, state.unwrap_or_default()))
 }
 
-/// Decodes a snapshot below which everything is committed. The state has no aborted transactions.
+/// Decodes a producer snapshot whose `offset` is at or below the high watermark. The result has an empty aborted-transaction index.
 pub fn restore(
     snapshot: &[u8],
     offset: Offset,
@@ -97,7 +99,7 @@ pub fn restore(
     Ok(state)
 }
 
-/// Removes the snapshots of the segments that have left the start of the log. Blocks.
+/// Removes the `.roll` files below `base`, whose segments have been deleted or evicted. Does blocking I/O.
 pub fn remove_below(dir: &Path, base: Offset) -> Result<(), FileError> {
     remove_unless(dir, &PartitionFiles::list(dir)?, |offset| offset >= base)
 }
@@ -114,7 +116,7 @@ pub(crate) fn remove_unless(
     unwanted.try_for_each(|offset| atomic_file::remove(&path_of(dir, *offset)))
 }
 
-/// The offset in the name of a roll snapshot. `None` for any other file.
+/// Parses the offset in the name of a `.roll` file. `None` for any other file.
 pub(crate) fn parse_name(name: &str) -> Option<Offset> {
     let offset = Offset(name.strip_suffix(SUFFIX)?.parse().ok()?);
     (name_of(offset) == name).then_some(offset)

@@ -29,17 +29,18 @@ pub enum Selection {
         end: FilePosition,
         /// The offset after the last selected batch.
         next: Offset,
-        /// Whether the selection can continue: the run or the step budget ended it, rather than a limit or the end of the segment.
+        /// Whether more batches may follow. True if the bytes in memory or the work budget (`ReadSteps`) ran out, and false if a limit in
+        /// `Wanted` or the end of the segment was reached.
         goes_on: bool,
     },
     /// There is nothing to return: the next batch is not visible yet, or is larger than allowed.
     Nothing,
-    /// The selection needs a run that extends at least to `end`. That run may start at `start`.
+    /// More bytes are needed: select again with a byte range that extends at least to `end`. That range may begin at `start`.
     Needs {
         start: FilePosition,
         end: FilePosition,
     },
-    /// The steps were used up before the first batch was found; the search continues at the batch at `position`.
+    /// The work budget (`ReadSteps`) was used up before the first batch was found. The search continues at the batch at `position`.
     Paused { position: FilePosition },
     /// The bytes at `position` are not a valid batch.
     Corrupt { position: FilePosition },
@@ -56,8 +57,8 @@ pub fn select(
     select_in_order(run, wanted, segment_end, steps, None)
 }
 
-/// The same as [`select`]. With `order`, a batch with damaged offsets is never selected, and is reported if it may hold the wanted offset.
-/// All calls for one read share one `order`.
+/// Like [`select`], but also checks the order of the offsets if `order` is given. A batch with damaged offsets is then never selected, and
+/// is reported as corrupt if it may hold the wanted offset. All calls for one read share one `order`.
 #[doc(hidden)]
 pub fn select_in_order(
     run: &ByteRun,
@@ -270,7 +271,7 @@ mod tests {
 
     #[test]
     fn the_first_batch_of_a_read_is_damaged_if_it_is_off_by_one() {
-        // The batch held 100 to 104. It starts its segment, or has an index entry.
+        // The first batch really holds 100 to 104, but its base offset is off by one. It either starts its segment or has an index entry.
         for (segment, first, base) in [(100, 100, 99), (100, 100, 101), (0, 104, 99), (0, 104, 101)]
         {
             let run = run_of(&[(base, 5), (105, 5)]);

@@ -1,4 +1,4 @@
-//! Holds a contiguous range of a segment's bytes in memory, as one or more buffers, without copying them.
+//! `ByteRun`: a contiguous range (run) of a segment's bytes in memory. It refers to one or more buffer slices (pieces) without copying them.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -39,14 +39,15 @@ impl ByteRun {
         }
     }
 
-    /// An upper bound on the memory that the run keeps alive. Narrowing the run to a part does not lower the bound.
+    /// An upper bound on the memory of the buffers that these bytes keep alive. Taking a sub-range does not lower the bound.
     #[doc(hidden)]
     #[inline]
     pub fn buffer_bytes(&self) -> usize {
         self.buffer_bytes
     }
 
-    /// Puts the last piece into an owner, which is dropped with the last reference to that piece.
+    /// Wraps the last piece in an owner object made by `wrap`, which is dropped with the last reference to that piece. A caller can use this to
+    /// release a memory reservation.
     #[doc(hidden)]
     pub fn wrap_last_piece<T: AsRef<[u8]> + Send + 'static>(
         &mut self,
@@ -93,7 +94,7 @@ impl ByteRun {
         self.pieces.extend(other.pieces);
     }
 
-    /// The part from `start` to `end`; both must lie in the run.
+    /// Narrows the bytes to the file positions from `start` to `end`, which must both lie within them.
     #[doc(hidden)]
     pub fn into_range(mut self, start: FilePosition, end: FilePosition) -> Self {
         assert!(

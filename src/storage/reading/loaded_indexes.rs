@@ -1,7 +1,7 @@
 //! Limits the memory of the indexes of a shard's sealed segments.
 //!
-//! Complete indexes may fill half of the limit. Beyond that, the oldest are thinned out, so that readers of many segments skip more batch
-//! headers instead of reading index files again and again. When thinned indexes fill the other half, the oldest of those are dropped.
+//! Complete indexes may fill half of the memory limit. Beyond that, the oldest are thinned (made sparser), so that readers of many segments
+//! skip more batch headers instead of reading index files again and again. When thinned indexes fill the other half, the oldest are dropped.
 
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};
@@ -9,7 +9,7 @@ use std::rc::{Rc, Weak};
 use crate::index::segment_indexes::SegmentIndexes;
 use crate::segment::sealed_segment::SealedSegment;
 
-/// An entry, and what its weak references keep of a deleted segment.
+/// The memory counted for each queue entry besides its indexes: the entry itself, and what its weak references retain of a deleted segment.
 const ENTRY_OVERHEAD_BYTES: usize = 512;
 
 pub(super) struct LoadedIndexes {
@@ -18,7 +18,7 @@ pub(super) struct LoadedIndexes {
     thinned: Queue,
 }
 
-/// Oldest first. Indexes that were freed in another way count until they reach the front.
+/// Segments with indexes in memory, oldest first. Indexes that other code has freed still count in `bytes` until they reach the front.
 #[derive(Default)]
 struct Queue {
     entries: VecDeque<Entry>,
@@ -65,7 +65,8 @@ impl Queue {
         }
     }
 
-    /// The oldest segment that still has the counted indexes, while the queue exceeds `bytes_max`. The newest entry always stays.
+    /// While the queue exceeds `bytes_max`, pops entries until one's segment still has the indexes that were counted, and returns that segment.
+    /// The newest entry always stays.
     fn pop_above(&mut self, bytes_max: usize) -> Option<Rc<SealedSegment>> {
         while self.bytes > bytes_max && self.entries.len() > 1 {
             let entry = self.entries.pop_front()?;

@@ -1,6 +1,6 @@
 //! Implements the read path: turns bytes from memory, or large blocks from disk, into complete batches.
 //!
-//! Owns: a shard's open segment files, the loading and prefetching of blocks, and the selection of batches for a fetch.
+//! Owns: a shard's open segment files, the loading and prefetching of cache blocks, and the selection of batches for a fetch.
 //! Must never know: who the reader is, or how far the reader may read. The caller passes that limit in.
 //! Runs on: the core that owns the partition.
 //! After a crash: nothing survives, and nothing needs to.

@@ -35,8 +35,8 @@ impl NewestOf {
     }
 }
 
-/// The largest timestamp of the records in `start..below`. Relies on the batch headers, but reads the records of the batches whose base
-/// offsets are in `misleading`. Returns `NONE` if no record has a timestamp.
+/// The largest timestamp of the records in `start..below`, or `NONE` if no record has one. Relies on the batch headers, except for the
+/// batches whose base offsets are in `misleading`: their headers claim too late a timestamp, so their records are read.
 pub async fn newest_timestamp(
     segments: Vec<NewestOf>,
     start: Offset,

@@ -21,7 +21,7 @@ pub struct OffsetOrder {
 }
 
 impl OffsetOrder {
-    /// The first batch ends at `first` or later. It and the rest of the segment lie within `offsets`.
+    /// Starts checking a read. Its first batch must have a last offset of at least `first`, and all its batches must lie within `offsets`.
     pub fn new(first: Offset, offsets: Range<Offset>) -> Self {
         Self {
             base_min: offsets.start,
@@ -31,7 +31,8 @@ impl OffsetOrder {
         }
     }
 
-    /// Whether neither the previous batch nor the index corroborates the offsets. [`Self::fits`] then needs the following base offset.
+    /// Whether the batch's offsets are higher than the previous batch and the index suggest. That is a compaction gap or damage, and
+    /// [`Self::fits`] needs the base offset of the following batch to decide.
     pub fn may_be_too_high(&self, header: &RecordBatchHeader) -> bool {
         header.base_offset > self.base_min && header.last_offset() > self.expected
     }
@@ -53,7 +54,7 @@ impl OffsetOrder {
         self.damaged.get_or_insert(position);
     }
 
-    /// A damaged batch that may hold any offset below the next intact batch.
+    /// The position of the first damaged batch since the last intact one. It may hold any offset below the next intact batch.
     pub fn damaged(&self) -> Option<FilePosition> {
         self.damaged
     }

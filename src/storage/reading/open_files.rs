@@ -1,4 +1,4 @@
-//! Caches the open segment files of one shard. A file is opened on demand. At the limit, the least recently used idle file is closed.
+//! Caches the open segment files of one shard, up to a limit. A file is opened on demand. At the limit, the least recently used idle file is closed.
 //!
 //! The limit counts file descriptors: open files, files being opened or closed, and files that have left this cache but are still in use.
 //! If no file can be closed, the caller waits in a queue for at most `OPEN_FILE_WAIT_MS`. The caller then gets an out-of-descriptors error,
@@ -29,8 +29,8 @@ use corelog_io::os_error::Shortage;
 /// that is already in the log keeps waiting, and no further batch is accepted.
 const OPEN_FILE_WAIT_MS: u64 = 5_000;
 
-/// How many deleted or replaced segment files a shard remembers (about 4 MB), so that a read that was planned earlier can look elsewhere.
-/// At the limit, the file that was retired first is forgotten, and a read that still needs it fails.
+/// How many deleted or replaced segment files a shard remembers (about 4 MB), so that a read that was planned before the change can look for
+/// its records elsewhere. Beyond this number the oldest is forgotten, and a read that still needs it fails.
 const RETIRED_FILES_MAX: usize = 65_536;
 
 #[derive(Clone)]
@@ -60,7 +60,7 @@ struct Inner {
     /// The files that are being opened, with one entry per caller.
     opening: Vec<SegmentKey>,
     opened: Event,
-    /// The files that must not be opened again.
+    /// The files that must not be opened again, because they are deleted or replaced by compaction.
     retired: RetiredFiles,
 }
 
@@ -124,7 +124,7 @@ impl OpenFiles {
             let opened = LogFile::open(path, mode).await;
             drop(opening);
             match opened {
-                // The file was retired while it was being opened. `retire` has already closed the cached files, so close this file here.
+                // The file was retired (deleted or replaced) during the open. `retire` has closed only the cached files, so close this one here.
                 Ok(file) if self.inner.borrow().retired.contains(key) => {
                     // Ignore a close error, because nothing was written through this handle.
                     let _ = file.close().await;
@@ -147,7 +147,7 @@ impl OpenFiles {
         }
     }
 
-    /// Opens a file without caching it. The file counts against the limit while it is open.
+    /// Opens a file without caching it. The file counts against the shard's limit of open files until it is closed.
     #[doc(hidden)]
     pub async fn open_uncached(
         &self,
@@ -183,8 +183,8 @@ impl OpenFiles {
         self.waiting.wake_one();
     }
 
-    /// Closes the files and prevents them from being opened again. Completes once no open of them is in flight. Only then may the files be
-    /// renamed or removed, because an open looks up the path twice (see `io::disk`).
+    /// Closes segment files that are about to be deleted or replaced, and prevents them from being opened again. Completes once no open of them is
+    /// in flight. Only then may the files be renamed or removed, because an open looks up the path twice (see `io::disk`).
     pub async fn retire(&self, what: Retired) {
         self.inner.borrow_mut().retired.insert(what);
         match what {
@@ -203,7 +203,7 @@ impl OpenFiles {
         }
     }
 
-    /// Whether the file was retired. A read that was planned for it must then look for the records elsewhere.
+    /// Whether the segment file was retired for deletion or replacement. A read that was planned for it must then look for the records elsewhere.
     pub fn is_retired(&self, key: SegmentKey) -> bool {
         self.inner.borrow().retired.contains(key)
     }
@@ -258,7 +258,7 @@ impl OpenFiles {
         }
     }
 
-    /// Waits until a descriptor can be reserved. At the limit, closes an idle file to make room.
+    /// Waits until a file descriptor can be reserved. If the shard is at its limit of open files, closes an idle file first.
     async fn reserve(&self, path: &Path, deadline: Monotonic) -> Result<Reservation, DiskError> {
         let mut comes_first = self.waiting.is_empty();
         loop {
@@ -368,7 +368,7 @@ impl Deref for SegmentFile {
 }
 
 impl Drop for SegmentFile {
-    /// Wakes a waiting task. That task runs later, after this handle is gone.
+    /// Wakes a task that waits for a file descriptor. That task runs later, when this handle is gone and the file may be idle.
     fn drop(&mut self) {
         self.waiting.wake_one();
     }

@@ -1,8 +1,8 @@
 //! Reads segments through the cache, in large O_DIRECT blocks. Readers at the same position share a block, and blocks are prefetched for
 //! sequential readers.
 //!
-//! If more segments are being read than the cache has room for blocks, each segment gets a partial block, the size of its share of that
-//! room. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
+//! If more segments are being read than the cache can hold blocks for, the space is divided equally, and each segment loads only a partial
+//! block of that size. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -37,7 +37,7 @@ const RECENT_READS_MAX: usize = 1024;
 /// How many blocks are prefetched for a sequential reader.
 const READ_AHEAD_BLOCKS: u64 = 3;
 
-/// A clone shares the cache and the reads in flight.
+/// A shard's handle for reading segment files through its block cache. Clones share the cache and the disk reads in flight.
 #[derive(Clone)]
 pub struct ReadAhead {
     shared: Rc<Shared>,
@@ -48,7 +48,7 @@ struct Shared {
     cache: Cache,
     readers: RefCell<RecentReaders>,
     loading_bytes: Cell<usize>,
-    /// At the limit nothing is prefetched. Above twice the limit, a read that misses the cache waits.
+    /// The limit on `loading_bytes`, the disk reads in flight. At the limit nothing is prefetched. Above twice the limit, a cache miss waits.
     loading_bytes_max: usize,
     loaded: Event,
     indexes: RefCell<LoadedIndexes>,
@@ -57,7 +57,7 @@ struct Shared {
     clock: Clock,
 }
 
-/// The blocks that one read's bytes came from.
+/// The cache blocks that one read's bytes came from.
 #[derive(Default)]
 pub struct SourceBlocks(SmallVec<[Rc<Block>; 2]>);
 
@@ -106,13 +106,13 @@ impl ReadAhead {
         self
     }
 
-    /// Counts the indexes that a sealed segment has just got in memory.
+    /// Counts a sealed segment's newly loaded indexes against the shard's limit on index memory. This may thin or drop older indexes.
     #[doc(hidden)]
     pub fn count_indexes(&self, segment: &Rc<SealedSegment>) {
         self.shared.indexes.borrow_mut().add(segment);
     }
 
-    /// Like [`Floor::load_index`], and counts the index.
+    /// Like [`Floor::load_index`], but also counts the loaded index against the shard's limit on index memory.
     #[doc(hidden)]
     pub async fn load_index(&self, floor: &Floor) -> bool {
         let is_loaded = floor.load_index().await;
@@ -242,7 +242,8 @@ impl ReadAhead {
         else {
             return;
         };
-        // The next read starts at an index entry, which may lie in any block of this read.
+        // Drop the transient blocks before this read, but keep its own until the file ends: the next read starts at an offset index entry,
+        // which may lie in any of them.
         let (segment, first) = (first.key().segment, first.key().number);
         let kept_from = if batches.end >= file_end {
             last.key().number + 1
@@ -314,8 +315,8 @@ impl ReadAhead {
     }
 }
 
-/// The segments that are being read, judged by the latest disk reads. The cache's contents cannot show this, because too many segments
-/// evict each other's blocks.
+/// Estimates how many segments are being read, from the latest disk reads. The cache's contents cannot show this, because when too many
+/// segments are read, they evict each other's blocks.
 #[derive(Default)]
 struct RecentReaders {
     reads: VecDeque<SegmentKey>,
@@ -343,15 +344,16 @@ impl RecentReaders {
     }
 }
 
-/// How far to prefetch for a reader whose segment may hold `share_bytes`.
+/// How many blocks to prefetch for a reader whose segment may use `share_bytes` of the cache.
 fn blocks_ahead(share_bytes: usize) -> u64 {
-    // The reader's current block and the next one come first.
+    // Reserve two blocks of that share: the reader's current block and the next one.
     ((share_bytes / READ_BLOCK_BYTES) as u64)
         .saturating_sub(2)
         .min(READ_AHEAD_BLOCKS)
 }
 
-/// The part of a block's `readable` bytes to load for `wanted`: all of them, or only the reader's share, starting at `wanted`.
+/// The range of a block's `readable` bytes to load for a read of `wanted`. That is all of them if `share_bytes`, the segment's share of the
+/// cache, covers a whole block. Otherwise it is about `share_bytes`, starting at `wanted`.
 fn part_to_load(
     wanted: &Range<FilePosition>,
     share_bytes: usize,
@@ -360,7 +362,7 @@ fn part_to_load(
     if share_bytes >= READ_BLOCK_BYTES {
         return readable;
     }
-    // Buffers come in powers of two.
+    // Round down to a power of two, because buffers are allocated in those sizes.
     let size_bytes = 1 << share_bytes.max(PAGE_BYTES).ilog2();
     let start = FilePosition(wanted.start.0 - wanted.start.0 % PAGE_BYTES as u64);
     start..wanted.end.max(start.plus(size_bytes)).min(readable.end)

@@ -12,7 +12,7 @@ pub struct ReadSteps {
 }
 
 impl ReadSteps {
-    /// The budget for one slice of a read that yields to other tasks between slices.
+    /// The budget for one time slice of a read that yields to other tasks between slices.
     pub fn slice() -> Self {
         Self {
             left: READ_STEPS_PER_SLICE,
@@ -20,7 +20,7 @@ impl ReadSteps {
         }
     }
 
-    /// An unlimited budget, for work that has another bound.
+    /// An unlimited budget, for work that is already bounded in another way.
     pub fn unbounded() -> Self {
         Self {
             left: usize::MAX,
@@ -39,7 +39,7 @@ impl ReadSteps {
         self.taken += steps as u64;
     }
 
-    /// How many pieces of memory to reference at once, so that steps are left for the headers in them.
+    /// How many buffer slices a read may collect at once: about half of the remaining budget, so that the rest is left for the batch headers in them.
     pub fn pieces_max(&self) -> usize {
         self.left.clamp(2, READ_STEPS_PER_SLICE) / 2
     }

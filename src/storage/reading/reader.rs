@@ -51,7 +51,7 @@ pub struct TimestampedOffset {
     pub offset: Offset,
 }
 
-/// Reads the batches that `read` asks for, and verifies their checksums. Returns an empty run if no batch is visible.
+/// Reads the batches that `read` asks for, and verifies their checksums. Returns no bytes if no batch is visible to the reader.
 pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRun, ReadError> {
     let SegmentRead {
         key,
@@ -164,8 +164,8 @@ pub struct FoundByTime {
     pub misleading: Vec<Offset>,
 }
 
-/// Finds the first record in `from..below` whose timestamp is `timestamp` or later. Skips a batch whose records exceed `bounds` or cannot
-/// be decoded. No consumer could decode such records either.
+/// Finds the first record in `from..below` whose timestamp is `timestamp` or later. Skips a batch whose records exceed the decompression
+/// limits in `bounds` or cannot be decoded. No consumer could decode such records either.
 pub async fn find_by_time(
     views: Vec<SegmentView>,
     timestamp: TimestampMs,

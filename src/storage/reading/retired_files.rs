@@ -22,8 +22,8 @@ impl Retired {
     }
 }
 
-/// The most recently retired files. Only a read that was planned before a file was retired can still ask for it, so the oldest entries
-/// are forgotten at the limit. A read that is older than all entries gets a disk error, and its client retries.
+/// The `limit` most recently retired (deleted or replaced) files. Older entries can be forgotten, because only a read that was planned before
+/// a file was retired can still ask for it. A read that is older than all entries gets a disk error, and its client retries.
 pub struct RetiredFiles {
     latest: VecDeque<Retired>,
     members: FxHashSet<Retired>,

@@ -44,7 +44,7 @@ pub use damage::recover_with_lost_entries;
 pub struct RecoveryRules {
     /// `index.interval.bytes`
     pub index_interval_bytes: u64,
-    /// The monotonic clock. Every producer that recovery finds counts as replayed at this time.
+    /// The current time on the monotonic clock. Every producer that recovery finds counts as last seen at this time.
     pub now_ns: u64,
     /// Whether a log may end below its recovery point. If not, recovery fails and leaves such a log as it is, so a retry gets the same result.
     pub may_lack_synced: bool,
@@ -81,7 +81,7 @@ pub fn recover(
 }
 
 /// Like [`recover`], for a partition without other replicas: the log continues after damage, with every batch that verifies.
-/// `may_have_lost_entries`: the journal that held this log's newest bytes is damaged.
+/// Set `may_have_lost_entries` if the journal (the shard's write-ahead log) that held this log's newest bytes is damaged.
 pub fn recover_only_replica(
     dir: &Path,
     partition: TopicPartition,
@@ -91,7 +91,7 @@ pub fn recover_only_replica(
     recover_only_tiered_replica(dir, partition, rules, may_have_lost_entries, None)
 }
 
-/// Like [`recover_only_replica`]. Damaged segments that end at or below `remote_end` are evicted instead of salvaged.
+/// Like [`recover_only_replica`]. The remote store has the records below `remote_end`, so damaged segments there are evicted, not salvaged.
 #[doc(hidden)]
 pub fn recover_only_tiered_replica(
     dir: &Path,
@@ -221,7 +221,7 @@ impl Recovery<'_> {
             );
             point = None;
         }
-        // A young log has no checkpoint yet. Writing one here would cost several syncs, for each of perhaps thousands of partitions.
+        // Write no checkpoint for a young log (one segment, never checkpointed). It would cost several syncs for each of thousands of partitions.
         let is_young =
             was_never_checkpointed && replay.last_segment == Offset::ZERO && self.cuts.is_empty();
         if !is_young {
@@ -241,7 +241,7 @@ impl Recovery<'_> {
         let is_unsynced;
         let recovery_point = match point {
             Some(point) => {
-                // A killed process may leave unsynced bytes and directory entries, and only this recovery knows about them.
+                // Anything after the recovery point needs a sync: a killed process may have left bytes and directory entries unsynced.
                 is_unsynced =
                     replay.end.next_offset > point.offset || replay.last_segment > point.segment;
                 point
@@ -304,7 +304,7 @@ impl Recovery<'_> {
                 within,
             } = abandoned;
             info!(path = %self.path_of(base_offset).display(), "removing an empty segment left by an incomplete roll");
-            // An earlier recovery may have treated the file as a segment, and built the previous segment's indexes only up to this offset.
+            // Have the previous segment's indexes rebuilt: an earlier recovery may have taken this file for a segment, and ended them here.
             if point.is_some_and(|point| within < point.segment) {
                 partition_files::remove_indexes(self.dir, within)?;
             }
@@ -325,7 +325,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Scans the log from the recovery point if that can be trusted, and otherwise from the start. Returns the point if it is still valid.
+    /// Scans the log from the recovery point if that can be trusted, and otherwise from the start. Also returns the recovery point if it is
+    /// still valid, and the reason for a full scan.
     fn read_log(
         &mut self,
         checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
@@ -372,7 +373,7 @@ impl Recovery<'_> {
             .copied()
             .unwrap_or(lost_end);
         if checkpoint.is_err() && self.files.segments.len() > 1 {
-            // Without a checkpoint, the indexes that the replay writes are what shows that a segment was synced.
+            // Sync the segments first. The scan writes their indexes, and without a checkpoint a later recovery takes an index as proof of a sync.
             for &base_offset in self.files.segments.keys() {
                 partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
             }
@@ -387,8 +388,9 @@ impl Recovery<'_> {
         Ok((replay, None, Some(distrust)))
     }
 
-    /// The active segment's file may be lost, or a roll may have failed to create it. The last file is then a sealed segment, and may have
-    /// gaps from compaction. If such a gap stopped `short`, returns all sealed segments and an empty active one.
+    /// Rescans the log as if the recovery point's segment existed and were empty. Its file may be lost, or a roll may have failed to create it.
+    /// The last file is then a sealed segment, and a compaction gap in it may have stopped the first scan (`short`) early. Returns the new scan
+    /// if it reaches the empty segment.
     fn replay_to_empty_segment(
         &mut self,
         short: &Replay,
@@ -438,7 +440,7 @@ impl Recovery<'_> {
         // Remove the last segment first, so that a crash in between leaves no segment that would continue the log.
         for &base_offset in replay.unreachable.iter().rev() {
             let size_bytes = self.files.segments[&base_offset];
-            // An empty segment loses no records: the roll to it completed, but the batches before it never reached the disk.
+            // Do not report an empty segment as lost records: the roll to it completed, but the batches before it never reached the disk.
             if !holds_nothing(self.dir, base_offset, size_bytes)? {
                 self.cuts.push(LogTruncation {
                     path: self.path_of(base_offset),
@@ -505,7 +507,7 @@ impl Recovery<'_> {
         Ok(log_start_offset)
     }
 
-    /// Fits the leader epochs to the log and stores them. An epoch that starts at the log end is kept, unless its batches were truncated.
+    /// Trims the leader epochs to the log's offsets and stores them. An epoch that starts at the log end is kept, unless its batches were truncated.
     fn settle_epochs(
         &self,
         before: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
@@ -529,7 +531,7 @@ impl Recovery<'_> {
             return Ok(());
         }
         match replay.epochs.write(self.dir) {
-            // The next checkpoint writes the epochs. Until then, any recovery rebuilds the newer epochs from their batches.
+            // Ignore a full disk: the next checkpoint writes the epochs. Until then, any recovery rebuilds the newer epochs from their batches.
             Err(error) if error.is_disk_full() => Ok(()),
             written => written,
         }

@@ -38,7 +38,7 @@ pub struct Recovered {
     pub distrust: Option<Distrust>,
     /// Whether the log has bytes that may not be synced. They must be synced before any reader sees them.
     pub is_unsynced: bool,
-    /// Whether the log lacks more at its end than a killed process can explain.
+    /// Whether more is missing at the end of the log than an interrupted write can explain.
     pub is_cut_short: bool,
 }
 
@@ -62,7 +62,7 @@ impl Recovered {
         missing.chain(self.damaged.iter().map(|it| it.offset)).min()
     }
 
-    /// Syncs the segments after the recovery point, and the directory. Blocks.
+    /// Syncs the segments after the recovery point, and the directory. Does blocking I/O.
     pub fn sync(&self, dir: &Path) -> Result<(), FileError> {
         let active = (self.active.size_bytes > 0).then_some(self.active.base_offset);
         let segments = self.sealed.iter().map(|it| it.base_offset).chain(active);
@@ -86,7 +86,7 @@ pub struct SealedSegmentInfo {
     pub end_offset: Offset,
     /// The segment's largest timestamp, to which `retention.ms` applies. `None` if no record has a timestamp.
     pub latest: Option<TimeIndexEntry>,
-    /// When its file was last written.
+    /// When the segment's file was last written.
     pub written_at: TimestampMs,
     /// Indexes that were rebuilt, but could not be written because the disk is full.
     pub unstored_indexes: Option<IndexBuilder>,
@@ -110,7 +110,7 @@ pub struct FoundLog {
     pub active: ActiveSegmentInfo,
     pub active_times: SegmentTimes,
     pub epochs: LeaderEpochs,
-    /// The bytes from the start of the last page up to the log's end.
+    /// The active segment's bytes from the start of its last 4 KiB page up to the log end.
     pub tail_page: Box<[u8]>,
 }
 

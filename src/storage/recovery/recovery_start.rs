@@ -164,7 +164,7 @@ impl RecoveryStart {
     }
 }
 
-/// The log and its indexes continue from these offsets, and assert that they lie in the active segment.
+/// Whether the recovery point's offsets and position are possible within one segment. The log and its indexes would otherwise panic on them.
 fn fits_a_segment(point: &RecoveryPoint) -> bool {
     let offsets = point.segment..point.offset;
     (Offset::ZERO..=offsets.end).contains(&offsets.start)

@@ -144,7 +144,7 @@ impl Replay {
 
     /// Makes the log empty, starting at `base_offset`.
     pub fn start_over(&mut self, base_offset: Offset, rules: &RecoveryRules) {
-        // The markers of the open transactions may lie in the offsets that are skipped.
+        // Forget the transaction state: the markers of the open transactions may lie in the offsets that are skipped.
         *self.producers.transactions_mut() = TransactionState::default();
         self.last_segment = base_offset;
         self.end = ScanEnd {

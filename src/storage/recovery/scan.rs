@@ -348,7 +348,7 @@ mod tests {
     fn scan_from(bytes: &[u8], next_offset: i64, segment_end: Option<i64>) -> (Vec<i64>, ScanEnd) {
         let mut seen = Vec::new();
         let start = ScanStart::of_segment(Offset(next_offset), LeaderEpoch(0));
-        // A buffer smaller than a header and than every batch.
+        // Use a read buffer that is smaller than a batch header, so that every batch spans several reads.
         let mut source = io::BufReader::with_capacity(13, bytes);
         let end = scan(&mut source, start, segment_end.map(Offset), |header, _| {
             seen.push(header.base_offset.0)
@@ -389,7 +389,7 @@ mod tests {
     #[test]
     fn a_last_batch_truncated_at_any_byte_is_rejected() {
         let (first, second) = (batch(0, 0, 3), batch(3, 0, 3));
-        // Up to 7 bytes of the second batch are the zeros of its base offset's high bytes.
+        // Start at 8: the first 7 bytes of the second batch are the zero high bytes of its base offset, and look like unwritten space.
         for kept in 8..second.len() {
             let (seen, end) = scan_from(&[first.as_slice(), &second[..kept]].concat(), 0, None);
             assert_eq!(

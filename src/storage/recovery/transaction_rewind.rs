@@ -1,4 +1,5 @@
-//! Reads a log's transactions again, for a truncation that removes committed markers. Only an unclean election or a repair does that.
+//! Rebuilds a log's transaction state for a truncation below the high watermark, which may remove transaction markers. Only an unclean
+//! election or a repair truncates that far.
 
 use std::ops::Range;
 use std::path::Path;
@@ -18,11 +19,11 @@ pub(super) struct Rewound {
     pub state: TransactionState,
 }
 
-/// Rebuilds the transaction state from all batches in `kept`, which begins at the log start offset. Blocks. Fails at a damaged batch,
-/// because a misread producer id would give a transaction the outcome of another transaction.
+/// Rebuilds the transaction state from all batches in `kept`, which begins at the log start offset. Does blocking I/O. Fails at a damaged
+/// batch, because a misread producer id would give a transaction the outcome of another transaction.
 ///
-/// In a compacted log the leader may have dropped the marker of a transaction that the truncation reopens. So that log ends at the last
-/// segment boundary at which no transaction is open, and the replica fetches the rest again.
+/// In a compacted log, the leader may have removed the marker of a transaction that the truncation reopens. So such a log is truncated
+/// further, to the last segment boundary at which no transaction is open, and the replica fetches the rest again.
 pub(super) fn rewind(
     dir: &Path,
     files: &PartitionFiles,
@@ -55,7 +56,7 @@ pub(super) fn rewind(
                 let from = scanned.next_offset.max(kept.start);
                 return Err(TruncationError::Damaged { path, from });
             }
-            // The segment only awaits its deletion.
+            // Ignore the damage: this segment is below the log start offset, and only awaits its deletion.
             state = TransactionState::default();
         }
     }

@@ -80,7 +80,8 @@ pub struct TruncationRules {
     pub index_interval_bytes: u64,
     /// `cleanup.policy` has `compact`.
     pub is_compacted: bool,
-    /// In a repair, the leader has read its log from this offset on. This replica may be the last that has the earlier records.
+    /// Set in a repair: the leader has checked that it can read its log from this offset on. This replica may be the last one with the earlier
+    /// records, so the truncation fails instead of removing them.
     pub verified_from: Option<Offset>,
 }
 
@@ -89,16 +90,16 @@ struct End {
     mark: LogMark,
     /// The segment's indexes up to the new end.
     indexes: IndexBuilder,
-    /// The segment's index files begin with these entries.
+    /// Whether the segment's index files already begin with exactly the entries in `indexes`.
     are_indexes_saved: bool,
 }
 
 /// Truncates the log in `dir` to `to`, or to the start of the batch that holds `to`, and returns the new log end offset. The log must be
-/// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Blocks. Reads the batch
-/// headers after the last remaining index entry, and a whole segment if `to` is below the high watermark.
+/// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Does blocking I/O: reads the
+/// batch headers after the last remaining index entry, and a whole segment if `to` is below the high watermark.
 ///
-/// A segment that compaction may have cleaned is removed entirely, because an active segment must have no gaps. Only a truncation below
-/// the high watermark reaches such a segment, and the leader has its records.
+/// If `to` lies in a segment that may have been compacted, that whole segment is removed, because an active segment must have no offset gaps.
+/// Only a truncation below the high watermark reaches such a segment, and the leader has its records.
 pub fn truncate_to(
     dir: &Path,
     to: Offset,
@@ -112,11 +113,11 @@ pub fn truncate_to(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Removed {
     Discard,
-    /// They may be committed. On a full disk the truncation fails, and removes nothing.
+    /// Keep them in `__set_aside/`, because they may have been acknowledged. On a full disk the truncation then fails, and removes nothing.
     SetAside,
 }
 
-/// Like [`truncate_to`], with a choice for the removed records.
+/// Like [`truncate_to`], but `removed` chooses whether the removed records are discarded or kept in `__set_aside/`.
 pub fn truncate(
     dir: &Path,
     to: Offset,
@@ -150,7 +151,7 @@ pub fn truncate(
     };
 
     let first_dirty = cleaner::checkpoint::read(dir)?;
-    // The cleaner stores the high watermark before it begins, and stays below it.
+    // Only a segment below the checkpointed high watermark can be compacted: the cleaner checkpoints it first, and stays below it.
     let committed_end = checkpoint.and_then(|it| {
         let next = files
             .segments
@@ -241,7 +242,7 @@ pub fn truncate(
     Ok(end_offset.max(log_start_offset))
 }
 
-/// Sets aside the segments whose base offset is `from` or later. The caller then removes them from the log. Blocks.
+/// Keeps the segments whose base offset is `from` or later in `__set_aside/`. The caller then removes them from the log. Does blocking I/O.
 pub fn set_segments_aside(dir: &Path, from: Offset) -> Result<(), TruncationError> {
     let place = SetAside::of_partition(dir);
     for (&base_offset, _) in PartitionFiles::list(dir)?.segments.range(from..) {
@@ -250,7 +251,7 @@ pub fn set_segments_aside(dir: &Path, from: Offset) -> Result<(), TruncationErro
     Ok(())
 }
 
-/// Empties the log in `dir`, which then starts at `at`. Blocks. If this is interrupted, a prefix of the old log remains.
+/// Empties the log in `dir`, which then starts at `at`. If this is interrupted, a prefix of the old log remains. Does blocking I/O.
 pub fn start_over(
     dir: &Path,
     partition: TopicPartition,
@@ -272,8 +273,8 @@ pub fn start_over(
     Ok(at)
 }
 
-/// Empties the log in `dir`, which then continues at `start` with its epochs and producers. Blocks. If this is interrupted, the log is a
-/// prefix of what it was, or has been reset.
+/// Empties the tiered log in `dir`, which then continues at the local start offset in `start`, with its leader epochs and producers. If this
+/// is interrupted, the log is a prefix of what it was, or has been reset. Does blocking I/O.
 #[doc(hidden)]
 pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> {
     remove_log(dir)?;
@@ -282,8 +283,8 @@ pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> 
     Ok(start.offset)
 }
 
-/// Removes all local records of a log that has evicted segments, and keeps what it knows of the evicted ones. Without that knowledge the
-/// log starts over at 0. Blocks.
+/// Removes all local records of a tiered log, but keeps the state of its evicted records in `local-start.checkpoint`. If that file is missing
+/// or damaged, or has nothing above `log_start`, the log starts over at offset 0. Does blocking I/O.
 #[doc(hidden)]
 pub fn remove_local_records(
     dir: &Path,
@@ -364,7 +365,7 @@ fn saved_indexes_below(
     Ok(IndexBuilder::resume(offsets, times, None, interval_bytes))
 }
 
-/// The end of the last batch that lies wholly below `to`, in the segment of `indexes`.
+/// Finds the new log end in the segment that `indexes` belong to: the end of the last batch that lies wholly below `to`.
 fn find_end(
     dir: &Path,
     size_bytes: u64,
@@ -379,7 +380,7 @@ fn find_end(
     while mark.offset < to && mark.position.0 < size_bytes {
         let position = mark.position;
 
-        // No checksum covers an index or a base offset, and a wrong end would lose acknowledged records.
+        // Check each header for plausibility: no checksum covers an index or a base offset, and a wrong end would lose acknowledged records.
         let fits = |header: &RecordBatchHeader| {
             header.base_offset >= mark.offset
                 && header.last_offset_delta >= 0
@@ -469,7 +470,8 @@ fn lower_point(
         offset,
     } = end.mark;
     if !end.are_indexes_saved {
-        // Rewritten indexes would be too short for the old recovery point, yet look complete. Missing indexes are rebuilt under either point.
+        // Remove the index files instead of rewriting them. Rewritten ones would be too short for the old recovery point, yet look complete.
+        // Missing ones are rebuilt whichever recovery point a crash leaves.
         partition_files::remove_indexes(dir, segment)?;
         dir::sync_dir(dir)?;
     }

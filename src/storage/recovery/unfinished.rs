@@ -55,8 +55,8 @@ pub(super) fn ends_inside_batch(stop: ScanStop) -> bool {
     )
 }
 
-/// Whether data follows a long run of zeros at `from`. It samples pages at doubling distances, so it finds data that is at least as long
-/// as the run, without reading all the preallocated space.
+/// Whether data follows a long range of zeros at `from`. It samples pages at doubling distances, so it finds data that is at least as long
+/// as the zeros before it, without reading all the preallocated space.
 pub(super) fn has_distant_data(path: &Path, size_bytes: u64, from: u64) -> Result<bool, FileError> {
     let distances = std::iter::successors(Some(ZEROS_CHECKED_BYTES), |bytes| bytes.checked_mul(2));
     let mut positions = distances

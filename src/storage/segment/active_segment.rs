@@ -23,7 +23,7 @@ pub struct RollRules {
 }
 
 impl RollRules {
-    /// The exclusive bound on how much earlier than `segment_ms` a segment rolls. Kafka draws from a 32-bit range too.
+    /// The exclusive upper bound on the roll jitter, which is subtracted from `segment.ms`. It is capped at 2^31, as in Kafka.
     fn jitter_bound_ms(self) -> u64 {
         self.jitter_ms.min(self.segment_ms).min(1 << 31)
     }
@@ -93,7 +93,7 @@ impl ActiveSegment {
         self.times.last_append()
     }
 
-    /// Whether its first batch was appended longer ago than `segment_ms` allows.
+    /// Whether the segment's first batch was appended longer ago than `segment.ms`, less the jitter.
     pub fn is_aged(&self, rules: RollRules, now: TimestampMs) -> bool {
         u64::try_from(self.times.age_ms(now)).is_ok_and(|age| age > self.roll_ms(rules))
     }

@@ -32,7 +32,7 @@ pub struct SealedSegment {
 }
 
 impl SealedSegment {
-    /// If `indexes` are given, they count as not stored until [`note_indexes_stored`](Self::note_indexes_stored) is called.
+    /// Creates the segment. If `indexes` are given, they count as only in memory until [`note_indexes_stored`](Self::note_indexes_stored) is called.
     pub fn new(
         directory: &Path,
         base_offset: Offset,
@@ -159,14 +159,14 @@ impl SealedSegment {
         }
     }
 
-    /// Frees the indexes if they are also on disk. So a log without readers keeps only unstored indexes in memory.
+    /// Frees the in-memory indexes, unless they could not be written to the index files and so exist only in memory.
     pub fn release_indexes(&self) {
         if self.are_indexes_stored.get() {
             *self.indexes.borrow_mut() = None;
         }
     }
 
-    /// Keeps fewer entries in memory, if the files have all of them.
+    /// Replaces the in-memory indexes with sparser ones, to save memory. Does nothing unless the index files have all entries.
     pub(crate) fn thin_indexes(&self) {
         if self.are_indexes_stored.get()
             && let Some(indexes) = &mut *self.indexes.borrow_mut()

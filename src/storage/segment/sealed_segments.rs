@@ -25,17 +25,17 @@ pub struct ToSeal {
     pub size: FilePosition,
     /// The index entries that are not in the index files yet.
     pub index_tail: IndexTail,
-    /// The producers at its end, in a tiered log.
+    /// The producer snapshot at the segment's end. Set only in a tiered log.
     #[doc(hidden)]
     pub producers: Option<RollSnapshot>,
 }
 
-/// Of a longer log, `assert_invariants` walks only this many of the newest segments.
+/// `assert_invariants` checks only this many of the newest segments, to stay cheap on long logs.
 const CHECKED_SEGMENTS_MAX: usize = 8;
 
 /// The invariants:
 /// - Each segment has at least one offset, and ends where the next segment begins. The last one ends at the active segment.
-/// - A segment stays until it is sealed.
+/// - A rolled segment is not removed before it is sealed.
 /// - `size_bytes` is the sum of the segments' sizes.
 pub struct SealedSegments {
     /// All segments, oldest first.
@@ -94,7 +94,7 @@ impl SealedSegments {
         self.segments.iter()
     }
 
-    /// The oldest ones, as far as they are synced, have their exact length and are not being replaced.
+    /// The completely sealed segments, oldest first: they are synced and have their exact length. Empty while compaction is replacing segments.
     #[doc(hidden)]
     pub fn settled(&self) -> impl Iterator<Item = &Rc<SealedSegment>> {
         self.segments.iter().take(self.sealed_count())
@@ -178,7 +178,7 @@ impl SealedSegments {
     }
 
     /// Returns why each of the oldest segments is due for deletion, up to the first that is kept. The log has `log_bytes` and starts at `start`.
-    /// A segment is not due if it ends above `below` or is not sealed yet. No segment is due during a swap.
+    /// A segment is not due if it ends above `below` or is not sealed yet. No segment is due while compaction is replacing segments.
     pub fn due(
         &self,
         rules: RetentionRules,
@@ -227,14 +227,15 @@ impl SealedSegments {
         dropped
     }
 
-    /// Returns whether all segments of `group` are still in the log. If so, they stay in the log until [`Self::end_swap`].
+    /// Begins compaction's swap of the segments in `group`, and returns true, if all of them are still in the log. They then stay in the log
+    /// until [`Self::end_swap`].
     pub fn begin_swap(&mut self, group: &SegmentGroup) -> bool {
         assert!(!self.is_swapping, "one group is replaced at a time");
         self.is_swapping = self.place_of(group).is_some();
         self.is_swapping
     }
 
-    /// Ends the swap. If `cleaned` is given, it replaces the segments of `group`.
+    /// Ends compaction's swap. If `cleaned` is given, that compacted segment replaces the segments of `group`.
     pub fn end_swap(&mut self, group: &SegmentGroup, cleaned: Option<SealedSegment>) {
         assert!(self.is_swapping, "a swap has begun");
         self.is_swapping = false;
@@ -259,7 +260,7 @@ impl SealedSegments {
         (is_whole && both.all(|(here, there)| Rc::ptr_eq(here, there))).then_some(at)
     }
 
-    /// The number of segments that are completely sealed. Returns 0 during a swap, so that no segment is removed.
+    /// The number of segments that are completely sealed. Returns 0 while compaction is replacing segments, so that no segment is removed.
     fn sealed_count(&self) -> usize {
         match self.is_swapping {
             true => 0,

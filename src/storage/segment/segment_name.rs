@@ -22,9 +22,9 @@ pub const SWAP_SUFFIX: &str = ".swap";
 pub enum SegmentFileKind {
     /// The record batches, end to end.
     Log,
-    /// Offsets to positions, sparse.
+    /// The sparse index from offsets to file positions.
     OffsetIndex,
-    /// Timestamps to offsets, sparse.
+    /// The sparse index from timestamps to offsets.
     TimeIndex,
     /// The aborted transactions whose markers are in the segment. Checkpoints create and remove these files.
     TransactionIndex,
@@ -53,7 +53,7 @@ impl SegmentFileKind {
     }
 }
 
-/// No log reaches this offset, and offsets in a segment that starts here cannot overflow. A name with a higher number is not a segment's.
+/// The largest base offset accepted in a file name. No log reaches it, and the offsets in a segment that starts here cannot overflow.
 const BASE_OFFSET_MAX: i64 = 1 << 62;
 
 /// The name of a file in a partition's directory that belongs to an offset: `<20 digits>.<kind>`.

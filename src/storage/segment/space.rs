@@ -22,7 +22,7 @@ impl PreparedSpace {
         }
     }
 
-    /// The space of a segment that follows a full segment. Its step size starts at `prepared`, the size of its first preallocation.
+    /// The preallocated space of a segment created by a roll. Its step size starts at `prepared`, the size of its first preallocation.
     pub fn following(segment_bytes: u64, prepared: FilePosition) -> Self {
         Self {
             step_bytes: prepared

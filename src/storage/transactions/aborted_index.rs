@@ -12,21 +12,22 @@ pub struct AbortedTransaction {
     pub producer_id: ProducerId,
     pub first_offset: Offset,
     pub marker_offset: Offset,
-    /// No transaction that ends after this one starts below this offset.
+    /// The last stable offset after this marker: no transaction that ends later starts below this offset.
     pub stable_offset: Offset,
 }
 
-/// The digest of the index that a producer snapshot stores. Kafka's file format has no checksum, and a lost entry would expose aborted records.
+/// A digest of the aborted-transaction index, stored in the producer snapshot. Kafka's `.txnindex` format has no checksum, and a lost entry
+/// would expose aborted records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IndexDigest {
-    /// Entries with an earlier marker have been dropped, but their files may still exist.
+    /// Entries whose marker is below this offset have been dropped from the index, but may still be in the files.
     pub floor: Offset,
     pub count: u64,
     /// The sum of the entries' checksums.
     pub sum: u64,
 }
 
-/// Identifies the content of one index file. Entries are only appended or removed, so equal summaries mean equal entries.
+/// Identifies the content of one `.txnindex` file. Entries are only appended or removed, so equal summaries mean equal entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileSummary {
     count: usize,
@@ -41,10 +42,10 @@ impl FileSummary {
     };
 }
 
-/// The index files, by the base offset in their names.
+/// The `.txnindex` files on disk, by the base offset in their names.
 pub type SavedFiles = BTreeMap<Offset, FileSummary>;
 
-/// The whole index is in memory: 32 bytes for each aborted transaction. Retention and compaction bound it, as they bound the log.
+/// A log's aborted-transaction index. All of it is in memory, at 32 bytes per transaction. Retention and compaction bound it with the log.
 #[derive(Clone, Debug, Default)]
 pub struct AbortedIndex {
     entries: VecDeque<AbortedTransaction>,
@@ -99,7 +100,8 @@ impl AbortedIndex {
         self.digest
     }
 
-    /// Changes whenever entries are removed. Records that were read before the change may belong to a removed entry.
+    /// A counter that changes whenever entries are removed. If it has changed during a read, the index may no longer list the aborted
+    /// transactions among the records that were read.
     pub fn removal_count(&self) -> u64 {
         self.removal_count
     }
@@ -177,7 +179,7 @@ impl AbortedIndex {
             .or_insert(FileSummary::OUTDATED);
     }
 
-    /// Plans the file changes that give each segment a file with the entries for its markers. `segments` are base offsets, in order.
+    /// Plans the file changes that give each segment a `.txnindex` file with its abort markers' entries. `segments` are base offsets, in order.
     pub fn plan_save(&self, segments: impl Iterator<Item = Offset>) -> IndexChanges {
         let mut changes = IndexChanges::default();
         if self.entries.is_empty() && self.saved.is_empty() {

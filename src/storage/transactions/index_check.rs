@@ -21,7 +21,7 @@ pub enum TransactionFault {
 
 #[derive(Debug, Default)]
 pub struct TransactionCheck {
-    /// The markers in these offsets are in the index files. Later ones wait for the next checkpoint.
+    /// The offsets whose abort markers must be in the `.txnindex` files. Later markers are only added by the next checkpoint.
     indexed: Range<Offset>,
     /// The entries whose markers have not been seen yet.
     expected: BTreeMap<Offset, ProducerId>,

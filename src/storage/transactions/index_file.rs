@@ -17,7 +17,7 @@ use corelog_io::file_error::FileError;
 
 pub const ENTRY_BYTES: usize = 34;
 
-/// An entry is smaller than its marker, and a segment has less than 2 GiB.
+/// An upper bound on the size of a `.txnindex` file: an entry is smaller than its marker, and a segment has less than 2 GiB.
 const FILE_BYTES_MAX: u64 = i32::MAX as u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,18 +43,18 @@ impl IndexChanges {
         self.written.is_empty() && self.removed.is_empty()
     }
 
-    /// The files after the changes.
+    /// The `.txnindex` files that exist after these changes.
     pub fn result(&self) -> SavedFiles {
         self.result.clone()
     }
 
-    /// Writes the changed files. Call this before writing the producer snapshot that counts their entries. Blocks until the files are synced.
+    /// Writes and syncs the changed files. Call this before writing the producer snapshot that counts their entries. Does blocking I/O.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         let mut written = self.written.iter();
         written.try_for_each(|(base, bytes)| atomic_file::replace(&path_of(dir, *base), bytes))
     }
 
-    /// Removes the obsolete files. Call this after writing the checkpoint, because the previous checkpoint may count their entries. Blocks.
+    /// Removes the obsolete files. Call this after writing the checkpoint, because the previous one may count their entries. Does blocking I/O.
     pub fn remove_unwanted(&self, dir: &Path) -> Result<(), FileError> {
         let mut removed = self.removed.iter();
         removed.try_for_each(|base_offset| atomic_file::remove(&path_of(dir, *base_offset)))
@@ -94,7 +94,7 @@ pub fn decode(file: &[u8]) -> Result<Vec<AbortedTransaction>, TransactionIndexDa
     Ok(entries)
 }
 
-/// A missing file has no entries. Blocks.
+/// Reads the entries of a `.txnindex` file. A missing file has no entries. Does blocking I/O.
 pub fn read(
     path: &Path,
 ) -> Result<Result<Vec<AbortedTransaction>, TransactionIndexDamage>, FileError> {
@@ -109,7 +109,7 @@ pub fn listed(files: &PartitionFiles) -> impl Iterator<Item = Offset> {
     indexes.map(|name| name.base_offset)
 }
 
-/// Reads the index that a producer snapshot at `end` describes with `digest`. Blocks.
+/// Loads the aborted-transaction index below `end`, and checks it against `digest` from the producer snapshot there. Does blocking I/O.
 pub(crate) fn load(
     dir: &Path,
     digest: IndexDigest,

@@ -1,4 +1,5 @@
-//! Feeds the batches of a segment file to a [`TransactionState`]. A scan yields only headers, so the markers are read here.
+//! Feeds the batches of a segment file to a [`TransactionState`]. A scan yields only batch headers, so this reads each transaction marker's
+//! record from the file.
 
 use std::path::PathBuf;
 
@@ -12,7 +13,7 @@ use corelog_io::fs::File;
 pub struct MarkerReader {
     segment: Offset,
     path: PathBuf,
-    /// Opened at the first marker.
+    /// The segment file. It is opened only when the first transaction marker is found.
     file: Option<File>,
 }
 
@@ -25,7 +26,7 @@ impl MarkerReader {
         }
     }
 
-    /// Applies the batch at `position`. Blocks.
+    /// Applies the batch at `position` to `state`. Does blocking I/O if the batch may be a transaction marker.
     pub fn replay(
         &mut self,
         header: &RecordBatchHeader,

@@ -1,4 +1,4 @@
-//! The transactions' part of a producer snapshot. The aborted transactions themselves are in the `.txnindex` files.
+//! The transaction state as it is stored in a producer snapshot. The aborted transactions themselves are in the `.txnindex` files.
 
 use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 use crate::transactions::aborted_index::IndexDigest;
@@ -72,7 +72,7 @@ impl StoredState {
         }
     }
 
-    /// The state with an empty index, and the digest that the index must have.
+    /// Rebuilds the transaction state with an empty aborted-transaction index. Also returns the digest that the loaded index must match.
     pub fn restore(self) -> (TransactionState, IndexDigest) {
         let producers = self.producers.into_iter();
         let producers = producers.map(|(id, row)| (ProducerId(id), row.restore()));

@@ -15,15 +15,15 @@ use corelog_base::record::RecordBatchHeader;
 /// At this many open transactions, a leader refuses the first batch of another one.
 pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
 
-/// How many changes above the high watermark can be undone. At the limit the oldest change counts as committed. That is safe for readers,
-/// because a coordinator decides the outcome before it sends a marker.
+/// The most entries in the undo log, which lets a truncation revert changes above the high watermark. At this limit, the oldest change is
+/// treated as below the high watermark. That is safe for readers, because a coordinator decides the outcome before it sends a marker.
 pub(super) const UNCOMMITTED_CHANGES_MAX: usize = 16 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenTransaction {
     /// The start of the transaction's first batch.
     pub start: LogMark,
-    /// When this replica first saw the transaction. Record timestamps would not do: clients choose them. `NONE` after a replay.
+    /// When this replica first saw the transaction, or `NONE` if recovery found it. Record timestamps cannot be used, because clients choose them.
     pub seen_at: TimestampMs,
 }
 
@@ -32,11 +32,11 @@ pub struct TransactionalProducer {
     /// The highest epoch in the producer's batches and markers.
     pub epoch: ProducerEpoch,
     pub coordinator_epoch: CoordinatorEpoch,
-    /// `UNKNOWN` before the first marker.
+    /// The offset of the producer's last transaction marker, or `UNKNOWN` if it has none yet.
     pub marker_offset: Offset,
     pub marker_timestamp: TimestampMs,
-    /// The last marker of the classic flow that this replica has appended as the leader, or `UNKNOWN`. It is not stored: the log does not
-    /// record the flow, and only the verifications in flight need it.
+    /// The offset of the last marker of the classic transaction protocol (before KIP-890's version 2) that this replica has appended as the
+    /// leader, or `UNKNOWN`. It is not persisted: the log does not record the protocol, and only transaction verifications in flight need it.
     pub classic_marker_offset: Offset,
     pub open: Option<OpenTransaction>,
 }
@@ -67,12 +67,12 @@ pub(super) struct Change {
     pub ended: Option<Offset>,
 }
 
-/// The rules:
+/// The transaction state of one partition. Its rules:
 /// - A producer's first transactional batch after a marker opens a transaction, and its next marker ends it.
 /// - A transaction is *unstable* until the high watermark has passed its marker.
 /// - An aborted transaction has an index entry if the log had one of its batches.
-/// - A producer with an open transaction is never forgotten. Of the others, the oldest sixteenth is forgotten at
-///   `PRODUCERS_PER_PARTITION_MAX`.
+/// - A producer with an open transaction is never forgotten. Above `PRODUCERS_PER_PARTITION_MAX` producers, the oldest 1/16 of the others
+///   are forgotten.
 #[derive(Clone, Debug, Default)]
 pub struct TransactionState {
     pub(super) producers: FxHashMap<ProducerId, TransactionalProducer>,
@@ -126,7 +126,7 @@ impl TransactionState {
         self.producers.get(&id)
     }
 
-    /// In no particular order.
+    /// The transactional producers, in no particular order.
     pub fn producers(&self) -> impl Iterator<Item = (ProducerId, &TransactionalProducer)> {
         self.producers.iter().map(|(id, producer)| (*id, producer))
     }
@@ -157,12 +157,12 @@ impl TransactionState {
         self.open.iter().map(|(offset, id)| (*id, *offset))
     }
 
-    /// Where the oldest unstable transaction starts.
+    /// Where the oldest unstable transaction starts: one that is open, or whose marker is not yet below the high watermark.
     pub fn first_unstable(&self) -> Option<LogMark> {
         self.unstable.first_key_value().map(|(_, start)| *start)
     }
 
-    /// When this replica first saw the oldest open transaction. For a replayed transaction, this is the time of the first call.
+    /// When this replica first saw the oldest open transaction. If recovery found that transaction, this is the time of the first call.
     pub fn oldest_open_since(&mut self, now: TimestampMs) -> Option<TimestampMs> {
         let (_, id) = self.open.first_key_value()?;
         let open = self.producers.get_mut(id)?.open.as_mut()?;
@@ -232,7 +232,7 @@ impl TransactionState {
         self.change(id, after, offset, ended);
     }
 
-    /// Records that the producer's last marker belongs to the classic flow.
+    /// Records that the producer's last marker was written under the classic transaction protocol (before KIP-890's version 2).
     pub fn note_classic_marker(&mut self, id: ProducerId) {
         if let Some(producer) = self.producers.get_mut(&id) {
             producer.classic_marker_offset = producer.marker_offset;
@@ -320,8 +320,8 @@ impl TransactionState {
         self.aborted.truncate_from_end(end);
     }
 
-    /// The log was truncated to `end`, below the high watermark, and `replayed` is the state of what remains. The index keeps its
-    /// entries, so that it still matches its files.
+    /// Replaces the state after a truncation to `end`, below the high watermark. `replayed` is the state rebuilt from the remaining batches. The
+    /// aborted-transaction index keeps its own entries below `end`, so that it still matches its files.
     pub(crate) fn replace_with(&mut self, replayed: Self, end: Offset) {
         let aborted = std::mem::take(&mut self.aborted);
         *self = Self {

@@ -10,11 +10,11 @@ pub struct Checkpoints {
     last: Cell<Checkpointed>,
     /// After a failure, no background checkpoint starts before this time.
     not_before: Cell<Monotonic>,
-    /// How many snapshots were taken.
+    /// How many checkpoints have captured the partition's state so far. Each gets the next number.
     taken: Cell<u64>,
-    /// The number of the newest snapshot that was written.
+    /// The number of the newest checkpoint that was written to disk.
     written: Cell<u64>,
-    /// The contents of that snapshot. `None` until this process has written a checkpoint.
+    /// The offsets in the checkpoint on disk. `None` until this process has written a checkpoint.
     on_disk: Cell<Option<SavedPoint>>,
     in_flight_count: Cell<usize>,
 }
@@ -71,7 +71,7 @@ impl Checkpoints {
         self.in_flight_count.get() > 0
     }
 
-    /// Segments below the recovery point were deleted or have shrunk by `bytes`.
+    /// Records that segments below the recovery point were deleted or have shrunk, by `bytes` in total.
     pub fn on_removed(&self, bytes: u64) {
         let mut last = self.last.get();
         last.size_bytes = last.size_bytes.saturating_sub(bytes);
@@ -83,14 +83,14 @@ impl Checkpoints {
         InFlight(self)
     }
 
-    /// Counts a new snapshot, and returns its number.
+    /// Records that a checkpoint has captured the partition's state, and returns that checkpoint's number.
     pub fn on_taken(&self) -> u64 {
         self.taken.set(self.taken.get() + 1);
         self.taken.get()
     }
 
-    /// Whether a snapshot must be written. An unchanged snapshot is skipped. So is an outdated one, which would move the log start offset
-    /// and the recovery point back, to segments that may have been replaced.
+    /// Whether checkpoint `number` must be written. It is skipped if nothing has changed. It is also skipped if a newer one is already on disk,
+    /// because it would move the log start offset and the recovery point back, to segments that may have been replaced.
     pub fn is_needed(&self, number: u64, point: SavedPoint, changes_files: bool) -> bool {
         number > self.written.get() && (changes_files || self.on_disk.get() != Some(point))
     }

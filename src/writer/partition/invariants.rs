@@ -3,19 +3,19 @@
 //! - A checkpoint's recovery point lies within the synced segments.
 //! - The journal frees an entry only when its bytes are in synced segments.
 //! - Each journal block that is not written yet is in flight.
-//! - Bytes are acknowledged from memory only while the caching mark exists.
+//! - Bytes are acknowledged from memory only while the partition's `write.caching` file exists.
 //! - The ack buffer frees an entry only when the journal or the segment has its bytes.
-//! - A log with bytes outside its segments is active, so a checkpoint will write them.
-//! - The write-back memory includes the partition's share.
-//! - Only the task that makes room rolls for a waiting batch.
+//! - A partition with bytes that are not in its segments yet is tracked as active, so a checkpoint will write them.
+//! - The shard's count of write-back memory includes the partition's share.
+//! - Only the partition's preallocation task (see `preparer`) rolls a segment for a waiting batch.
 //!
-//! Release builds check the first two just before a checkpoint or a ring header is written, with `assert_synced`.
+//! Release builds check the first two just before a checkpoint or a journal header is written, with `assert_synced`.
 
 use super::{CachingMark, OpenPartition};
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;
 
-/// These faults must reach the disk, to show that the simulation's clients notice them.
+/// Injected bugs that `assert_synced` lets pass. They must reach the disk, to show that the simulation's clients notice them.
 const UNCHECKED_FAULTS: [Planted; 3] = [
     Planted::CheckpointAhead,
     Planted::RecoveryPointByJournalSync,
@@ -101,7 +101,7 @@ mod tests {
     fn assert_found(expected: &'static str, break_state: fn(&OpenPartition)) {
         TestWriter::run(async move |test| {
             let partition = test.open("t", &[]);
-            // The ring frees its first blocks.
+            // Write enough that the journal frees its first blocks.
             for _ in 0..40 {
                 test.produce(&partition, 20_000).await.unwrap();
             }

@@ -38,17 +38,17 @@ pub struct PartitionSetup {
     pub id: TopicPartition,
     pub topic: TopicName,
     pub config: TopicConfig,
-    /// The two offsets of the checkpoint that recovery has left on disk.
+    /// The recovery point and the high watermark in the checkpoint that recovery has left on disk.
     pub recovery_point: Offset,
     pub stored_high_watermark: Offset,
-    /// The writer fires this when the log's marks or segments change, and when it has finished making room. The owner fires it when
-    /// the waiting appends change.
+    /// The writer fires this when the log's written or synced positions or its segments change, and when a preallocation or roll has finished.
+    /// The partition's owner fires it when the waiting appends change.
     pub changes: Event,
 }
 
-/// `invariants` lists its rules.
+/// The writer's state for one open partition. The `invariants` module lists its rules.
 pub struct OpenPartition {
-    /// Only for the invariants.
+    /// Used only by `assert_invariants`.
     writer: Weak<Writer>,
     context: Rc<WriterContext>,
     id: TopicPartition,
@@ -87,11 +87,11 @@ pub enum CachingMark {
     Present,
 }
 
-/// Buffered bytes that are being written because of `flush.ms`, and need a sync afterwards.
+/// A flush in progress: bytes in the ack buffer that are being written because of `flush.ms`, and need a sync afterwards.
 #[derive(Clone, Copy, Debug)]
 pub struct Flush {
     pub end_bytes: u64,
-    /// From then on, acks wait for the write.
+    /// When `flush.ms` expires for these bytes. After that, the partition's new acks wait until the write completes.
     pub late_at: Monotonic,
 }
 
@@ -159,7 +159,7 @@ impl OpenPartition {
         self.config.set(config);
     }
 
-    /// Never hold the result across an await or an event.
+    /// Borrows the replica. Never hold the result across an await or a `WriteEvents` call.
     pub fn replica(&self) -> Ref<'_, dyn WrittenReplica> {
         self.replica.borrow()
     }
@@ -231,7 +231,7 @@ impl OpenPartition {
         self.context.check_online()
     }
 
-    /// Completes when `condition` holds, which is checked after each of the `changes`. Fails if the partition becomes unusable.
+    /// Completes when `condition` holds, which is checked each time `changes` fires. Fails if the partition is closed or its directory is offline.
     pub async fn until(&self, condition: impl Fn(&Self) -> bool) -> Result<(), WriteError> {
         loop {
             let changed = self.changes.wait();
@@ -243,7 +243,7 @@ impl OpenPartition {
         }
     }
 
-    /// Completes when the log is in its segments up to `end`. A write-back must have been requested.
+    /// Completes when the log is written to its segments up to `end`. The caller must already have requested those writes.
     pub async fn until_in_segment(&self, end: Offset) -> Result<(), WriteError> {
         self.until(|partition| partition.replica().log().marks().in_segment().offset >= end)
             .await
@@ -278,7 +278,7 @@ impl OpenPartition {
         size_bytes.saturating_sub(self.checkpoints.last().size_bytes)
     }
 
-    /// The unused end of the active segment, and the spare file.
+    /// The preallocated but unused bytes: the end of the active segment, and the spare file for the next segment.
     pub fn preallocated_bytes(&self) -> u64 {
         let replica = self.replica();
         let active = replica.log().active();
@@ -339,7 +339,7 @@ impl OpenPartition {
         );
     }
 
-    /// Extends a flush that is in progress.
+    /// Records the start of a flush from the ack buffer. If one is already in progress, extends it and keeps its earlier deadline.
     pub fn begin_flush(&self, flush: Flush) {
         let late_at = self
             .flush
@@ -352,7 +352,7 @@ impl OpenPartition {
         self.flush.get()
     }
 
-    /// Returns whether a flush was in progress, and all its bytes are written now.
+    /// Ends the flush in progress if all its bytes are written now. Returns whether it did.
     pub fn end_written_flush(&self) -> bool {
         let is_written =
             |flush: &Flush| flush.end_bytes <= self.replica().log().marks().written_bytes();
@@ -389,7 +389,7 @@ impl OpenPartition {
         self.assert_invariants();
     }
 
-    /// Segment syncs run one at a time, because the kernel reports a failure to only one of two concurrent calls.
+    /// The lock that makes segment syncs run one at a time, because the kernel reports a failure to only one of two concurrent calls.
     pub fn syncs(&self) -> &FifoLock {
         &self.syncs
     }

@@ -11,13 +11,13 @@ pub enum ListKind {
     Dirty,
     /// The partition's newest bytes wait for a journal block or for write-back memory.
     Unjournaled,
-    /// Its newest bytes wait to be acknowledged from memory.
+    /// The partition's newest bytes wait to be acknowledged from memory (`write.caching`).
     Uncached,
-    /// Its newest bytes wait for room in the ack buffer or for write-back memory.
+    /// The partition's newest bytes wait for space in the ack buffer or for write-back memory.
     Unbuffered,
     /// The partition has entries in the part of the journal that is not being freed yet.
     Journaled,
-    /// The partition holds write-back memory.
+    /// The partition holds write-back memory: it has bytes that are not in its segments yet.
     Gathering,
     /// The partition's next background write waits for the disk scheduler.
     Backlogged,
@@ -30,7 +30,7 @@ pub enum ListKind {
 pub enum Deadline {
     /// When the partition's acknowledged bytes that are only in memory will be written.
     WriteBack,
-    /// When its bytes that are only in the ack buffer will be written.
+    /// When the partition's bytes that are only in the ack buffer will be written.
     BufferFlush,
     /// When `flush.ms` expires for the partition's written but unsynced bytes.
     Sync,
@@ -54,7 +54,7 @@ impl Places {
         self.due(Deadline::IdleCheck).is_some()
     }
 
-    /// Returns false if the partition is already in the list.
+    /// Marks the partition as a member of `list`. Returns false if it already was.
     pub fn enter(&self, list: ListKind) -> bool {
         !self.is_listed[list as usize].replace(true)
     }

@@ -17,14 +17,14 @@ pub struct Preparation {
     spare: Cell<Spare>,
 }
 
-/// The file that waits to become the next segment.
+/// The state of the spare file: a preallocated file that becomes the next segment at a roll.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Spare {
     #[default]
     Absent,
-    /// The file has this size.
+    /// The spare file exists, with this size.
     Ready(FilePosition),
-    /// The next attempt comes after the roll. Otherwise every append would briefly take all the free space.
+    /// Creating the spare file failed. It is not retried before the next roll, because every append would briefly take all the free space.
     Failed,
 }
 
@@ -38,7 +38,7 @@ impl Spare {
 }
 
 impl Preparation {
-    /// Whether a task is preparing space or a segment.
+    /// Whether a task is preallocating space or creating the next segment.
     pub fn is_running(&self) -> bool {
         self.is_running.get()
     }
@@ -54,7 +54,7 @@ impl Preparation {
         assert!(self.is_running.replace(false), "only a running task ends");
     }
 
-    /// Whether a roll is giving the next segment's file its name, which is the log end offset. Nothing may be appended meanwhile.
+    /// Whether a roll is in progress. The new segment's file is named after the log end offset, so nothing may be appended meanwhile.
     pub fn is_rolling(&self) -> bool {
         self.is_rolling.get()
     }
@@ -70,12 +70,12 @@ impl Preparation {
         );
     }
 
-    /// Whether the last attempt failed, and the failure was logged.
+    /// Whether the last preallocation failed, and the failure was logged.
     pub fn is_out_of_space(&self) -> bool {
         self.is_out_of_space.get()
     }
 
-    /// Returns whether this failure is the first since the last success.
+    /// Records a failed preallocation. Returns whether it is the first failure since the last success.
     pub fn on_out_of_space(&self) -> bool {
         !self.is_out_of_space.replace(true)
     }

@@ -17,7 +17,7 @@ impl UnsyncedNames {
         self.created.set(self.created.get() + 1);
     }
 
-    /// Also true while a sync of the directory is in flight.
+    /// Whether the directory has entries that no completed sync covers. Also true while their sync is in flight.
     pub fn needs_sync(&self) -> bool {
         self.created.get() > self.synced.get()
     }

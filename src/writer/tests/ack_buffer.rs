@@ -1,4 +1,4 @@
-//! Tests of the ack buffer: what it acknowledges, how those bytes reach the disk, and what a start makes of its file.
+//! Tests of the ack buffer: what it acknowledges, how those bytes reach the disk, and what a restart recovers from its file.
 
 use std::path::Path;
 use std::time::Duration;

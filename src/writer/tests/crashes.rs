@@ -1,4 +1,4 @@
-//! Kills a busy writer or cuts its power at random moments, and compares the recovered logs with what it had reported.
+//! Kills a busy writer or simulates a power loss at random moments, and compares the recovered logs with what it had acknowledged and synced.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,10 +23,10 @@ const TOPICS: [(&str, &str); 4] = [
     ("retention.ms", "-1"),
 ];
 
-/// The bytes before this position are set when a batch is appended.
+/// An append rewrites this many leading bytes of a batch (up to the leader epoch), so comparisons skip them.
 const STAMPED_BYTES: usize = 16;
 
-/// What one partition's log may hold, and how much of it the log must hold.
+/// The expected state of one partition: the batches that its log may hold, and how many of them it must hold.
 #[derive(Default)]
 struct Model {
     batches: Vec<Vec<u8>>,
@@ -100,7 +100,7 @@ async fn truncate(partition: &TestPartition, to: Offset) {
     assert_eq!(truncated.await.unwrap().unwrap(), to);
 }
 
-/// Returns how many batches remain, or the failure.
+/// Runs one simulation with `seed` and an optional injected bug. Returns how many batches remain in the logs, or the failure.
 fn play(seed: u64, planted: Option<Planted>) -> Result<usize, String> {
     let world = World::new(seed, false);
     world.plant(planted);

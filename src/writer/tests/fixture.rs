@@ -40,7 +40,7 @@ const DIRECTORY_SUFFIX: &str = "-0";
 
 type Configs<'a> = &'a [(&'a str, &'a str)];
 
-/// `D` controls the disk's faults.
+/// A writer under test. `D` is the handle that injects disk faults.
 pub struct TestWriter<D = TestDisk> {
     pub writer: Rc<Writer>,
     pub disk: D,
@@ -53,12 +53,12 @@ impl TestWriter {
     pub const RING_BYTES: u64 = 1 << 20;
     pub const MEMORY_BYTES: usize = 8 << 20;
     pub const SYNCFS_PARTITION_COUNT: usize = 4;
-    /// A segment holds one value of this size.
+    /// A record value so large that each segment holds only one.
     pub const LARGE_BYTES: usize = 600_000;
 
     pub const ACK_BUFFER_BYTES: u64 = 1 << 20;
 
-    /// Without an ack buffer.
+    /// Runs `test` with a writer that has no ack buffer.
     pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
         run_alone(async move |disk| test(Self::start(disk, 0).await).await);
     }
@@ -69,7 +69,7 @@ impl TestWriter {
 }
 
 impl<D> TestWriter<D> {
-    /// Replays the journal that an earlier writer has left.
+    /// Starts a writer, after replaying any journal that an earlier writer has left.
     pub async fn start(disk: D, ack_buffer_bytes: u64) -> Self {
         let data = Path::new(DATA);
         dir::create_dir_all(data).unwrap();
@@ -156,7 +156,7 @@ impl<D> TestWriter<D> {
         .await
     }
 
-    /// Lets virtual time pass, with the shard's ticks.
+    /// Lets `time_ms` of virtual time pass, and calls `Writer::tick` every 100 ms, as a shard does.
     pub async fn tick_for(&self, time_ms: u64) {
         for _ in 0..time_ms / 100 {
             executor::sleep(Duration::from_millis(100)).await;

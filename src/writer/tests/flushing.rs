@@ -1,4 +1,4 @@
-//! Tests of the ways to the disk: the journal, its bypass, write-back and write caching.
+//! Tests of the paths that appended bytes take to the disk: the journal, the journal bypass, write-back and write caching.
 
 use std::time::Duration;
 
@@ -167,7 +167,7 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
     TestWriter::run(async |test| {
         let configs = [("write.caching", "true"), ("segment.bytes", "1073741824")];
         let partition = test.open("t", &configs);
-        // The segment's space is allocated ahead, so that only the writes stall.
+        // First grow the segment's preallocated space, so that later only the writes stall, and no allocation.
         let mut count = 0;
         while partition.preallocated_bytes() < 20 << 20 {
             test.produce(&partition, 1_000_000).await.unwrap();
@@ -197,7 +197,7 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
             Some(Urgency::Background),
             "acks wait for memory, not for the whole backlog"
         );
-        // With memory to spare, the backlog alone stops the acks.
+        // Even with unlimited write-back memory, the backlog of unwritten chunks stops acks from memory.
         let roomy = WriteBack::new(usize::MAX, 8);
         test.writer.write_back.forget(&partition);
         roomy.recount(&partition);

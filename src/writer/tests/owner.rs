@@ -1,4 +1,4 @@
-//! The smallest owner of a partition: a follower whose leader has committed everything.
+//! A minimal stand-in for the shard that owns a partition. It acts as a follower whose high watermark is always at its log end.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -86,7 +86,7 @@ impl TestPartition {
 
     fn next_run(&self) -> Option<ReplicatedRun> {
         let mut batch = self.waiting.borrow().front()?.0.clone();
-        // The base offset and the leader epoch, which the checksum does not cover.
+        // Set the base offset and the leader epoch. The CRC does not cover them, so it stays valid.
         batch[..8].copy_from_slice(&self.replica().log().end().offset.0.to_be_bytes());
         batch[12..16].fill(0);
         Some(ReplicatedRun {

@@ -69,7 +69,7 @@ fn the_guard_trips_at_its_mark_without_a_periodic_check_and_on_records_alone() {
         }
         test.disk.set_free_bytes(24 * MIB);
         test.writer.check_space().await;
-        // A release can follow the allocation that trips the guard, so the highest usage counts.
+        // Track the highest disk usage, because space may be released right after the allocation that made the disk guard refuse writes.
         let mut used_ratio = 0.0;
         for partition in partitions.iter().cycle() {
             if let Err(why) = test.produce(partition, 100_000).await {

@@ -28,7 +28,7 @@ fn a_full_disk_refuses_a_batch_before_it_has_an_offset() {
 fn a_half_full_segment_has_a_spare_so_that_its_roll_needs_no_space() {
     TestWriter::run(async |test| {
         let partition = test.open("t", &[]);
-        // A shorter log may not preallocate a whole batch of this size.
+        // Grow the log first: the preallocation limit of a shorter log is too small for a spare file that holds a batch of this size.
         test.fill_segments(&partition, 12).await;
         assert!(matches!(partition.preparation().spare(), Spare::Ready(_)));
         test.disk.set_full(true);

@@ -41,7 +41,7 @@ fn a_round_syncs_only_the_partitions_that_are_due_or_half_due() {
 #[test]
 fn a_busy_partition_with_an_ack_buffer_is_synced_once_per_flush() {
     TestWriter::run_buffered(async |test| {
-        // A shorter `flush.ms` bypasses the buffer, and starts a round at every second tick.
+        // A `flush.ms` of 200 bypasses the ack buffer, and starts a round of syncs at every second tick.
         let hasty = test.open("hasty", &[("flush.ms", "200")]);
         let busy = test.open("busy", &[("segment.bytes", "100000000")]);
         let mut synced_ends = Vec::new();

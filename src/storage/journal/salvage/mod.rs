@@ -1,4 +1,4 @@
-//! Finds what is left of a ring's damaged blocks.
+//! Salvages the intact batches from the damaged blocks of a journal ring file.
 //!
 //! | What is known of the block | Its batches | The offsets of its lost batches |
 //! |---|---|---|
@@ -28,7 +28,7 @@ use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
 use search::{BlockEnd, Search};
 
-/// Consecutive blocks, and where they lie.
+/// A range of consecutive journal blocks, and their positions in the ring file.
 #[derive(Clone, Debug)]
 pub struct Span {
     pub blocks: Range<BlockSequence>,
@@ -50,7 +50,7 @@ impl Span {
     }
 }
 
-/// A part of an append that can be replayed. An empty piece marks the start or the end of its append.
+/// A part of a damaged append entry that can still be replayed. An empty piece only marks the start or the end of that entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Piece {
     pub len_bytes: usize,
@@ -58,31 +58,31 @@ pub struct Piece {
     pub log_end: Option<Offset>,
 }
 
-/// Acknowledged bytes whose offsets are unknown.
+/// Acknowledged journal bytes that are lost, and whose record offsets are unknown.
 #[derive(Clone, Copy, Debug)]
 pub struct LostBytes {
-    /// The last block that they may have been in.
+    /// The last journal block that may have held the lost bytes.
     pub block: BlockSequence,
-    /// `None`: any partition of the ring.
+    /// The partition of the lost bytes. `None` if they may belong to any partition in this ring file.
     pub partition: Option<TopicPartition>,
     pub size_bytes: u64,
 }
 
 #[derive(Debug, Default)]
 pub struct Salvaged {
-    /// In the order of writing.
+    /// The salvaged entries, in the order in which they were written.
     pub entries: Vec<(InRing, Entry<Piece>)>,
     pub lost: Vec<LostBytes>,
     pub unowned: Vec<orphans::Unowned>,
 }
 
-/// An append in a damaged block.
+/// An append entry in a damaged journal block.
 #[derive(Clone, Copy)]
 struct Append {
     partition: TopicPartition,
     segment: Offset,
     position: FilePosition,
-    /// Of its first byte.
+    /// Where the entry's first appended byte lies in the ring file.
     place: InRing,
 }
 
@@ -102,7 +102,7 @@ impl Salvaged {
     }
 }
 
-/// Acknowledged blocks that have not been found.
+/// A range of acknowledged journal blocks that the scan has not found.
 struct Gap {
     span: Span,
     /// No known block follows, so the span's end is only an upper limit.
@@ -112,15 +112,15 @@ struct Gap {
 pub struct DamagedRing<'a> {
     pub window: &'a mut Window,
     pub header: RingHeader,
-    /// Without its stored header, a block that the ring lacks may have been freed.
+    /// False if the ring's header is lost or foreign. A missing block may then just have been freed, and need not be a loss.
     pub is_tail_known: bool,
     pub promised_below: BlockSequence,
-    /// The blocks that need no further search, by their first sequence.
+    /// The blocks that are already found or salvaged and need no further search, keyed by the first sequence number of each span.
     pub known: BTreeMap<BlockSequence, Span>,
 }
 
 impl DamagedRing<'_> {
-    /// `heads` are the damaged blocks that the scan has recognized.
+    /// Salvages the ring's damaged and missing blocks. `heads` are the damaged blocks that the scan has recognized by their block head.
     pub fn salvage(mut self, heads: &[Span]) -> Result<Salvaged, FileError> {
         let mut out = Salvaged::default();
         for (sequence, summary) in self.summaries()? {
@@ -155,7 +155,7 @@ impl DamagedRing<'_> {
             && before.is_none_or(|(_, span)| span.blocks.end <= sequence)
     }
 
-    /// The summaries of the missing blocks, from the header, the blocks after each gap, and the gaps themselves.
+    /// Finds the summaries of the missing blocks. It searches the ring's header, the blocks after each gap, and the gaps themselves.
     fn summaries(&mut self) -> Result<BTreeMap<BlockSequence, Summary>, FileError> {
         const STEP_BYTES: usize = CHUNK_BYTES_MAX / 2;
         let after_gaps = self.known.values().map(|Span { positions, .. }| {
@@ -165,13 +165,13 @@ impl DamagedRing<'_> {
         let mut areas: Vec<_> = std::iter::once(0..HEADER_BYTES).chain(after_gaps).collect();
         areas.extend(self.gaps().iter().flat_map(|gap| self.areas_of(gap)));
         if !self.is_tail_known {
-            // Nothing shows where the gaps are, or how many blocks follow the last known one.
+            // Search the whole file: without the header, nothing shows where the gaps are, or how many blocks follow the last known one.
             areas.clear();
             areas.push(0..self.window.size_bytes);
         }
         let mut summaries = BTreeMap::new();
         for area in areas {
-            // The parts overlap, so that each summary lies wholly in one of them.
+            // Read the area in overlapping windows, so that each summary lies wholly within one window.
             for start in (area.start..area.end.min(self.window.size_bytes)).step_by(STEP_BYTES) {
                 let bytes = self.window.up_to_a_block(start..area.end)?;
                 let found: Vec<_> = Summary::find_all(bytes, self.header.id).collect();
@@ -204,7 +204,7 @@ impl DamagedRing<'_> {
         gaps
     }
 
-    /// The parts of a gap before and after the end of the file.
+    /// The file ranges that a gap covers. The second range is empty unless the gap wraps around the end of the file.
     fn areas_of(&self, gap: &Gap) -> [Range<u64>; 2] {
         let Range { start, end } = gap.span.positions;
         if start <= end {
@@ -217,7 +217,7 @@ impl DamagedRing<'_> {
         }
     }
 
-    /// Searches only where the gap's blocks must lie. Other space holds the entries of earlier laps.
+    /// Searches a gap for entries, but only where its blocks must have been. Other space holds stale entries from earlier laps of the ring.
     fn search_gap(&mut self, gap: &Gap, out: &mut Salvaged) -> Result<(), FileError> {
         let Span { blocks, positions } = &gap.span;
         let [first, wrapped] = self.areas_of(gap);
@@ -241,7 +241,7 @@ impl DamagedRing<'_> {
             if bytes.is_empty() || Block::decode(bytes, |_| true).is_some() {
                 break;
             }
-            // The head of another block shows that the disk has returned a stale page.
+            // A block head here belongs to some other block, so the disk has returned a stale page.
             let is_stale = bytes.starts_with(&MAGIC);
             if is_stale && end == BlockEnd::Unknown {
                 break;

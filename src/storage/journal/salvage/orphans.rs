@@ -1,7 +1,7 @@
-//! Finds the partition of *orphans*: intact batches whose entry head is lost, in a block without a summary.
+//! Finds the partition of *orphans*: intact batches in a damaged journal block that has no summary, whose entry head is lost.
 //!
-//! A batch does not name its partition, and many partitions have the same offsets. So a partition gets the orphans only if its next entry
-//! continues their offsets, it lacks more bytes than the rest of the damage can have held, and no other partition does the same.
+//! Only the entry head names the partition, and many partitions have the same offsets. So a partition gets the orphans only if its next
+//! entry continues their offsets, it lacks more bytes than the other damaged ranges can have held, and no other partition qualifies too.
 
 use std::collections::BTreeMap;
 
@@ -11,26 +11,26 @@ use crate::journal::scan::{InRing, ReadBytes, Trust};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
 
-/// The bytes from a lost entry head to the next entry.
+/// Journal bytes whose partition is unknown: the range from a lost entry head to the next entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Unowned {
     pub place: InRing,
     pub size_bytes: usize,
-    /// The size and the next offset of the intact batches at their end.
+    /// The intact batches at the end of this range, if any: their total size, and the offset after their last record.
     pub orphans: Option<(usize, Offset)>,
 }
 
-/// Sees all entries of a ring in the order of writing.
+/// Works out which partitions can claim the orphan batches. It must see all entries of a ring file, in the order of writing.
 pub struct Claims {
     unowned: Vec<Unowned>,
     /// Each partition's previous entry, with its segment and end position.
     previous: BTreeMap<TopicPartition, (InRing, Offset, u64)>,
-    /// By the place of the orphans, with their size.
+    /// The candidate entries for each run of orphan batches, with the run's size, keyed by its place in the ring file.
     claims: BTreeMap<InRing, Vec<(Append, usize)>>,
 }
 
 impl Claims {
-    /// `None` if there are no orphans.
+    /// Returns `None` if `salvaged` has no orphan batches to assign.
     pub fn new(salvaged: &Salvaged) -> Option<Self> {
         let has_orphans = salvaged.unowned.iter().any(|bytes| bytes.orphans.is_some());
         has_orphans.then(|| Self {
@@ -78,7 +78,7 @@ impl Claims {
         let (mut continued, mut other_bytes) = (None, 0);
         for unowned in between {
             other_bytes += unowned.size_bytes;
-            // Batches with higher offsets are of another partition.
+            // Orphans that end above this entry's base offset belong to another partition, so they do not count in `other_bytes`.
             if let Some((size_bytes, end)) = unowned.orphans.filter(|(_, end)| *end >= base_offset)
             {
                 other_bytes -= size_bytes;
@@ -88,7 +88,8 @@ impl Claims {
             }
         }
         let (unowned, size_bytes) = continued?;
-        // Otherwise the segment may have a part of the hole. Replay drops orphans whose place the segment has filled.
+        // Whether the partition's whole hole was in the damaged ranges. If not, the segment file may already have a part of it, so only the
+        // orphans count as missing. Replay drops orphans whose position the segment has already filled.
         let is_all_lost = match previous {
             Some(_) => ENTRY_HEAD_BYTES + hole_bytes <= other_bytes + size_bytes,
             None => ENTRY_HEAD_BYTES + hole_bytes == unowned.size_bytes,

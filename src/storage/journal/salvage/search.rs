@@ -1,4 +1,4 @@
-//! Searches a damaged block without a summary for entry heads and intact batches. No checksum covers the heads.
+//! Searches a damaged journal block that has no summary for entry heads and intact batches. The heads have no checksum of their own.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -13,17 +13,17 @@ use corelog_base::model::{Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::CRC_COVERS_FROM;
 
-/// Record bytes can imitate thousands of batch headers. After this many bytes with a wrong CRC, a search checks a batch larger than a
-/// page only where its entry starts or an intact batch ends.
+/// Bounds the CRC work of a search, because record bytes can imitate thousands of batch headers. Once this many bytes have failed their
+/// CRC, a batch larger than a page is checked only at the start of an entry or right after an intact batch.
 const FAILED_CRC_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BlockEnd {
-    /// The length in the block's head. The file may end earlier.
+    /// The block ends at this length, which comes from its head. The file may end earlier.
     At(usize),
-    /// All the bytes are of this block, or of later blocks.
+    /// The block's end is unknown, but all the searched bytes belong to this block or to later blocks.
     Within,
-    /// Any later page may be of an earlier lap.
+    /// The block's end is unknown, and any later page may be stale data from an earlier lap of the ring file.
     Unknown,
 }
 
@@ -34,7 +34,8 @@ struct Batches {
 }
 
 impl Batches {
-    /// No CRC covers a base offset. A lost sector that ends early in a batch's header changes the offsets of a batch that still verifies.
+    /// Whether the offsets of these batches can be trusted. No CRC covers a base offset, so a lost sector that ends within the first bytes of
+    /// a batch header changes the offsets of a batch that still passes its CRC.
     fn has_reliable_offsets(&self, segment: Offset, entry_start: usize) -> bool {
         let to_sector_end_bytes =
             self.bytes.start.next_multiple_of(SECTOR_BYTES as usize) - self.bytes.start;
@@ -63,7 +64,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns the block's size with its padding.
+    /// Searches the block from byte `from` on, and adds what it finds to `out`. Returns the block's size including its padding.
     pub fn run(mut self, from: usize) -> usize {
         let mut at = from;
         while at < self.bytes.len() && (at == from || !self.is_block_end(at)) {
@@ -78,7 +79,7 @@ impl<'a> Search<'a> {
             .next_multiple_of(PAGE_BYTES)
     }
 
-    /// Returns where the next entry starts.
+    /// Skips an entry whose head at `from` is lost, and records its bytes as having no known partition. Returns where the next entry starts.
     fn pass_lost_head(&mut self, from: usize) -> usize {
         let all_bytes = self.bytes.len();
         let limit = match self.end {
@@ -103,7 +104,7 @@ impl<'a> Search<'a> {
         at
     }
 
-    /// Returns where the next entry starts.
+    /// Salvages an append entry whose head is readable and `declared` the range of its bytes. Returns where the next entry starts.
     fn salvage_append(&mut self, append: Append, declared: Range<usize>) -> usize {
         let (found, end) = self.batches_in(declared.clone());
         let (start, present_end) = (declared.start, end.min(self.bytes.len()));
@@ -121,7 +122,8 @@ impl<'a> Search<'a> {
         }
         let (mut kept_end, mut next_offset) = (start, None);
         for batches in &found {
-            // Other intact batches are stale, or the value of a damaged record.
+            // Keep batches in the middle of the entry only if their offsets are in order. Other intact batches are stale, or are part of the value
+            // of a damaged record.
             let is_in_order = (next_offset.is_some() || last.is_some())
                 && next_offset.is_none_or(|offset| offset < batches.offsets.start)
                 && last.is_none_or(|last| batches.offsets.end < last.offsets.start)
@@ -146,7 +148,8 @@ impl<'a> Search<'a> {
         end
     }
 
-    /// The intact batches of an append, and its end. With a damaged length, it would take in the batches of the next entry.
+    /// Returns the intact batches of an append entry, and where the entry ends. If the `declared` end is no entry boundary, the search stops
+    /// at the next entry head, because a damaged length would otherwise include the batches of the next entry.
     fn batches_in(&self, declared: Range<usize>) -> (Vec<Batches>, usize) {
         let (is_delimited, end) = (
             self.is_entry_end(declared.end),
@@ -165,7 +168,7 @@ impl<'a> Search<'a> {
         (found, declared.end)
     }
 
-    /// What recovery can use of a damaged batch: its header, or all that precedes the end of the file.
+    /// The part of a damaged batch that recovery can use: its header, or all its remaining bytes if the ring file ends inside the batch.
     fn damaged_batch(&self, bytes: Range<usize>) -> Option<(Range<usize>, Trust)> {
         let header = RecordBatchHeader::parse(&self.bytes[bytes.clone()]).ok();
         let is_cut_short =
@@ -178,7 +181,7 @@ impl<'a> Search<'a> {
         Some((bytes.start..end, Trust::Unverified))
     }
 
-    /// Whether the next base offset follows, as far as the sector reaches.
+    /// Whether `batches` are followed by the base offset that the next batch must have. Only bytes up to the end of the sector are compared.
     fn is_continued(&self, batches: &Batches) -> bool {
         let (end, next) = (batches.bytes.end, batches.offsets.end.0.to_be_bytes());
         let in_sector_bytes = end.next_multiple_of(SECTOR_BYTES as usize) - end;
@@ -214,7 +217,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Whether an entry head is at `at`, and the bytes after the head corroborate it.
+    /// Whether a plausible entry head is at `at`: its length must lead to an entry boundary, or its data must start with an intact batch.
     fn is_corroborated_head(&self, at: usize) -> bool {
         self.append_at(at).is_some_and(|(append, bytes)| {
             let present = bytes.start..bytes.end.min(self.bytes.len());
@@ -237,7 +240,7 @@ impl<'a> Search<'a> {
             && padding.is_some_and(|padding| padding.iter().all(|byte| *byte == 0))
     }
 
-    /// The append whose head is at `at`, and where it declares its bytes, if they fit into the block.
+    /// Decodes the append entry whose head is at `at`, and returns it with the range of its bytes. `None` if that range exceeds the block.
     fn append_at(&self, at: usize) -> Option<(Append, Range<usize>)> {
         let Entry::Append {
             partition,
@@ -262,7 +265,7 @@ impl<'a> Search<'a> {
         (len_bytes > 0 && start + len_bytes <= length).then_some((append, start..start + len_bytes))
     }
 
-    /// A block without a head is reported as a whole.
+    /// Records `size_bytes` of this block as lost. Does nothing for a block without a head, which `search_gap` reports as lost in full.
     fn report_lost(&mut self, partition: Option<TopicPartition>, size_bytes: usize) {
         if matches!(self.end, BlockEnd::At(_)) {
             self.out.lost.push(LostBytes {

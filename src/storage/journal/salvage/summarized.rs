@@ -1,4 +1,5 @@
-//! Keeps the bytes of a damaged block that match its summary. Stale or misdirected bytes do not match, even if they are intact batches.
+//! Salvages a damaged journal block whose summary (the sizes and CRCs of its batches) has survived. Only bytes that match the summary are
+//! kept. Stale or misdirected bytes do not match, even if they are intact batches.
 
 use super::{Append, Salvaged};
 use crate::journal::block::{ENTRY_HEAD_BYTES, Entry, HEAD_BYTES, REVOKE_BYTES};
@@ -40,7 +41,7 @@ pub(super) fn salvage(
     }
 }
 
-/// Returns the append's length.
+/// Keeps the parts of one append entry that match `contents`, its description in the block summary. Returns the length of the entry's data.
 fn salvage_append(bytes: &[u8], append: Append, contents: &Contents, out: &mut Salvaged) -> usize {
     let mut at = 0;
     if let Some(lead) = contents.lead {
@@ -64,7 +65,8 @@ fn salvage_append(bytes: &[u8], append: Append, contents: &Contents, out: &mut S
     at
 }
 
-/// A damaged batch keeps its header, which tells recovery whether the batch was a transaction marker.
+/// How many bytes to keep of the batch at the start of `bytes`: all, only the header, or none. A damaged batch keeps its header if that
+/// matches the summary, because the header shows recovery whether the batch was a transaction marker.
 fn kept_bytes(bytes: &[u8], expected: Checksummed) -> usize {
     let size_bytes = expected.size_bytes as usize;
     match RecordBatchHeader::parse(bytes) {

@@ -17,7 +17,7 @@ fn batches(count: usize) -> Vec<u8> {
     (0..count).flat_map(batch).collect()
 }
 
-/// One acknowledged block with an entry for each batch of `A`. Returns the block's position and its length up to the CRC.
+/// Writes one acknowledged journal block with an entry for each batch of partition `A`. Returns its position and its length up to the CRC.
 fn write_block(data: &mut Data) -> (u64, u64) {
     let mut block = BlockBuilder::default();
     for offset in 0..BATCH_COUNT {
@@ -36,14 +36,14 @@ fn without_trailing_zeros(bytes: &[u8]) -> &[u8] {
     &bytes[..last.map_or(0, |last| last + 1)]
 }
 
-/// As replay writes the end of a segment.
+/// Pads `bytes` with zeros to a whole sector, as replay does at the end of a segment.
 fn padded(bytes: &[u8]) -> Vec<u8> {
     let mut padded = bytes.to_vec();
     padded.resize(bytes.len().next_multiple_of(SECTOR_BYTES as usize), 0);
     padded
 }
 
-/// Returns `A`'s segment.
+/// Replays the damaged journal into partition `A`, and returns the content of its segment.
 fn replay(data: &Data, is_only_replica: bool) -> Vec<u8> {
     let journal = data.read();
     assert_eq!(journal.losses().len(), 1, "the damage is reported");
@@ -159,11 +159,11 @@ fn case_19_an_unverified_entry_changes_nothing_below_the_recovery_point() {
     assert_eq!(replay(&data, true), padded(b"a\0xdef"));
 }
 
-/// Where the entry of `write_between_others` starts.
+/// The segment position, inside a batch, at which `write_between_others` starts the entry of partition `A`.
 const INSIDE_BATCH: usize = 512;
 
-/// One acknowledged block with the end of `A`'s `log` between two entries of `B`. `A`'s segment has the start of the log.
-/// Returns the positions of the three heads.
+/// Writes one acknowledged journal block with the end of partition `A`'s `log` between two entries of `B`. `A`'s segment gets the start of
+/// the log. Returns the positions of the three entry heads.
 fn write_between_others(data: &mut Data, log: &[u8]) -> [u64; 3] {
     let other = [batch(98), batch(99)].concat();
     fs::write(data.segment(A, 0), &log[..INSIDE_BATCH]).unwrap();

@@ -1,4 +1,4 @@
-//! Injects a fault at each file change of a start and of a clean stop.
+//! Injects a fault into each file system change that the journal makes at startup and at a clean stop.
 
 use std::io::ErrorKind;
 
@@ -25,7 +25,7 @@ fn start(data: &Data, unopened: &[TopicPartition]) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// Asserts that the journal reports no loss, and that the guard keeps older releases out while any entry is valid.
+/// Asserts that the journal reports no loss, and that the downgrade guard in `meta.properties` is set while any entry is valid.
 fn assert_safe(data: &Data, what: &str) {
     let journal = data.read();
     assert_eq!(journal.losses(), [], "{what}");

@@ -1,4 +1,4 @@
-//! Tests the view of the segments that the log tools read.
+//! Tests the journal overlay, through which the `corelog log` tools read segments as they would be after journal replay.
 
 use std::io::{BufReader, Read};
 

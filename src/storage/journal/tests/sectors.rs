@@ -22,7 +22,7 @@ const PARTITION_COUNT: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
     WithSummaries,
-    /// As releases up to 0.2.0 write it.
+    /// Without block summaries, as releases up to 0.2.0 write the journal.
     Released,
 }
 
@@ -30,11 +30,11 @@ enum Format {
 enum Fill {
     Zeros,
     Garbage,
-    /// What a journal with the same layout and other records has in that place.
+    /// The bytes at the same position of another journal, which has the same layout but different records.
     Stale,
 }
 
-/// A batch with one record, and where the ring has it, its entry's head and its block.
+/// A batch with one record, and the positions in the journal ring file of the batch, its entry head and its block.
 struct Batch {
     bytes: Vec<u8>,
     in_ring: Range<usize>,
@@ -46,7 +46,7 @@ struct Batch {
 struct WrittenLog {
     batches: Vec<Batch>,
     size_bytes: usize,
-    /// What has bypassed the journal.
+    /// The bytes that bypassed the journal and were written straight to the segment.
     segment: Vec<u8>,
 }
 
@@ -76,7 +76,7 @@ impl Journaled {
         }
     }
 
-    /// The partitions reach the same offsets, and the blocks wrap around the end of the file.
+    /// Builds a journal in which several partitions have the same offsets, and whose blocks wrap around the end of the ring file.
     fn mixed(format: Format, value_seed: u64) -> Self {
         let mut journal = Self::new(format, value_seed);
         for _ in 0..(RING_BYTES_MIN - HEADER_BYTES) / PAGE_BYTES as u64 - 7 {
@@ -189,7 +189,7 @@ impl Journaled {
         self.blocks[index].start..self.blocks[index].start + size_bytes
     }
 
-    /// Returns the batches with records, and the log end offset.
+    /// Replays and recovers partition `index`. Returns its non-empty batches and its log end offset.
     fn recover(&self, journal: &StoredJournal, index: usize) -> (Vec<Vec<u8>>, usize) {
         let partition = partition(index as i32);
         let dir = self.data.dir_of(partition);
@@ -222,7 +222,8 @@ impl Journaled {
         (batches, recovered.log_end_offset.0 as usize)
     }
 
-    /// Returns the number of intact batches that are lost with their heads, and the number of offsets that are skipped needlessly.
+    /// Overwrites `sectors` of the ring file with `fill`, and checks the recovered logs. Returns how many intact batches were lost because their
+    /// entry or block head was destroyed, and how many offsets were skipped needlessly.
     fn check(&mut self, sectors: &[Range<usize>], fill: Fill) -> (usize, usize) {
         let whole = fs::read(self.data.ring_path()).unwrap();
         let mut ring = whole.clone();
@@ -257,7 +258,7 @@ impl Journaled {
             skipped_count += log_end - log.batches.len();
             for (offset, batch) in log.batches.iter().enumerate() {
                 if is_intact(&batch.in_ring) && !kept.contains(&batch.bytes) {
-                    // The end of such a block is unknown without its head.
+                    // If a block's head is destroyed and no block follows closely, its end is unknown, so its batches may be lost.
                     let is_followed = self.blocks.iter().any(|block| {
                         block.start > batch.block && block.start - batch.block <= 4 * PAGE_BYTES
                     });

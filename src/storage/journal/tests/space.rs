@@ -1,4 +1,4 @@
-//! Checks the ring's space allocation against a model: a list of the blocks in use.
+//! Checks the space allocation in a journal ring file against a model: a list of the blocks in use.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -16,7 +16,7 @@ fn batch(first: i32, count: i32) -> ProducerBatch {
     batch_of(7, 0, first, count)
 }
 
-/// Checks and records batches of one producer; offsets follow on `base`.
+/// Checks the sequence of `batch`. If the verdict is `Append`, records the batch at base offset `base`.
 fn append(state: &mut ProducerState, batch: ProducerBatch, base: i64) -> Verdict {
     let verdict = state.check(&batch, Offset(base));
     if verdict == Verdict::Append {
@@ -225,7 +225,7 @@ fn producers_have_independent_sequences() {
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The monotonic clock started when the wall clock showed day 10.
+/// The clocks `passed_ms` after the start of the test, when the wall clock showed day 10. Producers expire after one day.
 fn expiry_after(passed_ms: u64) -> Expiry {
     Expiry {
         now: TimestampMs((10 * DAY_MS + passed_ms) as i64),
@@ -234,7 +234,7 @@ fn expiry_after(passed_ms: u64) -> Expiry {
     }
 }
 
-/// One record of producer 7, at the offset of its sequence.
+/// The header of a batch with one record of producer 7. Its offset equals `sequence`, and its timestamp is the start of `day`.
 fn header(sequence: i32, day: u64) -> RecordBatchHeader {
     RecordBatchHeader {
         producer_id: ProducerId(7),

@@ -1,4 +1,4 @@
-//! Checks the segments that recovery does not have to replay.
+//! Checks the segments below the recovery point, whose batches recovery does not have to scan.
 
 use tracing::{debug, error};
 
@@ -46,7 +46,7 @@ impl Recovery<'_> {
                         base_offset,
                         end,
                         self.rules.index_interval_bytes,
-                        // A salvage that is interrupted must be repeated.
+                        // When salvaging, store no indexes for a damaged segment, so that the next start finds the damage again after a crash.
                         !matches!(self.repair, Repair::Salvage { .. }),
                     )?;
                     below.bytes_read += scanned.bytes_read;

@@ -1,4 +1,5 @@
-//! What recovery does with damaged bytes: an only replica salvages its log, and any replica sets aside what it truncates.
+//! What recovery does with damaged bytes. A partition without other replicas salvages its log: it keeps every intact batch. Any replica
+//! saves the bytes that it truncates in `__set_aside/`.
 
 use std::path::Path;
 
@@ -44,7 +45,7 @@ pub fn recover_with_lost_entries(
 }
 
 impl Recovery<'_> {
-    /// If this has changed the files, returns how they must be recovered again.
+    /// Salvages a damaged log that has no other replica. If that has changed any file, returns the mode in which recovery must run again.
     pub(super) fn salvage(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -90,7 +91,7 @@ impl Recovery<'_> {
             return Ok(None);
         }
         if self.files.segments.is_empty() && lost_entries.is_some() {
-            // The lost offsets need a segment.
+            // The log has no segment, so create one to hold the empty batch that skips the lost offsets.
             partition_files::create_if_missing(self.dir, end.segment)?;
             let files = PartitionFiles::list(self.dir)?;
             let salvage = DamagedLog {
@@ -108,7 +109,7 @@ impl Recovery<'_> {
             return Ok(Some(self.repair));
         }
         match log.rewrite(self.rules.now_ns) {
-            // Recovery truncates nothing for damage in a segment that it did not have to replay, so that damage can wait.
+            // Postpone the salvage on a full disk if the damage is only below the recovery point: recovery truncates nothing for such damage.
             Err(error) if error.is_disk_full() && !ends_early => {
                 warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");
                 Ok(None)
@@ -119,7 +120,7 @@ impl Recovery<'_> {
         }
     }
 
-    /// Whether an only replica's last segment has data after a long run of zeros at the log's end.
+    /// Whether the last segment has more data after a long range of zeros at the log end. Checked only for a partition without other replicas.
     pub(super) fn has_distant_data(&self, replay: &Replay) -> Result<bool, FileError> {
         match (self.repair, self.files.segments.get(&replay.last_segment)) {
             (Repair::Salvage { .. }, Some(&size_bytes)) => {
@@ -130,8 +131,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// Keeps what `truncate_to_log_end` is about to remove, unless it is only an interrupted write. A full disk does not keep the log closed for
-    /// this: the bytes were not known to be synced, or a leader restores them.
+    /// Saves in `__set_aside/` what `truncate_to_log_end` is about to remove, unless it is only an interrupted write. On a full disk, recovery
+    /// continues without saving it, because the bytes were not known to be synced, or a leader restores them.
     pub(super) fn set_tail_aside(
         &self,
         replay: &Replay,

@@ -16,7 +16,8 @@ const SET_ASIDE_REASON: &str =
 type Checkpoint = Result<PartitionCheckpoint, CheckpointDamage>;
 
 impl Recovery<'_> {
-    /// Reads the local start offset, and finishes the removal of the segments below it. Returns the checkpoint as it applies to the rest.
+    /// Reads the local start offset, and removes any segments below it that an interrupted eviction has left. Returns the partition's
+    /// checkpoint, or `Missing` if its recovery point is in an evicted segment.
     pub(super) fn finish_eviction(
         &mut self,
         checkpoint: Checkpoint,
@@ -42,14 +43,14 @@ impl Recovery<'_> {
         Ok(checkpoint)
     }
 
-    /// No segment begins below this offset. It is 0 for a log that has never evicted one.
+    /// The local start offset: no local segment begins below it. It is 0 for a log that has never evicted a segment.
     pub(super) fn evicted_end(&self) -> Offset {
         self.evicted
             .as_ref()
             .map_or(Offset::ZERO, |start| start.offset)
     }
 
-    /// The log start offset, if a file has it for a log whose first segment begins at `first_segment`.
+    /// The stored log start offset: from `partition.checkpoint`, or else from `local-start.checkpoint` if that file matches `first_segment`.
     pub(super) fn stored_start(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -72,8 +73,8 @@ impl Recovery<'_> {
         start
     }
 
-    /// Evicts the segments that lie wholly below `remote_end`, so that a salvage replaces no record that the store has. Returns whether
-    /// there were any. The files must then be recovered again.
+    /// Evicts the local segments that lie wholly below `remote_end`, so that salvage does not replace records that the remote store has with
+    /// empty batches. Returns whether there were any such segments. If so, recovery must run again.
     pub(super) fn evict_uploaded(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -87,7 +88,7 @@ impl Recovery<'_> {
         if log_start >= last {
             return Ok(false);
         }
-        // Recovery cannot ask the store whether it really has the records.
+        // Keep the segments in `__set_aside/`, because recovery cannot ask the remote store whether it really has the records.
         let place = SetAside::of_partition(self.dir);
         for (&base_offset, _) in self.files.segments.range(..last) {
             place.link_file(&log_path(self.dir, base_offset), SET_ASIDE_REASON)?;

@@ -39,7 +39,7 @@ impl Recovery<'_> {
                 warn!(path = %shown, %error, "no disk space for a checkpoint; keeping the previous checkpoint");
                 Ok(before.recovery_point)
             }
-            // The old recovery point is beyond the log end. Recovery would wrongly trust it once the log had grown past it again.
+            // Overwrite the checkpoint in place. Its recovery point is beyond the log end, and would be trusted once the log grew past it again.
             Ok(_) => {
                 at_end.overwrite(self.dir)?;
                 Ok(at_end.recovery_point)

@@ -1,4 +1,4 @@
-//! Keeps everything that verifies in a damaged log that has no other replica.
+//! Salvage: keeps every intact batch of a damaged log that has no other replica.
 //!
 //! ```text
 //! damaged    | 0..9 | 10..19 damaged | 20..29 | (30..39 missing) | 40..49 | torn
@@ -6,13 +6,13 @@
 //! ```
 //!
 //! Empty batches take the lost offsets, as they do after compaction, so that no offset is used twice and no consumer stops at the damage.
-//! Each damaged segment is rewritten, and its original is set aside. The result is an ordinary log, which recovery then reads in full.
+//! Each damaged segment is rewritten, and its original is kept in `__set_aside/`. The result is an ordinary log, which recovery then reads in full.
 //!
 //! A crash also leaves bad batches with good ones after them. Such a log must end at the first bad batch, as a prefix of what was
 //! appended. `walk` tells the two cases apart, and `transactions` settles the transactions whose markers may be lost.
 //!
-//! After a crash during a salvage: before its checkpoint is written, the log is unchanged. That checkpoint puts the whole log below the
-//! recovery point, so the journal no longer writes to it and the next start salvages what is left. That start has no producer
+//! After a crash during a salvage: before the salvage has written its checkpoint, the log is unchanged. That checkpoint puts the whole log
+//! below the recovery point, so journal replay no longer writes to it, and the next start salvages what is left. That start has no producer
 //! snapshot, so it aborts each transaction whose marker is still lost.
 
 mod segment_bytes;
@@ -49,7 +49,7 @@ const SET_ASIDE_REASON: &str = "the segment is damaged, and was rewritten with i
 pub struct LostEntries {
     /// The log reached at least this offset.
     pub(crate) log_end: Offset,
-    /// At most this many offsets followed the last one that is known.
+    /// An upper bound on how many more offsets the log may have used after the last known offset.
     pub(crate) unknown_count: u64,
 }
 
@@ -61,11 +61,11 @@ pub(super) struct DamagedLog<'a> {
     pub files: &'a PartitionFiles,
     pub checkpoint: Option<&'a PartitionCheckpoint>,
     pub log_start: Offset,
-    /// The journal may have lost acknowledged bytes of this log, so no hole is the work of a crash.
+    /// Set if the journal may have lost acknowledged bytes of this log. Every hole then counts as damage, and not as an interrupted write.
     pub lost_entries: Option<LostEntries>,
 }
 
-/// Bytes of a segment, and what replaces them.
+/// A byte range of a segment file, and the bytes that replace it in the rewritten segment.
 struct Splice {
     bytes: Range<u64>,
     with: Vec<u8>,
@@ -195,7 +195,7 @@ impl Salvage<'_> {
         Ok(())
     }
 
-    /// A copy that cannot fit must not fill the disk for the other partitions.
+    /// Fails with ENOSPC if the rewritten segments will not fit, so that a hopeless copy does not fill the disk for the other partitions.
     fn check_room(&self) -> Result<(), FileError> {
         let (dir, sizes) = (self.log.dir, &self.log.files.segments);
         let rewritten = self
@@ -210,14 +210,14 @@ impl Salvage<'_> {
         Ok(())
     }
 
-    /// What cannot be removed now is removed by the next recovery.
+    /// Removes the temporary files of the rewritten segments. Errors are ignored, because the next recovery removes what is left.
     fn discard(&self) {
         for &segment in self.segments.keys() {
             let _ = atomic_file::remove(&cleaned_log_path(self.log.dir, segment));
         }
     }
 
-    /// Puts the rewritten segments in place, and sets their originals aside.
+    /// Replaces the damaged segments with the rewritten ones, and keeps the originals in `__set_aside/`.
     pub fn commit(self) -> Result<(), FileError> {
         self.replace_segments().inspect_err(|_| self.discard())?;
         let path = self.log.dir.display();
@@ -237,7 +237,7 @@ impl Salvage<'_> {
             ..
         } = self.log;
         let (end, set_aside) = (self.end, SetAside::of_partition(dir));
-        // The last segment becomes a sealed one, and loses what follows its last batch.
+        // Save the bytes after the last batch of the last segment. That segment becomes a sealed one, and will be truncated there.
         if !self.segments.contains_key(&end.segment) && end.next_offset > end.segment {
             let reason = "the bytes follow the last batch of a damaged log";
             set_aside.copy_tail(&log_path(dir, end.segment), end.position, reason)?;
@@ -246,7 +246,7 @@ impl Salvage<'_> {
         for (&segment, _) in files.segments.range(unsynced_from..) {
             partition_files::sync_segment(dir, segment, FilePosition::ZERO)?;
         }
-        // Before the snapshot goes: after a failure here, the next attempt still knows how each transaction ended.
+        // Set the originals aside before the producer snapshot is removed: if this fails, the next attempt still knows how each transaction ended.
         for &segment in self.segments.keys() {
             if files
                 .segments
@@ -281,7 +281,7 @@ impl Salvage<'_> {
     }
 }
 
-/// A batch without records that takes `offsets`, which fit into one segment. No bytes if there are no offsets.
+/// Encodes a batch without records that spans `offsets`, which must fit into one segment. Returns no bytes if the range is empty.
 fn empty_batch(offsets: Range<Offset>, leader_epoch: LeaderEpoch) -> Vec<u8> {
     if offsets.is_empty() {
         return Vec::new();

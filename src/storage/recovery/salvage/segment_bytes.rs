@@ -43,7 +43,7 @@ impl SegmentBytes {
         self.size_bytes
     }
 
-    /// Returns fewer than `len_bytes` only at the end of the file.
+    /// Reads `len_bytes` at `position`. Returns fewer bytes only at the end of the file.
     pub fn at(&mut self, position: u64, len_bytes: usize) -> Result<&[u8], FileError> {
         assert!(len_bytes <= WINDOW_BYTES, "a read fits into the window");
         let left_bytes = self.size_bytes.saturating_sub(position);
@@ -62,7 +62,7 @@ impl SegmentBytes {
         Ok(&self.window[(position - self.window_start) as usize..][..len_bytes as usize])
     }
 
-    /// Zeros stand for what lies after the end of the file.
+    /// Reads the bytes of a batch header at `position`. Any part after the end of the file is filled with zeros.
     pub fn header_at(&mut self, position: u64) -> Result<HeaderBytes, FileError> {
         let mut header = [0; RECORD_BATCH_HEADER_BYTES];
         let bytes = self.at(position, header.len())?;
@@ -70,7 +70,7 @@ impl SegmentBytes {
         Ok(header)
     }
 
-    /// Passes on the bytes of `range` that the file has.
+    /// Passes the bytes of `range` to `take`, one buffer at a time. Stops at the end of the file.
     pub fn for_each_part(
         &mut self,
         range: Range<u64>,

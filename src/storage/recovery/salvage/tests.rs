@@ -31,7 +31,7 @@ const RULES: RecoveryRules = RecoveryRules {
     may_lack_synced: true,
 };
 
-/// The files beside the segments.
+/// The names or suffixes of the files that a partition has besides its segments.
 const STATE_FILES: [&str; 6] = [
     CHECKPOINT_FILE,
     ".producers",
@@ -44,7 +44,7 @@ const STATE_FILES: [&str; 6] = [
 /// A log whose batches have one offset each.
 struct TestLog {
     log_dir: tempfile::TempDir,
-    /// The segment, the position and the bytes of each offset.
+    /// For each offset: the segment that holds its batch, the batch's position there, and its bytes.
     batches: Vec<(i64, usize, Vec<u8>)>,
 }
 
@@ -58,7 +58,8 @@ fn plain(count: usize) -> Vec<Vec<u8>> {
     vec![data(&[7; 700]); count]
 }
 
-/// A lower-case letter is a batch of that producer. `+` commits and `-` aborts the producer before it, and `.` is a plain batch.
+/// Builds one batch for each word of `text`. `a` is a transactional batch of producer a, `a+` is its commit marker and `a-` its abort marker.
+/// `.` is a non-transactional batch.
 fn script(text: &str) -> Vec<Vec<u8>> {
     let mut sequences = BTreeMap::new();
     let batch = |word: &str| {
@@ -114,7 +115,7 @@ impl TestLog {
         log
     }
 
-    /// With a checkpoint at its end, and all the files that belong to one. The log has several segments.
+    /// A log of several segments with a checkpoint at its end, and all the files that a checkpoint refers to.
     fn checkpointed(batches: Vec<Vec<u8>>, per_segment: usize) -> Self {
         let log = Self::unsynced(batches, per_segment);
         let recovered = recover(&log.dir(), PARTITION, &RULES).unwrap();
@@ -130,7 +131,7 @@ impl TestLog {
         log_path(&self.dir(), Offset(segment))
     }
 
-    /// `change` gets the file from the batch's start on.
+    /// Damages the batch at `offset`. `change` gets the segment file's bytes from the start of that batch on.
     fn damage(&self, offset: usize, change: impl FnOnce(&mut [u8])) {
         let (segment, position, _) = self.batches[offset];
         let mut file = fs::read(self.path(segment)).unwrap();
@@ -219,7 +220,7 @@ impl TestLog {
 #[test]
 fn a_flipped_bit_anywhere_costs_at_most_its_batch_and_no_offset() {
     let size_bytes = data(&[0; 30]).len();
-    // In the middle and at the end of a sealed segment, and in the active segment.
+    // Damage a batch in the middle of a sealed segment, one at its end, and one in the active segment.
     for offset in [1, 2, 4] {
         for byte in 0..size_bytes {
             let log = TestLog::unsynced(vec![data(&[0; 30]); 6], 3);
@@ -259,7 +260,7 @@ fn damage_together_with_any_missing_state_files_costs_only_the_damaged_batches()
                 Offset(14),
                 "{number}, {missing:b}"
             );
-            // Recovery does not read sealed segments that its checkpoint and their indexes cover.
+            // Force a full scan: recovery does not read sealed segments that the checkpoint and their indexes cover.
             log.remove(".producers");
             assert_eq!(log.recover(), (14, lost.to_vec()), "{number}, {missing:b}");
             assert_eq!(log.committed(), [12]);
@@ -357,7 +358,7 @@ fn a_lost_marker_never_commits_aborted_records_and_leaves_no_transaction_open() 
         (&[4], ".index", &[1, 5]),
         (&[7], ".index", &[1, 5]),
         (&[2, 3], ".txnindex", &[5]),
-        // One offset, and two transactions that may have ended there.
+        // The hole has one offset, but either of two transactions may have ended there.
         (&[2], ".txnindex", &[5]),
         (&[8], CHECKPOINT_FILE, &[1, 5]),
     ];
@@ -399,8 +400,8 @@ fn a_crash_or_a_full_disk_at_any_change_of_a_salvage_loses_nothing_more() {
     }
 }
 
-/// The file after a crash. The journal has the first and the last batch. The batches between them went to the segment in one write, of
-/// which the disk has the sectors whose bits are set in `kept_sectors`.
+/// Builds the segment file as a crash leaves it. The journal has the first and the last batch. The batches between them went to the segment
+/// in one write, of which only the sectors whose bits are set in `kept_sectors` reached the disk.
 fn torn_between_entries(log: &TestLog, kept_sectors: u32) -> Vec<u8> {
     let start = LogMark::segment_start(Offset::ZERO);
     let mut appender = Appender::new(ChunkPool::new(0), start, Box::new([]));

@@ -1,5 +1,5 @@
-//! Settles the transactions that are open where a hole starts. If the hole held such a transaction's marker, the transaction would stay
-//! open forever, or get the outcome of its producer's next transaction. So new markers take some of the hole's offsets:
+//! Ends the transactions that are open where a hole (a range of lost offsets) starts. If the hole held such a transaction's marker, the
+//! transaction would stay open forever, or get the outcome of its producer's next transaction. So new markers take some of the hole's offsets:
 //!
 //! | What is known of the transaction | In the hole |
 //! |---|---|
@@ -40,11 +40,11 @@ impl Transaction {
     }
 }
 
-/// What an intact producer snapshot adds to the index files.
+/// What an intact producer snapshot says about transactions, in addition to the `.txnindex` files.
 struct Snapshot {
-    /// The index is complete below this offset.
+    /// The snapshot's offset. The aborted-transaction index is complete below it.
     end: Offset,
-    /// The first offset of each transaction that is open there.
+    /// The first offset of each transaction that is open at `end`, by producer.
     open: BTreeMap<ProducerId, Offset>,
 }
 
@@ -52,7 +52,8 @@ pub struct Transactions {
     aborted: Vec<AbortedTransaction>,
     snapshot: Option<Snapshot>,
     open: BTreeMap<ProducerId, Transaction>,
-    /// Committed transactions that need a marker in the hole of that index, unless their producer's next marker commits.
+    /// Committed transactions that need a new commit marker, unless their producer's next marker is a commit too. Each is paired with the
+    /// position in `holes` of the hole that would get the marker.
     committed: BTreeMap<ProducerId, Vec<(usize, Transaction)>>,
     holes: Vec<(Hole, Vec<(Transaction, TransactionOutcome)>)>,
 }
@@ -68,7 +69,7 @@ impl Transactions {
         if let Some(point) = log.checkpoint.map(|stored| stored.recovery_point) {
             let end = point.offset;
             if point.producer_count == 0 {
-                // No snapshot is written while no transaction is open or aborted.
+                // The checkpoint has no producer snapshot, which means that no transaction was open or aborted.
                 let open = BTreeMap::new();
                 snapshot = Some(Snapshot { end, open });
             } else if let Ok(producers) = producer_snapshot::read(log.dir, end, now_ns)? {
@@ -132,7 +133,7 @@ impl Transactions {
         self.holes.push((hole, markers));
     }
 
-    /// `None` if the transaction is known to continue after the hole.
+    /// The outcome to give a transaction that is open at the start of a hole. `None` if it is known to continue after the hole.
     fn outcome(&self, transaction: &Transaction, hole_end: Offset) -> Option<TransactionOutcome> {
         let (id, first_offset) = (transaction.producer_id, transaction.offsets.start);
         let aborted = self.aborted.iter().find(|entry| {
@@ -144,7 +145,7 @@ impl Transactions {
             .as_ref()
             .filter(|snapshot| hole_end <= snapshot.end);
         match (aborted, snapshot) {
-            // Without the snapshot, no checksum covers the entry's marker offset.
+            // Trust the index entry's marker offset only with a producer snapshot, which holds the checksum of the index.
             (Some(entry), Some(_)) if entry.marker_offset >= hole_end => None,
             (Some(_), _) | (None, None) => Some(TransactionOutcome::Abort),
             (None, Some(snapshot)) => {
@@ -165,7 +166,7 @@ impl Transactions {
         }
     }
 
-    /// The batches that fill each hole, and the transactions that have to be dropped.
+    /// Returns each hole with the encoded batches that fill it, and the transactions that must be dropped because no offset is left for a marker.
     pub fn finish(mut self) -> (Vec<(Hole, Vec<u8>)>, Vec<Transaction>) {
         while let Some(&id) = self.committed.keys().next() {
             self.place_commits(id);
@@ -186,7 +187,7 @@ impl Transactions {
                 let marker = Marker {
                     producer_id,
                     producer_epoch: transaction.producer_epoch,
-                    // The lowest epoch fences no coordinator.
+                    // Use coordinator epoch 0, so that this marker fences no transaction coordinator.
                     coordinator_epoch: CoordinatorEpoch(0),
                     outcome,
                 };

@@ -1,4 +1,4 @@
-//! Walks a log batch by batch and past its damage, up to where it ends or is torn.
+//! Reads a log batch by batch for salvage. It skips damaged ranges (holes), and stops at the log end or at a torn write.
 //!
 //! A bad batch is damage, and not an interrupted write, if one of these holds:
 //!
@@ -7,7 +7,7 @@
 //! - One flipped bit explains its CRC.
 //! - All its sectors were written. An interrupted write leaves zeros, because segments are only ever written into new space.
 //!
-//! No CRC covers a batch's base offset, length, leader epoch and magic. Where the rest of the batch verifies, its neighbours restore them.
+//! No CRC covers a batch's base offset, length, leader epoch and magic. If the rest of the batch is intact, they are restored from its neighbours.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -29,10 +29,10 @@ const HEADER_BYTES: u64 = RECORD_BATCH_HEADER_BYTES as u64;
 const LENGTH_AT: usize = 8;
 const MAGIC_AT: usize = 16;
 
-/// In a larger batch, other damage would pass for a flipped bit too often.
+/// The largest batch in which a CRC mismatch is attributed to one flipped bit. In larger batches, other damage would too often look like one.
 const FLIPPED_BIT_BATCH_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
-/// How far the walk looks for the log's own batches after the first intact batch that follows a hole.
+/// How far `is_misplaced` searches for batches with lower offsets, after the first intact batch that follows a hole.
 const LOOK_AHEAD_BYTES: u64 = 2 * 1024 * 1024;
 
 pub enum Piece {
@@ -40,13 +40,13 @@ pub enum Piece {
         header: RecordBatchHeader,
         position: u64,
         marker: Option<Marker>,
-        /// Makes the file hold `header`, or the corrected marker.
+        /// Set if the stored bytes differ: the edit that writes the restored `header`, or the corrected transaction marker, into the segment.
         repair: Option<Splice>,
     },
     Hole(Hole),
 }
 
-/// Offsets whose batches are damaged or missing. There is at least one.
+/// A range of at least one offset whose batches are damaged or missing.
 pub struct Hole {
     pub segment: Offset,
     pub bytes: Range<u64>,
@@ -59,12 +59,12 @@ pub struct Hole {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum LostMarkers {
     None,
-    /// The damaged header looks like that of this producer's marker.
+    /// The hole is one batch whose damaged header looks like a transaction marker of this producer.
     Of(ProducerId),
     Any,
 }
 
-/// What follows a batch: an unverified header, or the next segment.
+/// The start of what follows a batch: the next batch according to its unverified header, or the next segment.
 #[derive(Clone, Copy)]
 struct Following {
     base_offset: Offset,
@@ -73,7 +73,7 @@ struct Following {
 
 pub struct Walk<'a> {
     log: DamagedLog<'a>,
-    /// With the segment of the recovery point, even if its file is missing.
+    /// The base offsets of all segments, including the segment of the recovery point even if its file is missing.
     segments: BTreeSet<Offset>,
     place: ScanStart,
     bytes: SegmentBytes,
@@ -96,7 +96,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// The end of the last piece.
+    /// Where the walk is: the end of the last batch or hole that it has returned.
     pub fn place(&self) -> ScanStart {
         self.place
     }
@@ -133,7 +133,7 @@ impl<'a> Walk<'a> {
         Ok(piece)
     }
 
-    /// The offsets after the log's last batch that were only in lost journal entries.
+    /// Ends the walk. Returns a final hole for any offsets after the log's last batch that were only in lost journal entries.
     fn lost_end(&mut self) -> Option<Piece> {
         self.is_at_end = true;
         let (lost, place) = (self.log.lost_entries?, self.place);
@@ -172,7 +172,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// The header of the log's next batch, if the bytes that its CRC covers are intact.
+    /// The header of the log's next batch, with the fields outside its CRC restored. `None` if the batch cannot be verified or placed.
     fn restored_header(
         &mut self,
         stored: &HeaderBytes,
@@ -217,7 +217,7 @@ impl<'a> Walk<'a> {
         Ok(self.fits_segment(header.next_offset()).then_some(header))
     }
 
-    /// Tries the stored length, and each length that differs from it in one bit.
+    /// The header of the next batch if that batch passes its CRC, either with the stored length or with a length that differs in one bit.
     fn verified_header(
         &mut self,
         stored: &HeaderBytes,
@@ -233,7 +233,7 @@ impl<'a> Walk<'a> {
                 continue;
             };
             let end = position + header.size_bytes() as u64;
-            // Preallocated space is not read again for every longer length.
+            // Check a longer length only if the next batch starts there, so that preallocated space is not read again for each candidate.
             let is_worth_checking = end <= self.bytes.size_bytes()
                 && (candidate <= length
                     || self
@@ -275,14 +275,14 @@ impl<'a> Walk<'a> {
         }))
     }
 
-    /// Whether the next piece may end at `next_offset`.
+    /// Whether the next batch or hole may end at `next_offset`: it must take at least one offset, and stay within the current segment.
     fn fits_segment(&self, next_offset: Offset) -> bool {
         next_offset > self.place.next_offset
             && next_offset.since(self.place.segment) <= i64::from(i32::MAX)
             && self.segment_end.is_none_or(|end| next_offset <= end)
     }
 
-    /// `None` if the log ends here.
+    /// Handles a batch that fails verification. Returns the hole to skip or a corrected transaction marker, or `None` if the log ends here.
     fn pass_damage(&mut self, stored: &HeaderBytes) -> Result<Option<Piece>, FileError> {
         let ScanStart {
             segment,
@@ -324,7 +324,7 @@ impl<'a> Walk<'a> {
             position + header.size_bytes() as u64 == end
                 && (header.next_offset() == next_offset || flipped.is_some())
         });
-        // Damage may have changed one of the header's signs of a marker, but hardly all of them.
+        // Decide whether the lost batch was a transaction marker. Damage may change its size, control flag or sequence, but hardly all of them.
         let markers = match only_batch {
             Some(header) if header.size_bytes() > MARKER_BYTES_MAX => LostMarkers::None,
             Some(header) if header.attributes.is_control() => LostMarkers::Of(header.producer_id),
@@ -335,7 +335,7 @@ impl<'a> Walk<'a> {
         };
         let mut leader_epoch = self.place.leader_epoch;
         if !leader_epoch.is_known() {
-            // A hole at the start of the log joins the epoch that follows it.
+            // A hole at the start of the log gets the leader epoch of the batch that follows it.
             let next_epoch = self.following(end)?.and_then(|next| next.leader_epoch);
             leader_epoch = next_epoch.unwrap_or(leader_epoch).max(LeaderEpoch::FIRST);
         }
@@ -369,7 +369,8 @@ impl<'a> Walk<'a> {
         ))
     }
 
-    /// A marker is so short that a wrong correction is out of the question, and its loss would cost a whole transaction.
+    /// Corrects a flipped bit if the batch is a transaction marker. A marker is so short that a wrong correction is practically impossible, and
+    /// its loss would cost a whole transaction.
     fn corrected_marker(
         &mut self,
         header: RecordBatchHeader,
@@ -398,12 +399,13 @@ impl<'a> Walk<'a> {
         }))
     }
 
-    /// Whether the log is known to have been synced beyond this place.
+    /// Whether the log is known to have been synced beyond the walk's current position.
     fn is_synced(&self) -> bool {
         if let Some(checkpoint) = self.log.checkpoint {
             return self.place.next_offset < checkpoint.recovery_point.offset;
         }
-        // A segment is synced before it gets its exact length and its indexes. Direct writes and the journal's replay leave whole sectors.
+        // Without a checkpoint, look for signs that the segment was sealed, which happens only after a sync: it has indexes, or its length
+        // ends inside a sector. O_DIRECT writes and journal replay always leave whole sectors.
         let has_index = self.log.files.others.iter().any(|name| {
             name.base_offset == self.place.segment
                 && matches!(
@@ -415,7 +417,8 @@ impl<'a> Walk<'a> {
             && (has_index || !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES))
     }
 
-    /// Whether the bad bytes show that they were written in full. Without a `declared` header, only the header's own bytes are judged.
+    /// Whether the bad batch was written in full, and so is damaged rather than torn. Without a `declared` header, only the header's own bytes
+    /// are checked.
     fn was_written(
         &mut self,
         declared: Option<RecordBatchHeader>,
@@ -424,7 +427,7 @@ impl<'a> Walk<'a> {
         let start = self.place.position.0;
         match flipped {
             Some(FlippedBit::InChecksum) => return Ok(true),
-            // An unwritten byte is zero, and may have lacked only one bit.
+            // A flipped bit proves damage only if its byte is not zero. An unwritten byte is zero, and may differ from the right one in one bit.
             Some(FlippedBit::InData { index, .. }) => {
                 let at = start + (CRC_COVERS_FROM + index) as u64;
                 if !self.bytes.is_zero(at..at + 1)? {
@@ -434,14 +437,14 @@ impl<'a> Walk<'a> {
             None => {}
         }
         let end = start + declared.map_or(HEADER_BYTES, |header| header.size_bytes() as u64);
-        // A short write may end anywhere. An intact batch usually ends with one zero.
+        // A short write may end anywhere, so look for zeros at the batch's end. Check two bytes, because an intact batch usually ends with one zero.
         let is_end_unwritten = self
             .bytes
             .is_zero(end - 2..end.next_multiple_of(SECTOR_BYTES))?;
         if end > self.bytes.size_bytes() || is_end_unwritten {
             return Ok(false);
         }
-        // The high bytes of a base offset that is right are zero without being unwritten.
+        // Look for an all-zero sector. Skip a valid base offset, whose high bytes are zero even though they were written.
         let mut from = start
             + if declared.is_some() {
                 LENGTH_AT as u64
@@ -458,7 +461,7 @@ impl<'a> Walk<'a> {
         Ok(true)
     }
 
-    /// The position and the offset at which the log continues. `None` if nothing shows that offsets were used here.
+    /// Finds the file position and the offset at which the log continues after a bad batch. `None` if nothing shows that offsets were used here.
     fn end_of_hole(
         &mut self,
         declared: Option<RecordBatchHeader>,
@@ -475,7 +478,7 @@ impl<'a> Walk<'a> {
         {
             return Ok(declared_end);
         }
-        // A record's value may itself be a batch, so the search starts inside a batch only if that batch's length is wrong.
+        // Try the bad batch's declared end first. A record's value may itself look like a batch, so searching inside the batch is the last resort.
         if let Some((end, _)) = declared_end
             && let Some(base_offset) = self.batch_at(end)?
         {
@@ -500,7 +503,7 @@ impl<'a> Walk<'a> {
             .checkpoint
             .map(|stored| stored.recovery_point.offset);
         let synced_end = point.filter(|offset| *offset > self.place.next_offset);
-        // In an uncompacted batch, the record count corroborates the last offset.
+        // Trust the header's last offset only if the record count agrees with it, as it does in a batch that was not compacted.
         let declared = declared
             .filter(|header| header.record_count.checked_sub(1) == Some(header.last_offset_delta));
         Ok(
@@ -530,7 +533,7 @@ impl<'a> Walk<'a> {
         if !is_in_order || !self.verifies(&header, position)? {
             return Ok(None);
         }
-        // A batch inside a record is followed by the rest of that record, and not by a header or by unused space.
+        // Require a header or zeros after the batch. A batch that is only a record's value is followed by the rest of that record instead.
         let after = self
             .bytes
             .header_at(position + header.size_bytes() as u64)?;

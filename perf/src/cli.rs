@@ -19,7 +19,7 @@ use crate::input::quantity::{self, Bytes};
 use crate::results::compare::{self, FailOn};
 use crate::setup::run_flags::RunArgs;
 
-/// The same codes as `corelog`.
+/// The help text that lists the exit codes. They are the same as those of `corelog`.
 const EXIT_CODES: &str = "Exit codes:
   0    success
   1    the measurement failed or did not finish, or no broker is reachable

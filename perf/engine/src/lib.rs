@@ -1,7 +1,7 @@
 //! The part of `corelog-perf` whose speed affects a measurement: producers, consumers, the audit, histograms and baselines.
 //!
-//! Release builds optimize this crate and do not optimize `corelog-perf` itself. A generic function is compiled in the crate that calls
-//! it, so a function that `corelog-perf` calls must not be generic if it works through records or batches: take `&mut dyn FnMut`.
+//! Release builds optimize this crate but not `corelog-perf` itself. A generic function is compiled in the calling crate, so it would run
+//! unoptimized. A function that `corelog-perf` calls and that loops over records or batches must therefore take `&mut dyn FnMut`, not a generic.
 
 #![deny(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! One broker's resources, and the unit costs of the load.
+//! One broker's resources, and its unit costs: the CPU time per byte, request and partition.
 
 use serde::Serialize;
 
@@ -8,19 +8,19 @@ use crate::source::{Source, Sourced};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerCapacity {
-    /// Equal disks with one log directory each. The rates and the size below are those of all together.
+    /// The number of identical disks, each with one log directory. The disk rates and the disk size below are totals over all disks.
     pub disk_count: Sourced<u64>,
-    /// Sequential writes.
+    /// The sequential write rate.
     pub disk_bytes_per_s: Sourced<u64>,
-    /// None: reads share `disk_bytes_per_s`.
+    /// A separate limit for disk reads. None: reads share `disk_bytes_per_s` with writes.
     pub disk_read_bytes_per_s: Option<Sourced<u64>>,
     /// None: unlimited.
     pub disk_iops: Option<Sourced<u64>>,
-    /// None only if `--brokers` asks for the highest ingest.
+    /// The disk space. It may be None only if the user gives `--brokers` and asks for the highest ingest rate.
     pub disk_bytes: Option<Sourced<u64>>,
-    /// The most that a broker was seen to store, as leader and follower together.
+    /// The highest rate at which a benchmarked broker stored data, as leader and follower together.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
-    /// The thousandths of a core that it used then, if its CPU was the limit.
+    /// The broker's CPU use at `stored_bytes_per_s_max`, in thousandths of a core. Set only if CPU was what limited that rate.
     pub saturated_millicores: Option<u64>,
     /// The bandwidth in each direction. The link is full duplex.
     pub nic_bytes_per_s: Sourced<u64>,
@@ -32,20 +32,22 @@ pub struct BrokerCapacity {
     pub partitions_max: Sourced<u64>,
     /// The memory per replica.
     pub partition_memory_bytes: Sourced<u64>,
-    /// `log.ack.buffer.bytes`, of each shard. None: the broker's default.
+    /// `log.ack.buffer.bytes`: the size of each shard's ack buffer, from which small batches are acknowledged. None: the broker's default.
     pub ack_buffer_bytes: Option<Sourced<u64>>,
-    /// What a replica writes for each MB of compressed payload. A derived value depends on the cluster, and is that of the chosen one.
+    /// The write amplification: the bytes that a replica writes to disk per MB of compressed payload. If the model derives it, it depends on
+    /// the cluster's size, and this is the value for the chosen cluster.
     pub written_bytes_per_mb: Sourced<u64>,
-    /// A measured factor holds only for partitions that gather this much in the ack buffer, or enough to bypass the journal.
+    /// A measured `written_bytes_per_mb` is valid only for partitions that accumulate about this many bytes in the ack buffer per write, or
+    /// enough to bypass the journal (the shard's write-ahead log).
     #[serde(skip)]
     pub measured_gather_bytes: u64,
-    /// The bytes sent to a follower per MB.
+    /// The bytes sent to one follower per MB of compressed payload.
     pub wire_bytes_per_mb: Sourced<u64>,
     pub cost: UnitCosts,
 }
 
 impl BrokerCapacity {
-    /// None unless the quota is below the cores.
+    /// The CPU quota, if it is lower than the core count and so is the effective limit.
     fn binding_quota(&self) -> Option<&Sourced<u64>> {
         let quota = self.cpu_quota_millicores.as_ref();
         quota.filter(|quota| quota.value < self.cores.value * 1000)
@@ -58,13 +60,13 @@ impl BrokerCapacity {
         u128::from(millicores) * CPU_UNITS_PER_CORE / 1000
     }
 
-    /// The most that a broker can copy from others, if its disks are fast enough.
+    /// The highest rate at which a broker can replicate from other brokers in a rebuild, if its disks are fast enough.
     pub(crate) fn rebuild_bytes_per_s_max(&self) -> u64 {
         let (nic, stored) = (self.nic_bytes_per_s.value, &self.stored_bytes_per_s_max);
         stored.as_ref().map_or(nic, |stored| stored.value.min(nic))
     }
 
-    /// Where the amount of `resource` comes from.
+    /// The source of the broker's amount of `resource`, such as a flag, a report or a default.
     pub fn source_of(&self, resource: Resource) -> Option<&Source> {
         let amount = match resource {
             Resource::DiskBandwidth => &self.disk_bytes_per_s,

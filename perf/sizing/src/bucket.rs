@@ -1,4 +1,4 @@
-//! The size, requests and cost of the bucket of tiered storage.
+//! The size, request count and monthly cost of the object storage bucket that tiered storage uses.
 
 use serde::Serialize;
 
@@ -7,24 +7,24 @@ use crate::demand::Demand;
 use crate::line::Line;
 use crate::notation::{self, bytes, bytes_per_s, count};
 
-/// What a broker uploads or downloads with one request. `src/tiering/README.md` and `src/shard/remote/README.md` have the rules.
+/// The bytes that a broker uploads or downloads per request. See `src/tiering/README.md` and `src/shard/remote/README.md`.
 const UPLOAD_PART_BYTES: f64 = (8 << 20) as f64;
 const DOWNLOAD_BYTES: f64 = (8 << 20) as f64;
 
-/// Besides the data: the index, the manifest and its mirror.
+/// The PUT requests per segment other than for its data: the index, the manifest, and the manifest's second copy (its mirror).
 const PUTS_PER_SEGMENT: f64 = 3.0;
 
-/// The start, the marker and the end of an upload that has several parts.
+/// The extra requests of a multipart upload: its start, its completion, and the PUT of the marker object that stores its upload id.
 const PUTS_PER_MULTIPART_UPLOAD: f64 = 3.0;
 
-/// The bucket once the retention has passed. It holds each record once, whatever the replication factor.
+/// The bucket in its steady state, after one full retention period. It holds each record once, whatever the replication factor.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Bucket {
     pub bytes: f64,
     pub puts_per_month: f64,
     pub gets_per_month: f64,
     pub cost_per_month: BucketCost,
-    /// The derivation, for readers.
+    /// The steps of the calculation, for display.
     #[serde(skip)]
     pub lines: Vec<Line>,
 }
@@ -52,7 +52,7 @@ impl Bucket {
             PUTS_PER_SEGMENT
         };
         let puts = segment_count * (part_count + other_puts);
-        // A reader also gets each segment's index.
+        // The extra GET per segment is for the segment's index.
         let gets_per_group = segment_count * ((segment_bytes / DOWNLOAD_BYTES).ceil() + 1.0);
         let group_count = tiering.remote_reader_groups.value;
         let gets = gets_per_group * group_count.count();

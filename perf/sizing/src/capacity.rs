@@ -11,28 +11,29 @@ use crate::plan::{Planner, Target, highest};
 use crate::resource::Resource;
 use crate::spread::Spread;
 
-/// More partitions spread more reliably, so they may cost this much of the highest ingest.
+/// Prefer a layout with more partitions, which spread more reliably, even if it lowers the highest ingest rate by up to this fraction.
 const INGEST_TOLERANCE: f64 = 0.001;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Capacity {
     pub brokers: u64,
-    /// The retention that the highest ingest allows for. None: disk space does not limit it.
+    /// The retention that was assumed when computing the highest ingest rate. None if disk space was not treated as a limit.
     pub retention_s: Option<u64>,
-    /// Within the utilization limit, also after the loss of a broker or a rack.
+    /// What the cluster carries within the utilization limit, even after the loss of a broker or a rack.
     pub planned: Carried,
-    /// At saturation, with all brokers up.
+    /// What the cluster carries at 100 % utilization, with all brokers up.
     pub at_full: Carried,
 }
 
-/// Rates are averages before compression, like `--ingest`.
+/// The highest ingest rate and longest retention of a cluster. Rates are averages before compression, like `--ingest`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Carried {
     pub ingest_bytes_per_s_max: u64,
     pub limited_by: Resource,
-    /// The same if disk space were unlimited.
+    /// The highest ingest rate if disk space were unlimited.
     pub throughput_bytes_per_s_max: u64,
-    /// At `--ingest`, or without that flag at the highest ingest. With tiered storage it is the local retention. None without a disk size.
+    /// The longest retention at the `--ingest` rate, or at the highest ingest rate if that flag is not set. With tiered storage, it is the
+    /// local retention. None if the disk size is unknown.
     pub retention_s_max: Option<u64>,
 }
 
@@ -48,7 +49,7 @@ impl Capacity {
     }
 }
 
-/// The placement on `brokers` that carries the highest ingest.
+/// The partition count and replica placement with which `brokers` brokers carry the highest ingest rate.
 pub fn best_layout(planner: &Planner<'_>, brokers: u64, target: Target) -> Rc<Spread> {
     let ingest_of = |spread: Rc<Spread>| {
         let ingest = highest_ingest(planner.demand, planner.broker, &spread, target);
@@ -87,7 +88,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// If neither the ingest nor the retention is set, the retention is a result instead of a limit.
+    /// Whether disk space limits the ingest rate. It does not if neither ingest nor retention is given: the retention is then computed instead.
     fn counts_space(&self) -> bool {
         self.broker.disk_bytes.is_some() && self.demand.has_fixed_retention()
     }

@@ -5,13 +5,14 @@
 
 const ROUND_BYTES: f64 = 2.0 * 256.0 * 1024.0;
 
-/// Fitted to the two runs of the first test below, which had one shard. A volume whose syncs take longer pauses longer.
+/// The pause after each round of writes. It was fitted to the two single-shard benchmark runs in the first test below. On a volume with
+/// slower syncs, the real pause is longer.
 const ROUND_PAUSE_S: f64 = 0.0012;
 
-/// Catch-up stops yielding if it is not this many times as fast as the logs grow.
+/// Catch-up stops yielding to clients if it would otherwise be less than this many times as fast as the rate of new writes.
 const GAIN_MIN: f64 = 2.0;
 
-/// The follower's write rate, including its share of the new records. `available_bytes_per_s` is its rate without clients.
+/// The write rate of a follower that is catching up, including new records. `available_bytes_per_s` is its rate if no clients are active.
 pub fn bytes_per_s(available_bytes_per_s: f64, new_bytes_per_s: f64, shards: u64) -> f64 {
     let pause_s_per_byte = ROUND_PAUSE_S / ROUND_BYTES / shards.max(1) as f64;
     let yielding = 1.0 / (1.0 / available_bytes_per_s + pause_s_per_byte);
@@ -22,7 +23,7 @@ pub fn bytes_per_s(available_bytes_per_s: f64, new_bytes_per_s: f64, shards: u64
 mod tests {
     use super::*;
 
-    /// `scripts/reproduce` on 2026-12-29, and `scripts/bench-rebuild` on 2026-12-27.
+    /// The measured rates come from `scripts/reproduce` on 2026-12-29 and `scripts/bench-rebuild` on 2026-12-27.
     #[test]
     fn the_model_matches_the_runs_on_a_slow_and_on_a_fast_disk() {
         for (available, new, measured) in [(384e6, 15e6, 193e6), (1588e6, 10e6, 362e6)] {

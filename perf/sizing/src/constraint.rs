@@ -15,15 +15,15 @@ use crate::spread::{Failure, Share, Spread};
 #[derive(Clone, Copy, Debug)]
 pub struct Constraint {
     pub resource: Resource,
-    /// For leading all partitions.
+    /// The amount of the resource needed to lead all partitions.
     leader_needs: u128,
-    /// For one follower of every partition.
+    /// The amount needed to run one follower of every partition.
     follower_needs: u128,
     pub cluster_needs: u128,
     pub broker_has: u128,
-    /// Turns the needs into a broker's use. Only CPU is not proportional.
+    /// Converts the needed amount into a broker's utilization. It is proportional for every resource except CPU.
     curve: CpuCurve,
-    /// The disks among which `broker_has` is divided. 1 for a resource that all replicas of a broker share.
+    /// The number of disks among which `broker_has` is divided. It is 1 for a resource that all replicas on a broker share.
     pub(crate) disks: u64,
 }
 
@@ -55,7 +55,7 @@ impl Constraint {
         Self { disks, ..self }
     }
 
-    /// The same on a broker that has given up one of its several disks.
+    /// Returns this constraint for a broker that has lost one of its several disks.
     pub(crate) fn without_one_disk(self) -> Self {
         let disks = self.disks - 1;
         Self {
@@ -65,19 +65,19 @@ impl Constraint {
         }
     }
 
-    /// A rate of which every replica takes the ingest once.
+    /// A constraint in which every replica, leader or follower, needs the peak ingest rate, and each broker has `bytes_per_s`.
     pub fn of_all_replicas(resource: Resource, demand: &Demand, bytes_per_s: u64) -> Self {
         let peak = u128::from(demand.peak_bytes_per_s());
         Self::new(resource, demand, [peak; 2], bytes_per_s)
     }
 
-    /// None without a disk size.
+    /// The constraint for disk space. None if the disk size is unknown.
     pub fn disk_space(demand: &Demand, broker: &BrokerCapacity) -> Option<Self> {
         let (needs, has) = ([demand.disk_bytes(); 2], broker.disk_bytes.as_ref()?.value);
         Some(Self::new(Resource::DiskSpace, demand, needs, has).on_disks_of(broker))
     }
 
-    /// Every resource whose amount is known, in a cluster of `brokers`.
+    /// The constraints in a cluster of `brokers` brokers: one for each resource whose amount per broker is known.
     pub fn all(demand: &Demand, broker: &BrokerCapacity, brokers: u64) -> Vec<Self> {
         let wide = |amount: &Sourced<u64>| u128::from(amount.value);
         let of =
@@ -144,7 +144,7 @@ impl Constraint {
         .collect()
     }
 
-    /// The brokers that an even spread needs if each uses at most this share of what it has.
+    /// The number of brokers needed if the load is spread evenly and each broker's utilization may be at most `used`.
     pub fn brokers(&self, used: Percent) -> u64 {
         if self.curve != CpuCurve::PROPORTIONAL {
             let load_max = self.curve.load_at(f64::from(used.hundredths) / 10_000.0);
@@ -163,12 +163,12 @@ impl Constraint {
         self.cluster_needs as f64 / brokers as f64
     }
 
-    /// The most that any broker uses of what it has, with all brokers up and after each failure up to `worst`: 1 is all.
+    /// The highest utilization of this resource on any broker (1 is 100 %), with all brokers up and after each failure up to `worst`.
     pub fn utilisation(&self, spread: &Spread, worst: Failure) -> f64 {
         self.curve.use_at(self.load(spread, worst))
     }
 
-    /// By how many times the load exceeds the one at which a broker uses `allowed` of what it has.
+    /// The fullest broker's load, divided by the load at which its utilization would be `allowed`. Above 1, it exceeds the limit.
     pub(crate) fn excess(&self, spread: &Spread, worst: Failure, allowed: f64) -> f64 {
         self.load(spread, worst) / self.curve.load_at(allowed)
     }
@@ -181,7 +181,7 @@ impl Constraint {
         spread.shares(worst).map(needs).fold(0.0, f64::max) / self.broker_has as f64
     }
 
-    /// The flag that gives a broker `times` as much.
+    /// Formats the command-line flag that gives a broker `times` as much of this resource, such as `--cores 32`.
     pub(crate) fn flag_for(&self, times: f64) -> String {
         let each = self.broker_has as f64 * times / self.disks as f64;
         let (flag, value) = (self.resource.flag(), self.resource.flag_value(each));
@@ -197,8 +197,8 @@ impl Constraint {
     }
 }
 
-/// If CPU limited the measured broker, a byte counts with the CPU that it takes: one that a broker only follows counts less than a measured
-/// one, and one with many consumers counts more.
+/// The leader's and follower's needs of `Resource::BrokerThroughput`, if CPU limited the benchmarked broker. Bytes are weighted by their CPU
+/// cost relative to the benchmark's: a byte that a broker only follows counts less, and a byte with many consumers counts more.
 fn throughput_needs(broker: &BrokerCapacity, cpu: [u128; 2]) -> Option<[u128; 2]> {
     let reached = broker.stored_bytes_per_s_max.as_ref()?.value as f64;
     let used = broker.saturated_millicores? as f64 * (CPU_UNITS_PER_CORE / 1000) as f64;
@@ -213,15 +213,16 @@ pub struct ConstraintReport {
     pub unit: &'static str,
     pub cluster_needs: f64,
     pub broker_has: f64,
-    /// Both assume an even spread.
+    /// The brokers needed at 100 % utilization and, in the next field, at the utilization limit. Both assume an even spread.
     pub brokers_at_full: u64,
     pub brokers_at_headroom: u64,
-    /// Of the fullest of the chosen brokers, or of its fullest disk: 1 is all.
+    /// The utilization of the chosen cluster's fullest broker, or of that broker's fullest disk. 1 is 100 %.
     pub utilisation: f64,
     pub utilisation_one_lost: Option<f64>,
-    /// After the loss of a rack or of a broker, whichever is worse.
+    /// The utilization after the loss of a rack or of a broker, whichever is worse.
     pub utilisation_rack_lost: Option<f64>,
-    /// Once the other brokers have taken over a lost broker's replicas, whether the plan allows for that or not. None if they cannot.
+    /// The utilization after the other brokers have taken over a lost broker's replicas, even if the plan does not assume that they do.
+    /// None if they cannot take them over.
     pub utilisation_healed: Option<f64>,
     #[serde(skip)]
     pub shown: Shown,
@@ -286,7 +287,8 @@ pub struct BrokerCounts {
 }
 
 impl BrokerCounts {
-    /// The arithmetic of the reference estimate, for an even spread: one more broker makes up for a lost one, and each replica needs its own broker.
+    /// The counts by the simple arithmetic of the reference estimate (see `docs/sizing.md`), for an even spread: one extra broker makes up for
+    /// a lost one, and there are at least as many brokers as the replication factor.
     pub(crate) fn even(
         constraints: &[Constraint],
         replication_factor: u64,

@@ -1,4 +1,4 @@
-//! The CPU that a load takes: the unit costs, and the formula that adds them up.
+//! The CPU time that a load needs: the unit costs (per byte, request and partition), and the formula that adds them up.
 
 use serde::Serialize;
 
@@ -6,11 +6,11 @@ use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::source::Sourced;
 
-/// CPU time of a broker in nanoseconds: 10^9 are one CPU-second.
+/// A broker's CPU time per unit of work, in nanoseconds.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnitCosts {
-    /// A leader takes it from a producer and writes it. This cost is per GB before compression, because the leader decompresses each
-    /// batch to validate it. All others are per GB after compression.
+    /// The leader's cost to receive data from a producer and write it. It is per GB before compression, because the leader decompresses
+    /// each batch to validate it. All other per-GB costs are after compression.
     pub lead_ns_per_gb: Sourced<u64>,
     /// The leader's cost to serve a consumer that keeps up.
     pub fetch_ns_per_gb: Sourced<u64>,
@@ -20,7 +20,7 @@ pub struct UnitCosts {
     pub follow_ns_per_gb: Sourced<u64>,
     /// The leader's cost to serve a lagging consumer from disk.
     pub cold_ns_per_gb: Sourced<u64>,
-    /// Added for each GB that a broker receives or sends, on client and peer connections. None: no TLS, or it is in the other costs.
+    /// The extra cost of TLS per GB received or sent, on client and peer connections. None without TLS, or if the other costs include it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_ns_per_gb: Option<Sourced<u64>>,
     /// The cost per Produce request, in addition to its bytes.
@@ -29,15 +29,15 @@ pub struct UnitCosts {
     pub fetch_request_ns: Sourced<u64>,
     /// The cost per replica and second, even if the replica is idle.
     pub partition_ns_per_s: Sourced<u64>,
-    /// None: CPU use is proportional to the load.
+    /// How CPU use at lower rates deviates from these costs. None: CPU use is proportional to the load.
     pub curve: Option<Sourced<CpuCurve>>,
 }
 
-/// CPU is counted in bytes/s * ns/GB, so that nothing is rounded: a core has 10^9 ns a second, a GB 10^9 bytes.
+/// One core, in the unit in which this crate counts CPU: bytes/s * ns/GB, which needs no rounding. It is 10^9 ns/s times 10^9 bytes/GB.
 pub const CPU_UNITS_PER_CORE: u128 = CPU_UNITS_PER_NS_PER_S * 1_000_000_000;
 const CPU_UNITS_PER_NS_PER_S: u128 = 1_000_000_000;
 
-/// All results are for the load's peak, in `CPU_UNITS_PER_CORE`.
+/// All results are for the load's peak rate, in units of which one core has `CPU_UNITS_PER_CORE`.
 impl UnitCosts {
     pub fn curve(&self) -> CpuCurve {
         self.curve
@@ -56,7 +56,7 @@ impl UnitCosts {
     pub fn leader_cpu(&self, demand: &Demand) -> u128 {
         let followers = u128::from(demand.replication_factor.value - 1);
         let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
-        // An upload is assumed to cost as much as a consumer that reads from disk.
+        // Count an upload to tiered storage as one more consumer that reads from disk: it is assumed to cost the same.
         let cold = demand.cold_reader_groups.value + demand.upload_count();
         let ns_per_gb = followers * ns(&self.send_ns_per_gb)
             + keeping_up.times(ns(&self.fetch_ns_per_gb))

@@ -1,21 +1,24 @@
-//! A lightly loaded broker spends more CPU on each byte than a busy one: it wakes up for each request, and its requests are smaller.
+//! Models a broker's CPU use as a function of its load. The two are not proportional: a lightly loaded broker spends more CPU per byte,
+//! because it wakes up for each request and its requests are smaller.
 
 use serde::Serialize;
 
-/// Below the only rate of a report. That is usually the maximum rate, below which requests also get smaller.
+/// The exponent assumed below the measured rate if a report has only one rate. That is usually the maximum rate, below which requests
+/// also get smaller.
 const ONE_RATE_EXPONENT: f64 = 0.5;
 
-/// Below and above the only light load of a report. Requests keep their size there, but one that follows a long sleep costs more.
+/// The exponents assumed below (if no lower rate was measured) and above a report's light load. Requests keep their size in that range,
+/// but a request costs more after the broker has slept for long.
 const LIGHTER_EXPONENT: f64 = 0.7;
 const HEAVIER_EXPONENT: f64 = 0.85;
 
-/// Noise between two close rates can give any exponent.
+/// The lower bound on a fitted exponent, because measurement noise between two close rates can give any value.
 const EXPONENT_MIN: f64 = 0.2;
 
-/// A rate above this share of another one says too little about the curve.
+/// Two samples are used to fit the curve only if the lower rate is at most this fraction of the higher. Closer rates say too little.
 const DISTINCT_RATE_MAX: f64 = 0.8;
 
-/// A "load" is the share of a broker's CPU that the unit costs predict, and a "use" is the share that monitoring shows.
+/// Maps "load", the fraction of a broker's CPU that the unit costs predict, to "use", the fraction that monitoring would show.
 ///
 /// ```text
 ///  use
@@ -28,18 +31,18 @@ const DISTINCT_RATE_MAX: f64 = 0.8;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct CpuCurve {
-    /// At the highest rate, where the unit costs were measured. Load and use are equal there.
+    /// The CPU use at the highest measured rate. The unit costs come from that rate, so load and use are equal there.
     pub measured_use: f64,
     pub light_load: f64,
     pub light_use: f64,
     pub exponent: f64,
 }
 
-/// One step of a run.
+/// The rate and CPU use of one load step in a benchmark run.
 #[derive(Clone, Copy, Debug)]
 pub struct CpuSample {
     pub mb_per_s: f64,
-    /// The share of the broker's CPU.
+    /// The fraction of the broker's CPU that was used.
     pub used: f64,
 }
 
@@ -51,7 +54,7 @@ impl CpuCurve {
         exponent: 1.0,
     };
 
-    /// None if no sample has a rate and a use.
+    /// Fits a curve to the samples. None if no sample has both a rate and a CPU use above zero.
     pub fn through(samples: &[CpuSample]) -> Option<Self> {
         let highest = highest_up_to(samples, f64::INFINITY)?;
         let next_lower =
@@ -85,7 +88,7 @@ impl CpuCurve {
         }
     }
 
-    /// The highest load with that use.
+    /// The inverse of `use_at`: the highest load at which the CPU use is `used`.
     pub fn load_at(self, used: f64) -> f64 {
         if used >= self.plateau() {
             used
@@ -97,7 +100,8 @@ impl CpuCurve {
         }
     }
 
-    /// Half of the maximum rate can take more CPU than the maximum rate with its larger requests.
+    /// The CPU use on the flat part of the curve. It can be `light_use`, because half of the maximum rate can need more CPU than the maximum
+    /// rate, whose requests are larger.
     fn plateau(self) -> f64 {
         self.measured_use.max(self.light_use)
     }

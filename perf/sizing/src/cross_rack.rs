@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::demand::Demand;
 
-/// Average rates after compression. Brokers, producers and consumers are assumed to be spread evenly over the racks.
+/// The cross-rack traffic, as average rates after compression. Brokers, producers and consumers are assumed to be spread evenly over racks.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct CrossRack {
     /// `--racks`, capped at the broker count.
@@ -36,7 +36,7 @@ impl CrossRack {
         }
     }
 
-    /// The total, given what consumers contribute.
+    /// The total cross-rack traffic. `consume_bytes_per_s` is the consumers' part, whether they read from leaders or from followers.
     pub fn total_bytes_per_s(&self, consume_bytes_per_s: f64) -> f64 {
         self.produce_bytes_per_s + self.replication_bytes_per_s + consume_bytes_per_s
     }

@@ -6,13 +6,13 @@ use crate::plan::{Planner, Target};
 use crate::source::Source;
 use crate::spread::BROKERS_MAX;
 
-/// Each step takes a search of its own.
+/// The number of chart points from zero to the requested ingest rate. It is small because each point needs its own broker count search.
 const STEPS_TO_THE_INGEST: u64 = 10;
 
-/// More partitions spread almost evenly, and placing them at every step would take long.
+/// Above this partition count, a chart point assumes an even spread: that is nearly exact, and running the placement would take long.
 const PLACED_PARTITIONS_MAX: u64 = 2_000;
 
-/// The answer of an estimate, from no load up to twice its ingest.
+/// The brokers needed at evenly spaced ingest rates, up to twice the estimate's ingest rate.
 pub struct NeededBrokers {
     ingest_bytes_per_s: u64,
     by_step: Vec<u64>,
@@ -45,14 +45,14 @@ impl NeededBrokers {
         }
     }
 
-    /// The count at the next step that is not below `ingest_bytes_per_s`.
+    /// The broker count at `ingest_bytes_per_s`, with that rate rounded up to the next chart point.
     pub fn at(&self, ingest_bytes_per_s: u64) -> u64 {
         let step = (ingest_bytes_per_s * STEPS_TO_THE_INGEST).div_ceil(self.ingest_bytes_per_s);
         self.by_step[(step as usize).clamp(1, self.by_step.len()) - 1]
     }
 }
 
-/// The constraints of an estimate whose load and cluster have grown or shrunk to `ingest_bytes_per_s`.
+/// The estimate's constraints after scaling both its load and its broker count to the rate `ingest_bytes_per_s`.
 pub fn constraints_at(estimate: &Estimate, ingest_bytes_per_s: u64) -> Vec<Constraint> {
     let growth = ingest_bytes_per_s as f64 / estimate.demand.ingest_bytes_per_s.value as f64;
     let brokers = (estimate.chosen_brokers.value as f64 * growth).ceil() as u64;

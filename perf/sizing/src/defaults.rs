@@ -9,10 +9,10 @@ pub const NIC_BYTES_PER_S: u64 = 1_000_000_000;
 pub const CORES: u64 = 16;
 pub const MEMORY_BYTES: u64 = 64_000_000_000;
 pub const PARTITIONS_PER_BROKER: u64 = 4_000;
-/// Two chunks of half this size: one being filled and one being written.
+/// The memory per replica: two chunks (write buffers) of half this size, one being filled and one being written.
 pub const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
-/// Of the order that brokers without replication were measured at with large batches. A follower writes as a leader does, and a leader
-/// sends to it as to a consumer.
+/// The default CPU costs. They are of the order measured on brokers with large batches and no replication. A follower's write is assumed
+/// to cost as much as a leader's, and sending to a follower as much as sending to a consumer.
 pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
 pub const FETCH_NS_PER_GB: u64 = 500_000_000;
 /// The default for a cost that is not measured separately, because the per-byte costs include it.
@@ -27,7 +27,7 @@ pub const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
 pub const SEGMENT_BYTES: u64 = 1_000_000_000;
 pub const CACHED_S: u64 = 10;
 
-/// Assumed prices, of the order of a large cloud's standard class in US dollars.
+/// The assumed object storage prices in US dollars, of the order of a large cloud provider's standard storage class.
 pub const PRICE_PER_GB_MONTH: f64 = 0.023;
 pub const PRICE_PER_1000_PUTS: f64 = 0.005;
 pub const PRICE_PER_1000_GETS: f64 = 0.0004;

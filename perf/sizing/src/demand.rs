@@ -13,15 +13,15 @@ pub const TIME_S_MAX: u64 = 100 * 365 * 86_400;
 /// The default of `segment.ms`.
 const SEGMENT_S_MAX: u64 = 7 * 86_400;
 
-/// What a batch waits for before it is acknowledged.
+/// How the broker stores a batch before it acknowledges it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WritePath {
-    /// The broker's default: batches gather in the ack buffer, and are written once.
+    /// The broker's default: batches accumulate in the ack buffer (a memory-mapped file), and are then written to their segment once.
     AckBuffer,
-    /// Transactions, or `log.ack.buffer.bytes=0`: small batches are written to the journal first.
+    /// With transactions or `log.ack.buffer.bytes=0`: small batches are first written to the journal (the shard's write-ahead log).
     Journal,
-    /// `flush.messages=1`: the same for larger batches too, and each write is synced.
+    /// With `flush.messages=1`: larger batches also go to the journal first, and each write is synced.
     Flush,
 }
 
@@ -40,9 +40,9 @@ impl WritePath {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LostBroker {
-    /// The broker's default: they stay missing until a replacement copies them.
+    /// The broker's default: the partitions stay under-replicated until a replacement broker has caught up.
     Wait,
-    /// `self.healing.enable=true`, or a drain: the other brokers take them over.
+    /// With `self.healing.enable=true` or `corelog cluster drain`: the replicas are reassigned to the other brokers.
     Heal,
 }
 
@@ -50,14 +50,14 @@ pub enum LostBroker {
 /// stores and sends. Only producers and consumers see the uncompressed payload.
 #[derive(Clone, Debug, Serialize)]
 pub struct Demand {
-    /// Payload before compression, on average.
+    /// The average rate of produced payload, before compression.
     pub ingest_bytes_per_s: Sourced<u64>,
     pub message_bytes: Sourced<u64>,
     /// The peak rate divided by the average rate.
     pub peak_factor: Sourced<f64>,
     /// The uncompressed size divided by the compressed size.
     pub compression_ratio: Sourced<f64>,
-    /// Bytes of record batches for each byte of compressed payload.
+    /// The overhead of Kafka's record format: the bytes of record batches per byte of compressed payload.
     pub framing_factor: Sourced<f64>,
     pub write_path: Sourced<WritePath>,
     pub lost_broker: Sourced<LostBroker>,
@@ -75,7 +75,7 @@ pub struct Demand {
     pub request_bytes: Sourced<u64>,
     /// Size of a record batch as the broker receives it. None: a request is one batch.
     pub batch_bytes: Option<Sourced<u64>>,
-    /// Payload of the busiest topic, on average.
+    /// The average rate of produced payload in the busiest topic.
     pub topic_ingest_bytes_per_s: Sourced<u64>,
     /// The payload rate that one consumer can process.
     pub consumer_bytes_per_s: Sourced<u64>,
@@ -84,23 +84,23 @@ pub struct Demand {
     pub segment_bytes: Sourced<u64>,
     /// How many seconds of the newest data must stay in memory, for consumers and followers that keep up.
     pub cached_s: Sourced<u64>,
-    /// None: all that is retained is on the brokers' disks.
+    /// The tiered storage inputs. None without tiered storage: all retained data is then on the brokers' disks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tiering: Option<Tiering>,
 }
 
 impl Demand {
-    /// False if the ingest is a result: the highest that `--brokers` can carry.
+    /// Whether the ingest rate is an input. If not, it is computed as the highest rate that `--brokers` can carry.
     pub fn has_ingest(&self) -> bool {
         self.ingest_bytes_per_s.source != Source::Derived
     }
 
-    /// Record batches that reach the leaders on average.
+    /// The average rate of record batches that the leaders receive, after compression and including headers.
     pub fn average_log_bytes_per_s(&self) -> u64 {
         self.compressed(self.ingest_bytes_per_s.value as f64 * self.framing_factor.value)
     }
 
-    /// The same at the busiest time.
+    /// The peak rate of record batches that the leaders receive.
     pub fn peak_log_bytes_per_s(&self) -> u64 {
         (self.peak_bytes_per_s() as f64 * self.framing_factor.value).round() as u64
     }
@@ -122,13 +122,13 @@ impl Demand {
             * u128::from(self.retention_s.value)
     }
 
-    /// One replica of everything on disk. Retention deletes whole segments, so each partition holds up to one segment more.
+    /// The disk space for one replica of every partition. Retention deletes only whole segments, so each partition holds up to one extra segment.
     pub fn disk_bytes(&self) -> u128 {
         u128::from(self.average_log_bytes_per_s()) * u128::from(self.local_retention_s())
             + self.unsealed_bytes()
     }
 
-    /// One replica of all active segments, just before they roll.
+    /// The total size of the active segments just before they roll, for one replica of every partition.
     pub fn unsealed_bytes(&self) -> u128 {
         let segments = u128::from(self.partitions.value) * u128::from(self.segment_bytes.value);
         segments.min(u128::from(self.average_log_bytes_per_s()) * u128::from(SEGMENT_S_MAX))
@@ -149,23 +149,24 @@ impl Demand {
         }
     }
 
-    /// False if the retention is a result: the longest that the disks of `--brokers` hold.
+    /// Whether the retention is an input. If not, it is computed as the longest that the disks of `--brokers` can hold.
     pub fn has_fixed_retention(&self) -> bool {
         self.has_ingest() || self.retention_s.source == Source::Flag || self.tiering.is_some()
     }
 
-    /// How often a leader sends each byte to the bucket.
+    /// How many times a leader uploads each byte to the tiered storage bucket: once, or never without tiered storage.
     pub fn upload_count(&self) -> Groups {
         Groups::whole(u64::from(self.tiering.is_some()))
     }
 
-    /// How often a leader receives each byte from the bucket.
+    /// How many times a leader downloads each byte from the tiered storage bucket: once per consumer group that reads from there.
     pub fn download_count(&self) -> Groups {
         let tiering = self.tiering.as_ref();
         tiering.map_or(Groups::NONE, |tiering| tiering.remote_reader_groups.value)
     }
 
-    /// How often a leader reads each byte from its disk. A segment that fills within the cached time is uploaded from memory.
+    /// How many times a leader reads each byte from its disk, for lagging consumers and for tiered storage uploads. An upload needs no disk
+    /// read if its segment fills within `cached_s`.
     pub fn disk_read_count(&self) -> Groups {
         let cached_bytes =
             u128::from(self.average_log_bytes_per_s()) * u128::from(self.cached_s.value);
@@ -190,7 +191,7 @@ impl Demand {
         }
     }
 
-    /// The framing factor that follows from the sizes of messages and batches.
+    /// Computes `framing_factor`, the overhead of Kafka's record format, from the message size and the batch size.
     pub fn derived_framing_factor(&self) -> f64 {
         let batch = match &self.batch_bytes {
             Some(size) => BatchSize::Encoded(size.value),
@@ -218,7 +219,7 @@ impl Demand {
         self.request_bytes.value.max(self.message_bytes.value)
     }
 
-    /// Partitions of the busiest topic: its share of the ingest, and at least as many as its consumers need.
+    /// The partition count of the busiest topic: in proportion to its share of the ingest, but at least as many as its consumers need.
     pub fn topic_partitions(&self) -> u64 {
         let all = self.partitions.value;
         let share = u128::from(all) * u128::from(self.topic_ingest_bytes_per_s.value);
@@ -262,7 +263,7 @@ impl Demand {
         demand
     }
 
-    /// Fills in an ingest that was left open. Partitions that no flag has set follow from it.
+    /// Sets the ingest rate if the user did not give one. Also derives the partition count from it, unless a flag has set that.
     pub fn set_ingest(&mut self, bytes_per_s: u64) {
         self.ingest_bytes_per_s.value = bytes_per_s.max(1);
         self.topic_ingest_bytes_per_s.value = self.ingest_bytes_per_s.value;

@@ -1,68 +1,70 @@
 //! What a load writes to a broker's disk, in bytes and in operations. `src/writer/README.md` describes the writes that are counted here.
 //!
-//! The operations err on the high side: a busy broker merges the journal writes of several requests.
+//! The operation counts are overestimates, because a busy broker merges the journal (write-ahead log) writes of several requests.
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::demand::{Demand, WritePath};
 use crate::source::{Source, Sourced};
 
-/// Cloud volumes count a larger read or write as several operations.
+/// The largest read or write that cloud volumes count as one I/O operation.
 const OPERATION_BYTES_MAX: f64 = 256.0 * 1024.0;
 
-/// The default of `log.journal.bypass.bytes`: a partition writes less than this to the journal first.
+/// The default of `log.journal.bypass.bytes`. A partition's write that is smaller than this goes to the journal first.
 const JOURNAL_BYPASS_BYTES: f64 = 24.0 * 1024.0;
-/// The same with `flush.messages=1`.
+/// The size from which a write bypasses the journal with `flush.messages=1`.
 const FLUSH_BYPASS_BYTES: f64 = 8.0 * JOURNAL_BYPASS_BYTES;
 
-/// Leaves a margin for partitions that receive less than the mean.
+/// The bytes per write for which the advised ack buffer is sized: twice the journal bypass size, as a margin for partitions below the mean.
 const ADVISED_GATHER_BYTES: f64 = 2.0 * JOURNAL_BYPASS_BYTES;
 
-/// A batch that bypasses the journal still writes its last page there.
+/// One disk page. A batch that bypasses the journal still writes its last page to the journal.
 const PAGE_BYTES: f64 = 4096.0;
 
-/// Partial pages, indexes and checkpoints. Long runs with 1 KB messages write 1.02 to 1.05 bytes per payload byte, including 0.01 of framing.
+/// The write amplification from partial pages, indexes and checkpoints. Long runs with 1 KB messages write 1.02 to 1.05 bytes per payload
+/// byte, of which 0.01 is record framing.
 pub const PADDING_FACTOR: f64 = 1.025;
 
-/// How long a partition may gather bytes in the ack buffer: the default `flush.ms` minus 200 ms.
+/// How long a partition's bytes may accumulate in the ack buffer before they are written: the default `flush.ms` minus 200 ms.
 const GATHER_S_MAX: f64 = 0.8;
 
-/// A partition that gathers this share of what the measured ones did has about their write factor.
+/// A benchmark's measured write factor also applies to partitions that accumulate at least this fraction of its bytes per write.
 const SIMILAR_GATHER_SHARE: f64 = 0.8;
 
-/// By default all ack buffers together have this size, or `SHARD_ACK_BUFFER_BYTES_MIN` each if that is more.
+/// The default total size of a broker's ack buffers. Each shard's buffer is at least `SHARD_ACK_BUFFER_BYTES_MIN`, even if that is more.
 const ACK_BUFFERS_BYTES: u64 = 16 << 20;
 const SHARD_ACK_BUFFER_BYTES_MIN: u64 = 1 << 20;
 
-/// Why the bytes of an ack buffer go through the journal.
+/// Why partitions accumulate too little in the ack buffer to bypass the journal, so that their bytes are written twice.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Spill {
     /// A partition receives too little within `flush.ms`.
     SlowPartitions,
-    /// Too many partitions share the buffers. With this `log.ack.buffer.bytes`, each would gather enough.
+    /// Too many partitions share the ack buffers. With `log.ack.buffer.bytes` set to `shard_bytes_needed`, each would accumulate enough.
     SmallBuffer { shard_bytes_needed: u64 },
 }
 
-/// At the peak.
+/// The disk writes of a load at its peak rate.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskWrites {
     /// The write factor: what a replica writes for each byte of compressed payload.
     pub factor: f64,
-    /// For one replica of every partition.
+    /// The disk operations per second for one replica of every partition.
     pub operations_per_s: u128,
     pub spill: Option<Spill>,
-    /// Whether the broker's measured factor is that of partitions that gathered more, and so lacks this spill.
+    /// True if the measured write factor is too low for this load: the benchmark's partitions accumulated more per write, so it did not
+    /// include these journal writes.
     is_spill_unmeasured: bool,
 }
 
 impl DiskWrites {
-    /// In a cluster of `brokers`, each of which has its share of the replicas.
+    /// Computes the writes in a cluster of `brokers` brokers, with the replicas spread evenly.
     pub fn of(demand: &Demand, broker: &BrokerCapacity, brokers: u64) -> Self {
         let shards = broker.cores.value;
         match demand.write_path.value {
             WritePath::AckBuffer => Self::buffered(demand, broker, brokers),
             WritePath::Journal => Self::unbuffered(demand, shards, JOURNAL_BYPASS_BYTES),
             WritePath::Flush => {
-                // An fdatasync follows each write.
+                // Double the operations, because an fdatasync follows each write.
                 let writes = Self::unbuffered(demand, shards, FLUSH_BYPASS_BYTES);
                 Self {
                     operations_per_s: 2 * writes.operations_per_s,
@@ -72,7 +74,8 @@ impl DiskWrites {
         }
     }
 
-    /// A partition writes what it has gathered when its oldest byte reaches the older half of the buffer, or `flush.ms` is nearly up.
+    /// The writes with `WritePath::AckBuffer`. A partition writes its accumulated bytes when the oldest reaches the older half of the ack
+    /// buffer, or when `flush.ms` has nearly passed.
     fn buffered(demand: &Demand, broker: &BrokerCapacity, brokers: u64) -> Self {
         let (bytes, batch) = (
             demand.peak_log_bytes_per_s() as f64,
@@ -104,7 +107,7 @@ impl DiskWrites {
                 shard_bytes_needed: needed.ceil() as u64,
             }
         };
-        // No ack waits for these journal writes, so they are as large as those of the write-back.
+        // Count the journal writes as full-size operations: no ack waits for them, so they are as large as the later segment writes.
         Self {
             is_spill_unmeasured: gathered
                 < SIMILAR_GATHER_SHARE * broker.measured_gather_bytes as f64,
@@ -112,7 +115,7 @@ impl DiskWrites {
         }
     }
 
-    /// A request writes to the journal of each shard that it reaches.
+    /// The writes without an ack buffer. Each Produce request then causes one journal write on each shard that owns one of its partitions.
     fn unbuffered(demand: &Demand, shards: u64, bypass_bytes: f64) -> Self {
         let (bytes, batch) = (
             demand.peak_log_bytes_per_s() as f64,
@@ -139,7 +142,7 @@ impl DiskWrites {
         }
     }
 
-    /// The write factor times 10^6, if it replaces that of `broker`.
+    /// The modeled bytes written per MB of payload, if that should replace `broker.written_bytes_per_mb`. None if the broker's value stands.
     pub fn bytes_per_mb(&self, broker: &BrokerCapacity) -> Option<Sourced<u64>> {
         let (derived, given) = (
             (self.factor * 1e6).round() as u64,
@@ -154,13 +157,13 @@ impl DiskWrites {
     }
 }
 
-/// What one write takes from the ack buffer, for a partition with this rate and this part of the buffers.
+/// The bytes that a partition accumulates in the ack buffer for one write, given its rate and its share (`buffer_bytes`) of the buffers.
 pub fn gathered_bytes(bytes_per_s: f64, buffer_bytes: f64, batch_bytes: f64) -> f64 {
     let gathered = (bytes_per_s * GATHER_S_MAX).min(buffer_bytes / 2.0);
     gathered.min(OPERATION_BYTES_MAX).max(batch_bytes)
 }
 
-/// The operations that read `bytes` sequentially.
+/// The number of disk operations needed to read `bytes` sequentially.
 pub fn in_large_operations(bytes: u128) -> u128 {
     bytes.div_ceil(OPERATION_BYTES_MAX as u128)
 }

@@ -1,6 +1,6 @@
 //! A broker with several disks: what the fullest one holds, and what its loss means.
 //!
-//! The replicas of a lost disk are offline and their leaderships move. That is a part of a lost broker, which every plan allows for.
+//! When a disk fails, its replicas go offline and their leaderships move. That is milder than losing a broker, which every plan allows for.
 
 use serde::Serialize;
 
@@ -9,13 +9,13 @@ use crate::constraint::Constraint;
 use crate::resource::Resource;
 use crate::spread::{Failure, Spread};
 
-/// More than any server holds. The search for a partition count grows with this number.
+/// The most disks per broker, which is more than any server has. It is limited because the search for a partition count grows with it.
 pub const DISKS_MAX: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Disks {
     pub count: u64,
-    /// On the fullest disk of the cluster.
+    /// The number of replicas on the fullest disk of the cluster.
     pub replicas_max: u64,
     /// The bytes that a replacement of that disk must replicate, and how long that takes in an idle cluster.
     pub rebuild_bytes: f64,
@@ -23,16 +23,16 @@ pub struct Disks {
     pub one_removed: OneRemoved,
 }
 
-/// A broker that creates a lost disk's replicas again on its other disks.
+/// The utilization of a broker after it has re-created a lost disk's replicas on its remaining disks.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct OneRemoved {
     pub limited_by: Resource,
-    /// Of that resource on the fullest remaining disk: 1 is all.
+    /// The utilization of the `limited_by` resource on the fullest remaining disk. 1 is 100 %.
     pub utilisation: f64,
 }
 
 impl Disks {
-    /// None for one disk. A rebuild of the fullest broker copies `broker_bytes`.
+    /// Returns None if the broker has only one disk. `broker_bytes` is the data that a rebuild of the fullest broker replicates.
     pub(crate) fn of(
         broker: &BrokerCapacity,
         constraints: &[Constraint],

@@ -32,13 +32,13 @@ pub const DATABASE_WRITES_PER_S: u64 = 5_000;
 /// Explains why counting replica writes as database writes gives a wrong result.
 pub const DATABASE_MODEL_WRONG: &str = "misleading, because a log writes many records in one sequential write; its limit is bytes per second, not records per second";
 
-/// Everything that the text, the JSON and the page show.
+/// The complete result of a sizing: everything that the text, JSON and HTML outputs show.
 #[derive(Clone, Debug, Serialize)]
 pub struct Estimate {
     pub schema: &'static str,
     pub schema_version: u32,
     pub answer: Answer,
-    /// Only with `--brokers`.
+    /// What the given cluster can carry. Present only with `--brokers`.
     pub capacity: Option<Capacity>,
     pub demand: Demand,
     pub broker: BrokerCapacity,
@@ -52,7 +52,7 @@ pub struct Estimate {
     pub rebuild: Rebuild,
     /// Only for a broker with several disks.
     pub disks: Option<Disks>,
-    /// Only with `--local-retention`.
+    /// The size and cost of the tiered storage bucket. Present only with `--local-retention`.
     pub bucket: Option<Bucket>,
     pub cache: Cache,
     pub cross_rack: CrossRack,
@@ -62,18 +62,18 @@ pub struct Estimate {
     pub remarks: Vec<String>,
 }
 
-/// What a buyer acts on.
+/// The main result: the cluster to build, or why no cluster can carry the load.
 #[derive(Clone, Debug, Serialize)]
 pub struct Answer {
-    /// The cluster that carries the load within all limits. None if there is a `problem`.
+    /// The broker count that carries the load within all limits. None if there is a `problem`.
     pub brokers: Option<u64>,
     pub partitions: Option<u64>,
     pub limited_by: Resource,
-    /// The fewest brokers for the load, even if a cluster cannot have so many.
+    /// The fewest brokers for the load, even if that exceeds the largest possible cluster.
     pub brokers_needed: u64,
-    /// Whether the counts leave room for a lost broker's replicas on the other brokers.
+    /// Whether the broker counts include spare capacity to reassign a lost broker's replicas to the other brokers.
     pub lost_broker: LostBroker,
-    /// None if the chosen cluster cannot heal: it has no spare broker, or a replication factor of 1.
+    /// None if a lost broker's replicas cannot be reassigned: the cluster has no spare broker, or a replication factor of 1.
     pub healed: Option<Healed>,
     pub problem: Option<String>,
     /// Changes that solve the problem. Each is enough alone.
@@ -85,15 +85,15 @@ pub struct Answer {
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Healed {
     pub limited_by: Resource,
-    /// Of that resource on the fullest broker: 1 is all.
+    /// The utilization of the `limited_by` resource on the fullest broker. 1 is 100 %.
     pub utilisation: f64,
     pub is_within_limits: bool,
-    /// The fewest brokers that stay within all limits if the cluster heals.
+    /// The fewest brokers that stay within all limits after a lost broker's replicas are reassigned.
     pub brokers_needed: u64,
 }
 
 impl Healed {
-    /// `needed` is the count of the plan, which is also enough to heal if the plan heals.
+    /// `needed` is the plan's broker count. If the plan already assumes healing, that count is also `brokers_needed`, and no search runs.
     fn of(planner: &Planner<'_>, healed: &Spread, target: Target, needed: u64) -> Self {
         let constraints = planner.constraints(healed.shape);
         let after_loss = Target {
@@ -122,7 +122,7 @@ impl Healed {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Rebuild {
     pub broker_bytes: f64,
-    /// The lowest of its disk rate, its network rate and its measured throughput.
+    /// The rebuild rate: the lowest of the broker's disk rate, network rate and measured throughput.
     pub bytes_per_s: u64,
     pub seconds: f64,
     /// The rebuild time if the broker also takes its share of new writes. None if those writes leave no bandwidth.
@@ -150,11 +150,11 @@ impl Rebuild {
     }
 }
 
-/// How far behind a consumer can fall and still be served from memory. The times are upper bounds: chunks are not completely full,
-/// and blocks that were read from disk share the cache.
+/// How far a consumer can lag and still be served from the broker's cache. The times are upper bounds, because the cache's buffers are not
+/// completely full, and data that was read from disk shares the cache.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Cache {
-    /// The broker's default: half of its memory.
+    /// The size of one broker's cache. This is the default: half of its memory.
     pub broker_bytes: u64,
     /// What the fullest broker appends on average. Leader and follower replicas both pass through the cache.
     pub append_bytes_per_s: f64,
@@ -166,7 +166,7 @@ impl Cache {
     pub fn of(demand: &Demand, memory_bytes: u64, spread: &Spread) -> Self {
         let broker_bytes = memory_bytes / 2;
         let appended = |ingest: u64| ingest as f64 * spread.held_max();
-        // A consumer cannot read records that retention has deleted.
+        // Cap the lag at the retention time: a consumer cannot read records that have been deleted.
         let lag_seconds = |ingest: u64| {
             (broker_bytes as f64 / appended(ingest)).min(demand.retention_s.value as f64)
         };
@@ -347,13 +347,13 @@ impl Estimate {
         let lag_seconds = self.cache.lag_seconds_max_at_peak;
         found.extend(warnings::of_cluster(demand, broker, spread, lag_seconds));
         let mut minor = measured.remarks.clone();
-        // A recommended count already allows for the fullest broker. A given count could carry more.
+        // An uneven spread is a warning only with `--brokers`, where the cluster could carry more. A recommended count already allows for it.
         match self.capacity {
             Some(_) => found.extend(warnings::uneven(spread)),
             None => minor.extend(warnings::uneven(spread)),
         }
         let spill = warnings::spill(demand, broker, spread).filter(|_| !measured.is_other_product);
-        // The reader of a report expects its write factor, and must learn why the plan may have another.
+        // Journal writes are a warning if disk bandwidth is the limit, or if a report gave a write factor from which the plan's may differ.
         if self.binding == Resource::DiskBandwidth || measured.written_bytes_per_mb.is_some() {
             found.extend(spill);
         } else {
@@ -369,7 +369,7 @@ struct Needed {
     brokers: u64,
     /// Why no such cluster can exist.
     obstacle: Option<Obstacle>,
-    /// How to do with fewer brokers.
+    /// A suggestion for how to need fewer brokers.
     advice: Option<String>,
 }
 
@@ -410,7 +410,7 @@ impl Needed {
     }
 }
 
-/// Places the load on `brokers`. An ingest or a retention that `demand` leaves open becomes the most that they carry.
+/// Evaluates the load on exactly `brokers` brokers. If `demand` has no ingest rate or retention, sets it to the most that they can carry.
 fn given_cluster(
     demand: &mut Demand,
     broker: &BrokerCapacity,
@@ -418,7 +418,7 @@ fn given_cluster(
     target: Target,
 ) -> (Rc<Spread>, Capacity) {
     if !demand.has_ingest() {
-        // The consumers' need for partitions depends on the ingest, so a first guess comes before the placement.
+        // Estimate the ingest rate from an even spread first: the placement needs a partition count, which depends on that rate.
         let even =
             Spread::even(Planner::new(demand, broker).shape(brokers, demand.partitions.value));
         demand.set_ingest(capacity::highest_ingest(demand, broker, &even, target));
@@ -450,7 +450,7 @@ fn counts(planner: &Planner<'_>, headroom: Percent) -> BrokerCounts {
     }
 }
 
-/// The resource that is closest to its limit, unless fewer brokers than replicas would have enough of every resource.
+/// The limiting resource: the one closest to its limit, or `ReplicationFactor` if fewer brokers than that would have enough of everything.
 fn binding(
     constraints: &[Constraint],
     spread: &Spread,
@@ -471,12 +471,12 @@ fn binding(
 fn rebuild(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Rebuild {
     let new_writes = (demand.average_log_bytes_per_s() as f64 * spread.held_max()).round();
     let retained_bytes = new_writes * demand.retention_s.value as f64;
-    // A new replica does not copy what is in the bucket.
+    // With tiered storage, a new replica copies only the active segments, because the rest is in the bucket.
     let copied_bytes = match demand.tiering {
         Some(_) => retained_bytes.min((demand.unsealed_bytes() as f64 * spread.held_max()).round()),
         None => retained_bytes,
     };
-    // The fullest disk finishes last.
+    // Reduce the disk rate for an uneven spread over the disks: the rebuild ends only when the fullest disk is done.
     let disks = broker.disk_count.value;
     let busy_share = spread.replicas_max(1) as f64 / (spread.replicas_max(disks) * disks) as f64;
     let disk_rate = (broker.disk_bytes_per_s.value as f64 * busy_share).ceil() as u64;
@@ -504,7 +504,7 @@ fn impossible(spread: &Spread) -> String {
     }
 }
 
-/// What `--brokers` lacks.
+/// The message that explains why the cluster given with `--brokers` does not meet the target, and how many brokers are needed.
 fn too_few(
     demand: &Demand,
     constraints: &[Constraint],

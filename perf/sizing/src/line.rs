@@ -9,14 +9,14 @@ use crate::notation::{bytes, bytes_per_s, number, seconds};
 pub struct Line {
     /// The line's key in JSON. Programs look lines up by it, so it never changes.
     pub what: &'static str,
-    /// The name that readers see.
+    /// The name shown to the user.
     pub label: &'static str,
     pub formula: String,
     pub value: f64,
     pub unit: &'static str,
     /// The value, formatted for display.
     pub shown: String,
-    /// The value with days of 86,400 s, if the reference estimate rounds a day to 100,000 s.
+    /// The value computed with days of 86,400 s. Set only where `value` follows the reference estimate in rounding a day to 100,000 s.
     pub exact: Option<f64>,
     pub remark: Option<String>,
 }

@@ -10,20 +10,20 @@ use crate::source::Sourced;
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
-    /// The disks that have this rate together. None for one disk.
+    /// The number of disks that together reached `disk_bytes_per_s`. None for one disk.
     pub disk_count: Option<Sourced<u64>>,
-    /// Only if a run shows that reads do not share `disk_bytes_per_s`.
+    /// The disk read rate. Set only if a run shows that reads do not share `disk_bytes_per_s` with writes.
     pub disk_read_bytes_per_s: Option<Sourced<u64>>,
-    /// What a saturated broker stored.
+    /// The rate at which a saturated broker stored data.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
-    /// Whether more disks would have raised that rate.
+    /// Whether more disks would have raised `stored_bytes_per_s_max`.
     pub is_limited_by_disk: bool,
-    /// The thousandths of a core that it used then, if its CPU was the limit.
+    /// The broker's CPU use at `stored_bytes_per_s_max`, in thousandths of a core. Set only if CPU was what limited that rate.
     pub saturated_millicores: Option<u64>,
-    /// Only if the CPU costs are those of a run.
+    /// How CPU use varies with the rate. Set only if the CPU costs come from the report of a `run`.
     pub cpu_curve: Option<Sourced<CpuCurve>>,
     pub cpu_quota_millicores: Option<Sourced<u64>>,
-    /// What one broker stored, and the size of the requests, while `lead_ns_per_gb` was measured.
+    /// The rate at which one broker stored data, and the request size, while `lead_ns_per_gb` was measured.
     pub cost_bytes_per_s: Option<u64>,
     pub cost_request_bytes: Option<u64>,
     pub lead_ns_per_gb: Option<Sourced<u64>>,
@@ -31,7 +31,7 @@ pub struct Measured {
     pub send_ns_per_gb: Option<Sourced<u64>>,
     pub follow_ns_per_gb: Option<Sourced<u64>>,
     pub written_bytes_per_mb: Option<Sourced<u64>>,
-    /// What a partition gathered in the ack buffer while that factor was measured. None if the reports do not show it.
+    /// The bytes that a partition accumulated in the ack buffer per write while `written_bytes_per_mb` was measured. None if unknown.
     pub gathered_bytes: Option<u64>,
     pub wire_bytes_per_mb: Option<Sourced<u64>>,
     pub cold_ns_per_gb: Option<Sourced<u64>>,
@@ -42,21 +42,21 @@ pub struct Measured {
     pub fetch_request_ns: Option<Sourced<u64>>,
     pub partition_ns_per_s: Option<Sourced<u64>>,
     pub partition_memory_bytes: Option<Sourced<u64>>,
-    /// Of the broker's machine.
+    /// The cores, memory and disk space of the measured broker's machine.
     pub cores: Option<Sourced<u64>>,
     pub memory_bytes: Option<Sourced<u64>>,
     pub disk_bytes: Option<Sourced<u64>>,
     pub is_remote: bool,
     /// Whether the broker was not Corelog.
     pub is_other_product: bool,
-    /// Doubts that can change the count.
+    /// Warnings about the measurements that can affect the broker count.
     pub warnings: Vec<String>,
     /// Explains which values the reports lack, and why.
     pub remarks: Vec<String>,
 }
 
 impl Measured {
-    /// Turns the results into those of a broker with `disks` of the measured kind.
+    /// Scales the measured disk-bound rates to a broker that has `disks` disks of the measured kind.
     pub fn scale_to_disks(&mut self, disks: u64) {
         let measured = self.disk_count.take().map_or(1, |count| count.value);
         if measured == disks {

@@ -31,7 +31,7 @@ fn grouped(digits: &str) -> String {
     out
 }
 
-/// The next whole number with at most two significant digits.
+/// Rounds up to a whole number with at most two significant digits.
 pub fn rounded_up(value: f64) -> f64 {
     let step = 10f64.powf((value.log10().floor() - 1.0).max(0.0));
     (value / step).ceil() * step

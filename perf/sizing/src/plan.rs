@@ -16,19 +16,19 @@ use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
 /// The default of `log.dirs.high.watermark`, above which a broker rejects produce requests.
 const DISK_USAGE_MAX: f64 = 0.95;
 
-/// Rounding errors must not reject a cluster that is exactly at its limit.
+/// The highest accepted `Target::excess`: 1 plus a tolerance, so that rounding errors do not reject a cluster that is exactly at its limit.
 const EXCESS_MAX: f64 = 1.0 + 1e-12;
 
-/// Without `--partitions`, the search also tries so many partitions per broker, and per disk.
+/// Without `--partitions`, the search also tries each of these partition counts per broker, and per disk.
 const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
 
-/// Above this count, the search tries only one partition per disk, because each placement takes long.
+/// Above this total partition count, the search tries only one partition per disk, because computing each placement takes long.
 const PARTITIONS_FOR_DISKS_MAX: u64 = 4_096;
 
-/// Where the search for the size of an impossible cluster gives up.
+/// The upper bound on brokers per rack when searching for the broker count of a load that no real cluster can carry.
 const RACK_SIZE_MAX: u64 = 1 << 48;
 
-/// What a cluster must meet.
+/// The requirement for a cluster: its highest allowed utilization, and the worst failure after which that must still hold.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
     pub utilisation_max: Percent,
@@ -42,7 +42,7 @@ impl Target {
         failure: Failure::None,
     };
 
-    /// What `size` recommends.
+    /// The target with which `corelog-perf size` plans: stay within `utilisation_max` even after the loss of a rack.
     pub fn planned(utilisation_max: Percent) -> Self {
         Self {
             utilisation_max,
@@ -74,11 +74,11 @@ impl Target {
     }
 }
 
-/// Places one load on clusters of one kind of broker.
+/// Computes replica placements and broker counts for one load and one kind of broker.
 pub struct Planner<'a> {
     pub demand: &'a Demand,
     pub broker: &'a BrokerCapacity,
-    /// At most one entry for each broker count and each partition count that is tried with it.
+    /// A cache of the computed placements, with one entry for each combination of broker count and partition count that was tried.
     spreads: RefCell<BTreeMap<Shape, Rc<Spread>>>,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Planner<'a> {
         )
     }
 
-    /// Whether `brokers` would meet `target` if partitions could be divided.
+    /// Whether `brokers` brokers would meet `target` with a perfectly even spread, as if partitions could be split between brokers.
     fn is_met_evenly(&self, brokers: u64, target: Target) -> bool {
         let shape = self.shape(brokers, self.demand.partitions.value);
         target.is_met(&self.constraints(shape), &Spread::even(shape))
@@ -151,13 +151,13 @@ impl<'a> Planner<'a> {
             .find(|n| self.layouts(*n).any(is_enough))
     }
 
-    /// The same, or else the brokers that an even spread would need.
+    /// The fewest brokers that meet `target`. If no possible cluster does, returns the count that a perfectly even spread would need.
     pub fn brokers_or_even(&self, target: Target) -> u64 {
         self.brokers(target)
             .unwrap_or_else(|| self.even_brokers(target))
     }
 
-    /// The step in which a cluster grows if its racks must be equally large.
+    /// The increment of the broker count: the number of racks if every rack holds a replica of each partition, so that racks stay equal, or else 1.
     pub fn step(&self) -> u64 {
         match self.demand.racks.value {
             racks if racks <= self.demand.replication_factor.value => racks,
@@ -179,8 +179,9 @@ impl<'a> Planner<'a> {
         (too_few + 1) * step
     }
 
-    /// The placement to recommend on `brokers`. Other topics can shift the share of a broker or a disk by one replica, so the result has the fewest
-    /// partitions that leave room for that. Failing that, it has the most partitions that meet `target`, or else the lowest excess.
+    /// Chooses the placement to recommend on `brokers` brokers. It prefers the fewest partitions with which each broker and disk could take one
+    /// more replica, because other topics can shift the placement by that much. Failing that, it takes the most partitions that meet `target`,
+    /// or else the placement that exceeds `target` least.
     pub fn layout(&self, brokers: u64, target: Target) -> Rc<Spread> {
         let mut best: Option<(Rc<Spread>, f64)> = None;
         for spread in self.layouts(brokers) {
@@ -192,7 +193,7 @@ impl<'a> Planner<'a> {
                 target.excess(constraint, &spread) * (held + 1).min(partitions) as f64 / held as f64
             };
             let with_one_more = constraints.iter().map(with_one_more).fold(0.0, f64::max);
-            // A cluster that cannot exist has the even spread, so it needs only a partition for each disk.
+            // A cluster beyond Corelog's size limits is modeled with an even spread, so one partition per disk is enough.
             let is_even =
                 !spread.shape.is_possible() && partitions >= brokers * self.broker.disk_count.value;
             if with_one_more <= EXCESS_MAX || is_even {
@@ -209,7 +210,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The highest number from 1 to `most` that `holds`, or 0. Once `holds` is false, it must be false for all higher numbers.
+/// Binary search for the highest number in `1..=most` for which `holds` is true, or 0. Once false, `holds` must be false for all higher numbers.
 pub fn highest(most: u64, holds: impl Fn(u64) -> bool) -> u64 {
     let (mut low, mut high) = (0, most);
     while low < high {

@@ -5,22 +5,22 @@ pub const HEADER_BYTES: u64 = 61;
 /// The attributes, the timestamp delta, the key's length and the count of headers take a byte each.
 const RECORD_FIXED_BYTES: f64 = 4.0;
 
-/// How much of a batch is known.
+/// A batch size in bytes, given in one of two ways.
 #[derive(Clone, Copy, Debug)]
 pub enum BatchSize {
-    /// Its messages before compression.
+    /// The total size of the batch's messages before compression.
     Payload(u64),
     /// The batch as the broker receives it.
     Encoded(u64),
 }
 
-/// The bytes of a batch for each byte of its compressed payload. Records are compressed with their framing, and the header is not.
+/// The bytes of a record batch per byte of its compressed payload. Each record's framing is compressed too, but the batch header is not.
 pub fn framing_factor(message_bytes: u64, batch: BatchSize, compression_ratio: f64) -> f64 {
     let message = message_bytes as f64;
     let record_count = match batch {
         BatchSize::Payload(bytes) => bytes as f64 / message,
         BatchSize::Encoded(bytes) => {
-            // The size of a record grows a little with the count, so the count is estimated twice.
+            // Estimate the record count in two rounds, because the records' varint offset deltas make their size depend slightly on the count.
             let records = bytes.saturating_sub(HEADER_BYTES) as f64 * compression_ratio;
             let count_max = (records / record_bytes(message, 1.0)).max(1.0);
             records / record_bytes(message, count_max)

@@ -12,15 +12,15 @@ use crate::source::{Source, Sourced};
 use crate::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
 use crate::tiering::Tiering;
 
-/// A higher utilization limit is not worth suggesting.
+/// The highest utilization limit that is suggested as a remedy.
 const SUGGESTED_PERCENT_MAX: f64 = 90.0;
 
-/// The local retentions to suggest. The first that gives a plan counts.
+/// The values of `--local-retention` to try, in order. The first with which a cluster can carry the load is suggested.
 const LOCAL_RETENTIONS: [(u64, &str); 3] = [(6 * 3_600, "6h"), (3_600, "1h"), (600, "10m")];
 
 pub struct Obstacle {
     pub problem: String,
-    /// Each is enough alone.
+    /// Changes that would solve the problem. Any one of them is enough.
     pub remedies: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ impl Obstacle {
         }
     }
 
-    /// `--partitions` is set, and no broker count is enough for so few. `better` is a cluster that meets `target`.
+    /// The obstacle if `--partitions` is too low for any broker count. `better` is a cluster with more partitions that meets `target`.
     pub fn too_few_partitions(planner: &Planner<'_>, target: Target, better: Shape) -> Self {
         let partitions = planner.demand.partitions.value;
         let spread = planner.layout(planner.brokers_max(), target);
@@ -107,11 +107,11 @@ fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Strin
     remedies
 }
 
-/// The limits that the cluster of `spread` exceeds, one for each flag.
+/// The constraints that the cluster of `spread` exceeds, with at most one per command-line flag.
 fn exceeded(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Constraint> {
     let mut exceeded = planner.constraints(spread.shape);
     exceeded.retain(|constraint| !target.is_met(&[*constraint], spread));
-    // Both directions of the network have one flag, which the busier one decides.
+    // `--nic` sets both network directions, so sort by excess within each flag to keep only the busier direction.
     exceeded.sort_by(|a, b| {
         let by_flag = a.resource.flag().cmp(b.resource.flag());
         by_flag.then(
@@ -124,13 +124,13 @@ fn exceeded(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Const
     exceeded
 }
 
-/// The flags with which the limits are no longer exceeded.
+/// Formats the flags for brokers that are large enough to meet the `exceeded` constraints.
 fn larger_brokers(exceeded: &[Constraint], spread: &Spread, target: Target) -> String {
     let larger = |constraint: &Constraint| constraint.flag_for(target.excess(constraint, spread));
     exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")
 }
 
-/// Tiered storage, with larger brokers if it is not enough alone. None unless the cluster of `spread` lacks disk space.
+/// Suggests tiered storage, and also larger brokers if that alone is not enough. None unless the cluster of `spread` lacks disk space.
 fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Option<String> {
     let is_space = |constraint: &Constraint| constraint.resource == Resource::DiskSpace;
     if planner.demand.tiering.is_some() || !exceeded(planner, spread, target).iter().any(is_space) {
@@ -154,7 +154,7 @@ fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Opt
             ));
         }
         let exceeded = exceeded(&tiered, spread, target);
-        // A shorter local retention is worth suggesting only while disk space is short.
+        // Replace the previous suggestion with this shorter local retention only if the previous one still lacked disk space.
         if with_larger_brokers
             .as_ref()
             .is_none_or(|(_, lacks_space)| *lacks_space)

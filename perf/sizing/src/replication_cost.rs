@@ -6,23 +6,24 @@
 //! |---|---|---|
 //! | For each stored byte | 1 | `FOLLOWER_BYTE_COST` |
 //! | For each batch | `BATCH_COST_BYTES` | the same |
-//! | For each decompressed byte | by codec | none |
+//! | For each decompressed byte | depends on the compression codec | none |
 
 use corelog_perf_engine::kafka::compression::Compression;
 
-/// A follower validates no records, and receives the batches of many requests at once.
+/// A follower's CPU cost per stored byte, relative to the leader's. It is lower because a follower validates no records, and receives the
+/// batches of many requests at once.
 const FOLLOWER_BYTE_COST: f64 = 0.57;
 
-/// A batch costs as much as this many of its bytes.
+/// The fixed CPU cost of one batch, expressed as the number of stored bytes that cost the same.
 const BATCH_COST_BYTES: f64 = 10_000.0;
 
-/// What the controller's heartbeats and its replication take on each broker of a cluster, whatever the load.
+/// The CPU that controller heartbeats and metadata replication use on each broker of a cluster, whatever the load.
 pub const CLUSTER_MEMBER_MILLICORES: u64 = 5;
 
-/// The batches of the run.
+/// The size and compression of the record batches in the benchmark run.
 #[derive(Clone, Copy, Debug)]
 pub struct Batches {
-    /// Of one batch, after compression.
+    /// The size of one batch after compression.
     pub stored_bytes: f64,
     pub compression: Compression,
     /// Stored bytes per payload byte.
@@ -30,25 +31,25 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// `c_follow`, which is per stored GB, divided by `c_lead`, which is per uncompressed GB.
+    /// The ratio of a follower's CPU cost per stored GB (`c_follow`) to the leader's cost per uncompressed GB (`c_lead`).
     pub fn follow_share(self) -> f64 {
         let leader = decompression_cost(self.compression)
             + self.compressed_share * (1.0 + self.batch_cost());
         (FOLLOWER_BYTE_COST + self.batch_cost()) / leader
     }
 
-    /// `c_send` divided by `c_fetch`.
+    /// The ratio of the leader's CPU cost of sending to a follower (`c_send`) to its cost of serving a consumer (`c_fetch`).
     pub fn send_share(self) -> f64 {
         (FOLLOWER_BYTE_COST + self.batch_cost()) / (1.0 + self.batch_cost())
     }
 
-    /// Per stored byte.
+    /// The fixed cost of a batch, divided over the batch's stored bytes.
     fn batch_cost(self) -> f64 {
         BATCH_COST_BYTES / self.stored_bytes.max(1.0)
     }
 }
 
-/// Per decompressed byte, measured with the records of `scripts/bench-sizing`.
+/// The CPU cost per decompressed byte, relative to the leader's cost per stored byte. Measured with the records of `scripts/bench-sizing`.
 fn decompression_cost(compression: Compression) -> f64 {
     match compression {
         Compression::None => 0.0,

@@ -16,7 +16,7 @@ pub enum Resource {
     Cpu,
     Partitions,
     Memory,
-    /// Only if reads have a limit of their own.
+    /// Disk read bandwidth. Used only if reads have a limit separate from that of writes.
     DiskReads,
     DiskIops,
     /// The rate that a saturated broker reached, whatever limited it.
@@ -63,7 +63,7 @@ impl Resource {
         }
     }
 
-    /// The flag that sets the amount.
+    /// The command-line flag that sets a broker's amount of this resource.
     pub fn flag(self) -> &'static str {
         match self {
             Self::DiskBandwidth => "--disk-rate",
@@ -79,7 +79,7 @@ impl Resource {
         }
     }
 
-    /// Whether each disk of a broker has its own part, which only the replicas on that disk can use.
+    /// Whether the resource is divided among a broker's disks, so that a replica can use only the part of its own disk.
     pub fn is_per_disk(self) -> bool {
         matches!(
             self,
@@ -87,7 +87,7 @@ impl Resource {
         )
     }
 
-    /// A round value of at least `amount`, as it is typed after the flag.
+    /// Rounds `amount` up and formats it as a value for this resource's command-line flag.
     pub fn flag_value(self, amount: f64) -> String {
         let value = match self {
             Self::Cpu => notation::number(notation::rounded_up(amount / CPU_UNITS_PER_CORE as f64)),

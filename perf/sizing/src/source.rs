@@ -13,7 +13,7 @@ pub enum Source {
     Default,
     /// Follows from other inputs.
     Derived,
-    /// Given by the reference estimate.
+    /// Given by the reference estimate, the example load in `docs/sizing.md`.
     Text,
     Report(Reports),
 }

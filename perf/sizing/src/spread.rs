@@ -18,8 +18,8 @@ pub const PARTITIONS_MAX: u64 = PARTITIONS_PER_CLUSTER_MAX as u64;
 /// The default partitions of `__consumer_offsets` and `__transaction_state`.
 pub const INTERNAL_PARTITIONS: u64 = 100;
 
-/// Up to this product of brokers and partitions, the loss of every broker is repaired. Above it, one broker stands for all that hold and
-/// lead as many partitions in racks of the same size.
+/// Up to this product of brokers and partitions, the replica reassignment is simulated for the loss of each broker. Above it, only one broker
+/// is simulated out of all that have the same replica count, leader count and rack size.
 const ALL_REPAIRS_MAX: u64 = 4_096;
 
 /// The worst failure that a plan allows for. Each includes the ones before it.
@@ -30,11 +30,11 @@ pub enum Failure {
     Rack,
 }
 
-/// The counts that decide the placement.
+/// The cluster parameters that determine the replica placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shape {
     pub brokers: u64,
-    /// At most `brokers`.
+    /// The number of racks, which is at most `brokers`.
     pub racks: u64,
     pub partitions: u64,
     pub replication_factor: u64,
@@ -51,7 +51,7 @@ impl Shape {
         self.brokers <= BROKERS_MAX && !self.has_too_many_partitions()
     }
 
-    /// A repair needs a replica to copy from, and a broker that has none.
+    /// Whether a lost broker's replicas can be reassigned. That needs a surviving replica to copy from, and a broker without a replica.
     pub fn can_heal(&self) -> bool {
         (2..self.brokers).contains(&self.replication_factor)
     }
@@ -85,19 +85,20 @@ impl Share {
 #[derive(Clone, Debug)]
 pub struct Spread {
     pub shape: Shape,
-    /// Every share that some broker has, with the failure after which it has it.
+    /// Every distinct `Share` that any broker can have, each with the failure that leads to it.
     shares: Vec<(Failure, Share)>,
-    /// False if the shares are of divided partitions.
+    /// True if the shares come from a real placement. False for the ideal even spread, which treats partitions as divisible.
     is_placed: bool,
 }
 
 impl Spread {
-    /// Runs the controller's placement, and its repair if the cluster heals. A cluster that cannot exist gets the even spread.
+    /// Runs the controller's replica placement and, with `LostBroker::Heal`, its reassignment after a broker loss. A cluster beyond Corelog's
+    /// size limits gets the even spread instead.
     pub fn placed(shape: Shape) -> Self {
         if !shape.is_possible() {
             return Self::even(shape);
         }
-        // The placement depends on how node ids map to racks, so the worse of the two usual numberings counts.
+        // The placement depends on how node ids map to racks. Try both usual numberings, round-robin and rack by rack, and plan for the worse.
         let in_turn: Vec<usize> = (0..shape.brokers)
             .map(|broker| (broker % shape.racks) as usize)
             .collect();
@@ -119,7 +120,7 @@ impl Spread {
         }
     }
 
-    /// As if partitions could be divided: no placement is better.
+    /// The ideal even spread, as if partitions could be split between brokers. No real placement is better.
     pub fn even(shape: Shape) -> Self {
         let all_up = Share::even(shape.replication_factor, shape.brokers);
         let leading = |survivors: u64| {
@@ -137,7 +138,7 @@ impl Spread {
         }
         if shape.heals() {
             let mut healed = Share::even(shape.replication_factor, shape.brokers - 1);
-            // With one replica in each rack, the repair gives all of a lost broker's replicas to the rest of its rack.
+            // With one replica in each rack, all of a lost broker's replicas are reassigned to the other brokers in its rack.
             let rest_of_rack = shape.brokers / shape.racks - 1;
             if shape.racks == shape.replication_factor && rest_of_rack > 0 {
                 healed.followed = 1.0 / rest_of_rack as f64 - healed.led;
@@ -151,16 +152,16 @@ impl Spread {
         }
     }
 
-    /// The shares that brokers have with all brokers up, and after each failure up to `worst`.
+    /// Every `Share` (the fractions of partitions led and followed) that a broker has with all brokers up, or after a failure up to `worst`.
     pub fn shares(&self, worst: Failure) -> impl Iterator<Item = Share> {
         let possible = self.shares.iter().filter(move |share| share.0 <= worst);
         possible.map(|(_, share)| *share)
     }
 
-    /// The share of a broker whose `disks` were all as full as its fullest one.
+    /// Scales a broker's `share` up as if all its `disks` were as full as its fullest disk.
     ///
-    /// A broker puts a new replica on the disk that has the fewest, so its disks differ by at most one. It does not consider leadership,
-    /// and with the usual numbers of disks and racks, the partitions that it leads end up on the same few disks.
+    /// A broker puts a new replica on the disk with the fewest, so the disks' replica counts differ by at most one. It ignores leadership when
+    /// doing so, and with the usual numbers of disks and racks, the partitions that it leads end up on the same few disks.
     pub fn at_fullest_disk(&self, share: Share, disks: u64) -> Share {
         if disks == 1 || !self.is_placed {
             return share;
@@ -174,7 +175,7 @@ impl Spread {
         }
     }
 
-    /// The replicas on the fullest of the fullest broker's `disks`.
+    /// The number of replicas on the fullest disk of the fullest broker, if each broker has `disks` disks.
     pub fn replicas_max(&self, disks: u64) -> u64 {
         self.replicas(self.held_max()).div_ceil(disks).max(1)
     }
@@ -190,7 +191,7 @@ impl Spread {
     }
 }
 
-/// One placed topic. Brokers and partitions are indexes.
+/// The replica placement of one topic. Brokers and partitions are identified by their indexes.
 struct Placed {
     shape: Shape,
     replicas: Vec<Vec<usize>>,
@@ -224,7 +225,7 @@ impl Placed {
     /// Adds how many partitions each surviving broker leads and holds after each possible failure.
     fn add_counts(&self, racks: &[usize], counts: &mut BTreeSet<(Failure, usize, usize)>) {
         let brokers = 0..racks.len();
-        // Where the controller has a choice of successors, the order of the partitions and of the failures can add one leader.
+        // If a new leader can be chosen among several replicas, a broker may get one more leadership, depending on partition and failure order.
         let depends_on_order = (3..self.shape.brokers).contains(&self.shape.replication_factor);
         let mut add = |failure, lost: &[usize]| {
             let led = self.led_after(lost);
@@ -266,7 +267,8 @@ impl Placed {
         (0..racks.len()).filter(is_new_kind).collect()
     }
 
-    /// After the repair, a broker leads what it took over in the failure, until the preferred leaders of the new replica lists are elected.
+    /// Adds each broker's leader and replica counts after the replicas of broker `lost` are reassigned. It adds two cases: with the leaders
+    /// elected at the failure, and after the preferred leader election for the new replica lists.
     fn add_healed_counts(
         &self,
         racks: &[usize],
@@ -294,7 +296,7 @@ impl Placed {
         }
     }
 
-    /// The replicas of each partition after the repair that self-healing and `corelog cluster drain` plan.
+    /// The replicas of each partition after the loss of broker `lost`, as self-healing and `corelog cluster drain` would reassign them.
     fn repaired(&self, racks: &[usize], lost: usize) -> Vec<Vec<NodeId>> {
         let node = |broker: &usize| NodeId(*broker as i32);
         let broker = |(broker, rack): (usize, &usize)| balance::Broker {
@@ -325,7 +327,8 @@ impl Placed {
             .collect()
     }
 
-    /// Fences the `lost` brokers one after another. As in the controller, the replica that leads the fewest partitions takes over.
+    /// Returns the partitions that each broker leads after the `lost` brokers are fenced one after another. As in the controller, the new
+    /// leader is the replica that leads the fewest partitions.
     fn led_after(&self, lost: &[usize]) -> Vec<Vec<usize>> {
         let mut led = self.led.clone();
         let mut is_up = vec![true; led.len()];

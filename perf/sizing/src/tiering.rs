@@ -9,7 +9,7 @@ use crate::source::{Source, Sourced};
 #[derive(Clone, Debug, Serialize)]
 pub struct Tiering {
     pub local_retention_s: Sourced<u64>,
-    /// Of the groups that do not keep up, how many read from the bucket.
+    /// How many of the lagging consumer groups read from the object storage bucket.
     pub remote_reader_groups: Sourced<Groups>,
     pub price_per_gb_month: Sourced<f64>,
     pub price_per_1000_puts: Sourced<f64>,
@@ -17,7 +17,7 @@ pub struct Tiering {
 }
 
 impl Tiering {
-    /// At the assumed prices, and without consumers that read from the bucket.
+    /// Tiered storage with the default prices, and without consumers that read from the bucket.
     pub fn with_defaults(local_retention_s: Sourced<u64>) -> Self {
         Self {
             local_retention_s,

@@ -1,4 +1,4 @@
-//! What a reader must know before acting on an estimate.
+//! The warnings that the user should read before acting on an estimate.
 
 use corelog_perf_engine::input::quantity::Percent;
 use corelog_perf_engine::plural::counted;
@@ -15,16 +15,16 @@ use crate::resource::Resource;
 use crate::source::{Source, Sourced};
 use crate::spread::Spread;
 
-/// A cost that is used further than this from where it was measured gets a warning.
+/// Warn if the planned rate is higher, or the planned request size smaller, than the measured one by more than this factor.
 const EXTRAPOLATION_MAX: f64 = 10.0;
 
-/// The same for the rate of a run that did not saturate the broker, whose cost per GB falls quickly as the rate rises.
+/// The stricter factor for the rate if the benchmark did not saturate the broker, because its cost per GB then falls quickly as the rate rises.
 const UNSATURATED_EXTRAPOLATION_MAX: f64 = 2.0;
 
-/// How far the fullest broker may be above the mean without a remark.
+/// The fraction by which the fullest broker's replica count may exceed the mean before the spread is reported as uneven.
 const UNEVEN: f64 = 0.1;
 
-/// About the measured inputs, the most important first.
+/// Returns the warnings about the measured inputs, the most important first.
 pub fn of_inputs(
     demand: &Demand,
     broker: &BrokerCapacity,
@@ -34,7 +34,7 @@ pub fn of_inputs(
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
-        // Overestimated CPU costs add brokers, which would hide the extrapolation. So use the count that the other resources need.
+        // Use the broker count that the resources other than CPU need. Overestimated CPU costs add brokers, which would hide the extrapolation.
         let brokers = Constraint::all(demand, broker, spread.shape.brokers)
             .iter()
             .filter(|constraint| constraint.resource != Resource::Cpu)
@@ -64,7 +64,7 @@ pub fn of_inputs(
     warnings
 }
 
-/// `planned_bytes_per_s` is what one broker stores.
+/// Warns if `planned_bytes_per_s`, the rate that one broker stores, is far above the rate at which the CPU costs were measured.
 pub fn extrapolated_rate(measured: &Measured, planned_bytes_per_s: f64) -> Option<String> {
     let measured_at = measured.cost_bytes_per_s? as f64;
     let factor = planned_bytes_per_s / measured_at;
@@ -96,7 +96,7 @@ fn extrapolated_size(measured: &Measured, request_bytes: u64) -> Option<String> 
     })
 }
 
-/// About the cluster itself. `lag_seconds` is what the cache holds at the peak.
+/// Returns the warnings about the planned cluster. `lag_seconds` is how many seconds of data a broker's cache holds at the peak rate.
 pub fn of_cluster(
     demand: &Demand,
     broker: &BrokerCapacity,
@@ -140,7 +140,7 @@ pub fn of_cluster(
     warnings
 }
 
-/// None unless the partitions gather too little in the ack buffer to bypass the journal.
+/// Warns if the partitions accumulate too little in the ack buffer to bypass the journal (the write-ahead log), and so are written twice.
 pub fn spill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Option<String> {
     let advice = match DiskWrites::of(demand, broker, spread.shape.brokers).spill? {
         Spill::SlowPartitions => "each partition receives less than 24 KiB within flush.ms. Use fewer partitions or larger batches".to_owned(),
@@ -154,7 +154,7 @@ pub fn spill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Optio
     ))
 }
 
-/// None if the fullest broker is close to the mean.
+/// Warns if the fullest broker holds many more replicas than the mean.
 pub fn uneven(spread: &Spread) -> Option<String> {
     let shape = spread.shape;
     let mean = shape.replication_factor as f64 / shape.brokers as f64;

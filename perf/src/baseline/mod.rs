@@ -22,14 +22,14 @@ const SUSTAINED_TIMES_EACH: u32 = 10;
 
 #[derive(Clone, Copy)]
 pub struct BaselinePlan<'a> {
-    /// One on each disk that is measured. Without any, the disk is left out.
+    /// One directory on each disk to measure. If empty, the disk baseline is skipped.
     pub directories: &'a [PathBuf],
     pub file_bytes: Bytes,
     /// How long each single measurement takes.
     pub each: Duration,
     /// How long the sustained write takes. Zero skips it; None means `SUSTAINED_TIMES_EACH` times `each`.
     pub sustained: Option<Duration>,
-    /// The load for the null broker. None skips that baseline.
+    /// The load to send to the null broker, which discards all records. None skips that baseline.
     pub load: Option<NullLoad<'a>>,
 }
 

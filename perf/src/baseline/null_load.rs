@@ -28,7 +28,8 @@ const DRAIN: Duration = Duration::from_secs(2);
 /// How long the null broker may take to notice that its clients have disconnected.
 const SESSIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The load uses the plan's topics, partitions, producers, batch size and in-flight limit. It ignores rates, consumers and idempotence.
+/// The load for the null broker. It uses the plan's topics, partitions, producers, batch size and in-flight limit, and ignores its rates,
+/// consumers and idempotence.
 #[derive(Clone, Copy)]
 pub struct NullLoad<'a> {
     pub plan: &'a LoadPlan,
@@ -59,7 +60,7 @@ pub enum NullLoadError {
 }
 
 pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaseline, NullLoadError> {
-    // The null broker has neither TLS nor SASL.
+    // Disable TLS and SASL for these connections, because the null broker supports neither.
     let _plaintext = SecurityScope::enter(Security::default());
     let any_port = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let broker = NullBroker::start(any_port, load.plan.partitions)?;
@@ -67,7 +68,7 @@ pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaselin
     let order = order(load, &BrokerAddress(broker.address().to_string()), how_long);
     let producers = order.producers.len() as u32;
     let thread_group = ThreadGroup::gather(order, clock)?;
-    // There are no consumers to wait for.
+    // Let the load end as soon as the producers finish, because there are no consumers to wait for.
     thread_group.control().release();
     let (cpu_before_s, null_before_s) = (this_process_cpu_seconds(), broker.ended_sessions_cpu_s());
     // Measure until the last ack. This load is short, so a late sample at the window's end would distort the rate.

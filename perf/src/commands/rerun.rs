@@ -1,4 +1,4 @@
-//! The command line that repeats a report.
+//! `corelog-perf rerun`: rebuilds the command line that repeats the run of a stored report.
 
 use std::path::{Path, PathBuf};
 
@@ -59,10 +59,10 @@ const CLUSTER_FLAGS: [&str; 4] = [
     "--tls-bootstrap",
 ];
 
-/// A stored report must not choose a program to execute.
+/// The flags that name a program to execute. A rerun drops them, because a stored report must not be able to choose a program.
 const PROGRAMS: [&str; 3] = ["--switch", "--kill-command", "--restart-command"];
 
-/// `-b`, whose value is attached or in the next argument.
+/// The short form of `--bootstrap`. Its value is attached or in the next argument.
 pub const SHORT_BOOTSTRAP: &str = "-b";
 
 /// Rebuilds the arguments of the run in `arguments.report`. The output paths come from `arguments`, never from the old run.
@@ -84,13 +84,13 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     let mut argv = without(argv, &OUTPUT_FLAGS);
     argv = on_cluster(argv, arguments);
     let security = arguments.security.words();
-    // `local` makes its own certificates.
+    // Replace the TLS and SASL flags only for `run`, because `local` creates its own certificates.
     if !security.is_empty() && argv.get(1).is_some_and(|subcommand| subcommand == "run") {
         argv = without(argv, &SecurityArguments::VALUE_FLAGS);
         argv.retain(|word| word != "--tls");
         argv.extend(security);
     }
-    // The file may have changed or been replaced, or the run took it from the environment.
+    // Use the client properties recorded in the report: the properties file may have changed since, or the environment may have named it.
     argv = without(argv, &["--command-property"]);
     let recorded = report.at("/workload/commandProperties").as_object();
     for (name, value) in recorded.into_iter().flatten() {
@@ -106,7 +106,7 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     Ok((path, argv))
 }
 
-/// The command line of a report that is not that of one run. None for the report of one run.
+/// The command line that repeats a report of another kind, such as `versus` or `commits`. None for the report of a single run.
 pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, RerunError> {
     let path = arguments.report.clone();
     let (report, argv) = match (collection::read(&path), collection::command_line(&path)) {
@@ -147,7 +147,7 @@ pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, 
         return Err(RerunError::Secret);
     }
     if let Some(out) = &arguments.out {
-        // The flags of `versus` must come before its `--`.
+        // Insert the output flag before any `--`, because `versus` takes its own flags only there.
         let at = argv
             .iter()
             .position(|word| word == "--")
@@ -162,7 +162,7 @@ fn is_script(argv: &[String]) -> bool {
         .is_some_and(|program| program.contains("scripts/"))
 }
 
-/// `scripts/reproduce` stores its own command line, so that of `corelog-perf` comes from the plan.
+/// Derives a `corelog-perf reproduce` command line from the report's plan, for a report that stores that of `scripts/reproduce` instead.
 fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
     let number = |pointer| report.at(pointer).as_f64().unwrap_or(0.0);
     let full_load = match report.at("/full_load") {
@@ -177,7 +177,7 @@ fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 
-/// `commits` writes only JSON, and creates no directory.
+/// The flag that makes the rerun write to `out`. For `commits`, which only has `--json` and creates no directory, this creates `out`.
 fn output_flag(report: &StoredReport, out: &Path) -> Result<[String; 2], RerunError> {
     if report.schema() != COMMITS {
         return Ok(["--out".to_owned(), out.display().to_string()]);

@@ -25,7 +25,7 @@ const SYNCED_EVERY_BYTES: usize = 256 * 1024;
 /// The minimum duration: a p99 needs a few hundred appends, however short the other baselines are.
 const AT_LEAST: Duration = Duration::from_secs(1);
 
-/// The floor for a broker's latencies: the broker itself causes only the latency above these values.
+/// The latency of small appends at a fixed rate, without a broker. It is a lower bound: only latency above it is caused by the broker.
 #[derive(Clone, Debug, Serialize)]
 pub struct PacedAppends {
     pub append_bytes: usize,
@@ -45,7 +45,7 @@ impl PacedAppends {
     pub fn measure(directory: &Path, each: Duration) -> Result<Self, DiskError> {
         let file = ScratchFile::create(directory, "appends")?;
         let count = each.max(AT_LEAST).as_millis() as u64 * APPENDS_PER_S / 1000;
-        // Preallocate, as a log does for a new segment. If that fails, each append allocates its own blocks.
+        // Preallocate the file, as a broker does for a new segment. If that fails, each append allocates its own disk blocks.
         let _ = fallocate(
             file.file(),
             FallocateFlags::KEEP_SIZE,
@@ -81,7 +81,7 @@ fn append_on_schedule(
     count: u64,
     written: SyncSender<()>,
 ) -> Result<(LatencySummary, Option<LatencySummary>), DiskError> {
-    // The default timer slack of 50 us would dominate the measurement. If the call fails, the wake-up delays show it.
+    // Reduce the timer slack: the default of 50 us would dominate the measurement. If the call fails, the measured wake-up delays show it.
     let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
     let buffer = AlignedBuffer::filled(APPEND_BYTES);
     let (mut latency, mut wake_up) = (LatencyHistogram::new(), LatencyHistogram::new());
@@ -98,7 +98,7 @@ fn append_on_schedule(
         latency.record_ns(due.elapsed().as_nanos() as u64);
         let end = position as usize + APPEND_BYTES;
         if end.is_multiple_of(SYNCED_EVERY_BYTES) {
-            // A pending sync request covers this write too. If the sync thread has failed, it reports its own error.
+            // Ignore a send error. If the channel is full, the pending sync covers this write too. If the sync thread has failed, it reports that.
             let _ = written.try_send(());
         }
     }

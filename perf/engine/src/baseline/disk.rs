@@ -49,7 +49,7 @@ pub struct DiskBaseline {
     /// None if the sustained write was disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sustained_write: Option<SustainedWrite>,
-    /// Short bursts that overwrite prepared blocks.
+    /// The rates of short write bursts that overwrite a previously written file.
     pub writes: Vec<TransferRate>,
     pub reads: Vec<TransferRate>,
     /// The latency of the fdatasync alone, each after an overwrite of 64 KiB.
@@ -66,7 +66,7 @@ pub struct TransferRate {
 }
 
 impl DiskBaseline {
-    /// The rate to compare a broker with: the sustained write, or without one the best burst.
+    /// The disk's write rate to compare a broker with: that of the sustained write or, if that was disabled, of the fastest short burst.
     pub fn write_mb_per_s(&self) -> f64 {
         match &self.sustained_write {
             Some(sustained) => sustained.mb_per_s,
@@ -83,7 +83,7 @@ fn best(rates: &[TransferRate]) -> f64 {
     rates.iter().map(|rate| rate.mb_per_s).fold(0.0, f64::max)
 }
 
-/// The sustained write uses all `directories`, each of which is on a disk of its own. The other measurements use the first.
+/// Runs all disk measurements. The sustained write uses all `directories`, one per disk. The other measurements use only the first.
 pub fn measure(
     directories: &[PathBuf],
     file_bytes: Bytes,
@@ -94,10 +94,10 @@ pub fn measure(
     let directory = &directories[0];
     let largest = BLOCK_BYTES[BLOCK_BYTES.len() - 1] as u64;
     let file_bytes = file_bytes.0.next_multiple_of(largest);
-    // This runs before the large files exist: on a mount with `discard`, deleting them would delay the appends.
+    // Measure the appends before the large test files exist: on a mount with `discard`, deleting those files would delay the appends.
     now_measuring("disk: small appends on a schedule");
     let appends = PacedAppends::measure(directory, each)?;
-    // This runs before the prepared file exists, so that the two large files never take up space together.
+    // Run the sustained write before the file for the bursts is created, so that the two large files never take up disk space together.
     let sustained_write = if sustained.is_zero() {
         None
     } else {

@@ -27,7 +27,7 @@ pub fn measure(each: Duration) -> MemoryBaseline {
     }
 }
 
-/// Runs at least one round, so that there is always a result.
+/// Calls `round` repeatedly for `how_long` and returns the rate in GB/s. It calls it at least once, so that there is always a result.
 fn gb_per_s(how_long: Duration, round_bytes: usize, mut round: impl FnMut()) -> f64 {
     let begin = Instant::now();
     let mut rounds = 0;

@@ -81,11 +81,11 @@ pub struct Transferred {
     pub latency: LatencyHistogram,
 }
 
-/// When a transfer stops.
+/// When `transfer` stops.
 #[derive(Clone, Copy, Debug)]
 pub enum Until {
     EndOfFile,
-    /// Wraps around at the end of the file.
+    /// Stops after this time. At the end of the file, it continues from the start.
     Elapsed(Duration),
     /// Stops at the end of the file or after this time, whichever comes first.
     EndOfFileOr(Duration),
@@ -141,7 +141,7 @@ pub fn transfer(
         if in_flight == 0 {
             break;
         }
-        // On failure the kernel may still own buffers: leak them with the ring rather than free them under it.
+        // If waiting fails, the kernel may still be using the buffers. Leak them and the io_uring, because freeing them would be unsafe.
         if let Err(error) = ring.submit_and_wait(1) {
             if error.kind() == std::io::ErrorKind::Interrupted {
                 continue;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::disk::DiskError;
 
-/// Dropping it deletes the file.
+/// A temporary file that is deleted on drop.
 pub struct ScratchFile {
     path: PathBuf,
     file: File,
@@ -15,7 +15,7 @@ pub struct ScratchFile {
 }
 
 impl ScratchFile {
-    /// `purpose` becomes part of the file name, so that one process can have several files.
+    /// Creates the file in `directory`. `purpose` becomes part of the file name, so that one process can have several files.
     pub fn create(directory: &Path, purpose: &str) -> Result<Self, DiskError> {
         let path = directory.join(format!(".corelog-perf-{purpose}-{}", std::process::id()));
         let open = |flags: i32| {

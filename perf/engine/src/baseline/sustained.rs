@@ -24,10 +24,10 @@ pub struct SustainedWrite {
     pub block_bytes: usize,
     pub depth: usize,
     pub bytes: u64,
-    /// Includes the final fdatasync.
+    /// The duration of the write, including the final fdatasync.
     pub seconds: f64,
     pub mb_per_s: f64,
-    /// Only for several disks, whose sums are `bytes` and `mb_per_s`.
+    /// The rate of each disk, or empty if there is only one. `bytes` and `mb_per_s` are the sums over all disks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskWrite>,
 }
@@ -40,7 +40,8 @@ pub struct DiskWrite {
 }
 
 impl SustainedWrite {
-    /// Writes to all `directories` at once, as a broker does, so a limit that their disks share has its effect. There is at least one.
+    /// Writes to all `directories` at once, as a broker does, so that the result reflects any bandwidth limit that their disks share.
+    /// `directories` must not be empty.
     pub fn measure(directories: &[PathBuf], duration: Duration) -> Result<Self, DiskError> {
         if let [only] = directories {
             return Self::of_one(only, duration);
@@ -93,7 +94,7 @@ impl SustainedWrite {
         file.sync_data().map_err(scratch.io("fdatasync"))?;
         let seconds = begin.elapsed().as_secs_f64();
         drop(scratch);
-        // Commits the deletion now rather than during the next measurement. A failure does not affect this result.
+        // Sync the directory, so that the file's deletion does not disturb the next measurement. A failure does not affect this result.
         let _ = File::open(directory).and_then(|directory| directory.sync_all());
         Ok(Self {
             block_bytes: BLOCK_BYTES,
@@ -106,7 +107,7 @@ impl SustainedWrite {
     }
 }
 
-/// A broker may be using the same disk, so the file takes at most a quarter of the free space.
+/// The size limit of the test file: a quarter of the free space at most, because a broker may be using the same disk.
 fn file_bytes(free_bytes: u64) -> u64 {
     (free_bytes / 4).clamp(BLOCK_BYTES as u64, FILE_BYTES_MAX)
 }

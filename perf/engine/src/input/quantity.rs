@@ -119,7 +119,7 @@ impl fmt::Display for Bytes {
 /// How much load one step of a run offers.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rate {
-    /// As fast as the requests in flight allow: a closed loop, whose latency is not comparable with a fixed rate's.
+    /// As fast as the limit on requests in flight allows. This is a closed loop, so its latency is not comparable with that at a fixed rate.
     Max,
     /// Payload bytes per second, over all producers.
     Bytes(u64),

@@ -28,9 +28,9 @@ pub enum ReplayFrom {
     Offset(i64),
     /// The first record at or after this timestamp.
     Time(Timestamp),
-    /// Like `Time`, with the timestamp this long before the start of each pass.
+    /// Like `Time`, with a timestamp that is this long before the start of each pass over the partition.
     Ago(Duration),
-    /// Each consumer has its own start; the starts divide the partition evenly.
+    /// Each replay consumer starts at a different offset. These offsets are evenly spaced over the partition.
     Spread,
 }
 

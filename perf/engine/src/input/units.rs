@@ -18,7 +18,7 @@ const PREFIXES: [[&str; 2]; 5] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum UnitError {
     Unknown,
-    /// With advice on what to write instead.
+    /// The unit has several possible meanings. The string advises the user what to write instead.
     Ambiguous(&'static str),
 }
 
@@ -55,7 +55,7 @@ pub(super) fn size(unit: &str) -> Result<f64, UnitError> {
     let (factor, base) = split_prefix(unit);
     match base {
         "B" => Ok(factor),
-        // Sizes are not given in bits, so `gb` is lazy typing. `Gb` is the proper symbol of a gigabit.
+        // Read a lower-case `gb` as bytes, because sizes are not given in bits. Reject `Gb`, which is the proper symbol of a gigabit.
         "b" if unit.starts_with(char::is_lowercase) => Ok(factor),
         "b" => Err(UnitError::Ambiguous(BITS_OR_BYTES)),
         // Kubernetes writes `64Gi`.
@@ -99,7 +99,7 @@ fn split_period(unit: &str) -> Result<(&str, f64), UnitError> {
                 .map(|at| (&unit[..at], &unit[at + per.len()..]))
         })
         .ok_or(UnitError::Unknown)?;
-    // In a rate, `/m` stands for a month as often as for a minute.
+    // Reject `/m` as ambiguous: in a rate, it means "per month" as often as "per minute".
     if period.trim() == "m" {
         return Err(UnitError::Ambiguous(MINUTES_OR_MONTHS));
     }
@@ -119,7 +119,7 @@ pub(super) fn byte_rate(unit: &str) -> Result<f64, UnitError> {
     let (amount, seconds) = split_period(unit)?;
     let bytes = match split_prefix(amount) {
         (factor, base) if is_one_of(base, &["bit"]) => factor / 8.0,
-        // Traffic per day is never given in bits, but `mb/s` and `Mb/s` are typed for both.
+        // Reject `mb/s` and `Mb/s`, which people use for both bits and bytes. Over a longer period, such as a day, traffic is always in bytes.
         (_, "b") if seconds <= 1.0 => return Err(UnitError::Ambiguous(BITS_OR_BYTES)),
         (_, "") => size(amount).map_err(|_| UnitError::Unknown)?,
         _ => size(amount)?,

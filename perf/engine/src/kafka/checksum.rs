@@ -2,7 +2,7 @@
 //! `crc(a ^ b) = crc(a) ^ crc(b) ^ crc(zeros)`. So each byte at a known position contributes an independent term, its "share", to the
 //! CRC. An update then takes a table look-up instead of a pass over all bytes.
 
-/// Computes how a share changes when a fixed number of zero bytes follows it.
+/// Computes how a share (the contribution of some bytes to a CRC) changes when a fixed number of zero bytes is appended to those bytes.
 #[derive(Clone)]
 pub struct Shift {
     /// One look-up table for each byte of the share.
@@ -37,7 +37,7 @@ impl Shift {
     }
 }
 
-/// The XOR of the CRC of `field` and the CRC of the same number of zeros.
+/// Returns the share (contribution) of `field` in a CRC: the CRC of `field` XOR the CRC of the same number of zero bytes.
 pub fn share_of<const BYTES: usize>(field: &[u8; BYTES]) -> u32 {
     crc32c::crc32c(field) ^ crc32c::crc32c(&[0; BYTES])
 }

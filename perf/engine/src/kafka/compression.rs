@@ -1,4 +1,4 @@
-//! The codecs of record batches, in the framings that Kafka's Java clients write and read.
+//! The compression codecs of record batches, in the framings that Kafka's Java clients write and read.
 
 use std::cell::RefCell;
 use std::io::{self, Cursor, Read};
@@ -10,13 +10,13 @@ use zstd::zstd_safe::{DCtx, ResetDirective, get_error_name};
 
 use crate::kafka::lz4_frame;
 
-// Creating a context costs more than decoding a small batch. Snappy and LZ4 blocks need none.
+// Each thread reuses its gzip and zstd decoders, because creating one costs more than decoding a small batch. Snappy and LZ4 need none.
 thread_local! {
     static GZIP: RefCell<GzDecoder<Cursor<Vec<u8>>>> = RefCell::new(GzDecoder::new(Cursor::default()));
     static ZSTD: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
 }
 
-/// Bounds decompression. This tool writes no larger batch, but a damaged batch may claim a larger size.
+/// The upper bound on a batch's decompressed size. This tool writes no larger batch, but a damaged batch may claim a larger size.
 const PLAIN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The Java library's snappy stream has this header, followed by length-prefixed blocks.
@@ -79,7 +79,7 @@ impl Compression {
                 }
                 let mut decoder = lz4::Decoder::new(compressed)?;
                 let plain = read_whole(&mut decoder)?;
-                // The decoder treats the end of the input as the end of the frame. Only `finish` reports a truncated frame.
+                // Call `finish` to detect a truncated frame: while reading, the decoder treats the end of the input as the end of the frame.
                 decoder.finish().1?;
                 Ok(plain)
             }

@@ -1,4 +1,4 @@
-//! One producer's codec, set up once and used for all its batches.
+//! One producer's compressor, set up once and used for all its batches.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use flate2::{Compress, Crc, FlushCompress, Status};
 use crate::kafka::compression::{Compression, XERIAL_BLOCK_BYTES, XERIAL_HEADER};
 use crate::kafka::lz4_frame;
 
-/// Kafka's default.
+/// Kafka's default of `compression.zstd.level`.
 const ZSTD_LEVEL: i32 = 3;
 
 /// A gzip header (RFC 1952): deflate, no file name, no time, unknown OS.

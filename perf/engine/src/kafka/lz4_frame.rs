@@ -1,4 +1,4 @@
-//! The LZ4 frames that Kafka's clients write. They are built from blocks here, because the crate's frame codec cannot reuse its context.
+//! The LZ4 frames that Kafka's clients write. They are built from blocks here, because the `lz4` crate's frame API cannot reuse its context.
 //!
 //! ```text
 //! HEADER | { length: u32 LE, with STORED_BIT if not compressed | block } ... | 0: u32
@@ -35,7 +35,7 @@ pub fn compress(plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     Ok(())
 }
 
-/// `blocks` is what follows `HEADER`.
+/// Decompresses an LZ4 frame. `blocks` is the part of the frame after `HEADER`.
 pub fn decompress(mut blocks: &[u8], plain_bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
     while plain.len() as u64 <= plain_bytes_max {

@@ -1,4 +1,4 @@
-//! The Kafka protocol: checksums, codecs, a minimal client, and a broker that discards all records.
+//! The Kafka protocol: checksums, compression codecs, a minimal client, and a broker that discards all records.
 
 pub mod checksum;
 pub mod client;

@@ -22,7 +22,7 @@ const WRONG_SHOWN_MAX: usize = 10;
 /// While a committer waits for its next commit, it checks at this interval whether the run is over.
 const NAP_MAX: Duration = Duration::from_millis(50);
 
-/// The phase and the ack counter that all committers share.
+/// The benchmark's phase (warm-up, measured or over) and the number of acked commits, shared by all committers.
 #[derive(Default)]
 pub struct Watch {
     phase: AtomicU8,
@@ -57,7 +57,7 @@ pub struct CommitterPlan {
     pub partitions: Vec<usize>,
     pub groups: Vec<String>,
     pub in_flight_max: usize,
-    /// The time between two commits. None means a closed loop.
+    /// The time between two commits. None means a closed loop: commit as fast as `in_flight_max` allows.
     pub interval_ns: Option<u64>,
     /// The first commit's time, on the clock that all committers share.
     pub start_ns: u64,
@@ -101,7 +101,7 @@ pub struct CommitterResult {
 pub struct CommitsAudit {
     pub groups: u64,
     pub offsets: u64,
-    /// Offsets that are older than the last acknowledged commit, missing, or never sent.
+    /// The number of stored offsets that are missing, older than the last acknowledged commit, or a value that was never sent.
     pub wrong: u64,
     pub first_wrong: Vec<String>,
 }

@@ -1,4 +1,5 @@
-//! Splits a producer's ledger into parts that fit a frame. Each entry is delta-encoded against the previous entry.
+//! Splits a producer's ledger (its account of sent and acked records) into parts that each fit one frame of the worker protocol.
+//! Each ack entry is delta-encoded against the previous one.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,16 +8,16 @@ use crate::load::producer::offset_sums::OffsetSums;
 use crate::load::record::ProducerNumber;
 use crate::load::thread_group::TopicLedger;
 
-/// A part as JSON is smaller than this.
+/// The upper bound on the size of a `LedgerPart` as JSON.
 pub const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// An entry takes at most 63 characters, so a part stays far below the frame limit.
+/// An entry takes at most 63 characters of JSON, so a part with this many entries stays far below `PART_BYTES_MAX`.
 const ENTRIES_PER_PART_MAX: usize = 100_000;
 
-/// Some of the entries of one producer and partition. Parts of one stream follow each other in order.
+/// Some of the ledger entries of one producer in one partition. The parts for the same producer and partition must stay in order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LedgerPart {
-    /// The index into the load order's topics.
+    /// The index into `LoadOrder::topics`.
     topic: usize,
     producer: ProducerNumber,
     partition: usize,
@@ -67,7 +68,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
             .collect();
         let with_acked = {
             let part = part.clone();
-            // A stream without entries still needs one part, which carries its sent count.
+            // A partition without ack entries still needs one part, to carry its `sent_count`.
             let some = if acked.is_empty() {
                 vec![Vec::new()]
             } else {
@@ -78,7 +79,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
                 ..part.clone()
             })
         };
-        // These entries are twice as long, because they have field names.
+        // Put half as many in-doubt entries into a part: their JSON is twice as long, because it has field names.
         let in_doubt = stream.in_doubt().chunks(ENTRIES_PER_PART_MAX / 2);
         let with_in_doubt: Vec<_> = in_doubt
             .map(|chunk| LedgerPart {
@@ -168,7 +169,7 @@ impl LedgerParts {
         if let Some(last) = stream.acked().last() {
             end.move_behind(last);
         }
-        // The last entry may have no offset, so use the last entry that has one.
+        // Offsets are delta-encoded against the last entry that has an offset, which may not be the very last entry.
         if let Some(last) = stream
             .acked()
             .iter()

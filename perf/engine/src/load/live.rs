@@ -13,7 +13,7 @@ use crate::kafka::client::failure::Failure;
 use crate::load::load_stage::LoadStage;
 use crate::probe::histogram::LatencyHistogram;
 
-/// Shared by all threads of a run. The counters only grow.
+/// The live counters and latencies, shared by all load threads of a run. The totals only grow.
 #[derive(Default)]
 pub struct Live {
     pub sent_records: AtomicU64,
@@ -29,7 +29,7 @@ pub struct Live {
     pub failed_records: AtomicU64,
     pub consumed_records: AtomicU64,
     pub consumed_bytes: AtomicU64,
-    /// Offsets that were deleted before a consumer reached them.
+    /// The number of offsets that the broker deleted before a consumer reached them.
     pub missed_records: AtomicU64,
     /// Fetch responses that consumers received, including empty responses.
     pub fetches: AtomicU64,
@@ -43,7 +43,7 @@ pub struct Live {
     interval: Mutex<Interval>,
     /// Set once, by Ctrl-C or by an error. Every thread then exits as soon as it can.
     stop: AtomicBool,
-    /// A `LoadStage`'s code.
+    /// The current `LoadStage`, as returned by `LoadStage::code`.
     stage: AtomicU8,
 }
 
@@ -71,7 +71,7 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Retries do not count as errors.
+    /// Whether a producer or consumer had a failure. Retries do not count.
     pub fn has_errors(&self) -> bool {
         !self.errors.is_empty() || !self.consumer_errors.is_empty()
     }
@@ -112,7 +112,7 @@ impl Live {
         self.stop.load(Relaxed)
     }
 
-    /// Sets the stage. The threads follow as soon as they see it.
+    /// Switches to another `LoadStage`. The load threads react when they next read it.
     pub fn enter(&self, stage: LoadStage) {
         self.stage.store(stage.code(), Relaxed);
     }
@@ -136,7 +136,7 @@ impl Live {
     /// Records the time of an ack.
     pub fn acked_at(&self, now_ns: u64) {
         if self.first_ack_ns.load(Relaxed) == 0 {
-            // If another thread wins the race, its time is almost the same.
+            // Ignore a failed exchange: another thread has then stored almost the same time.
             let _ = self
                 .first_ack_ns
                 .compare_exchange(0, now_ns, Relaxed, Relaxed);
@@ -225,7 +225,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// The records that consumers no longer have to read.
+    /// The records that consumers have either read or missed because the broker deleted them.
     pub fn passed_records(&self) -> u64 {
         self.consumed_records + self.missed_records
     }

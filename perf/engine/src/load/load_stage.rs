@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A load without a backlog stays `Steady` until its schedule ends.
+/// The current stage of a load. A load that builds no consumer backlog stays `Steady` until its schedule ends.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum LoadStage {
-    /// Producers send, consumers follow.
+    /// Producers send, and consumers read at the log end.
     #[default]
     Steady,
     /// Consumers pause, so that a backlog grows.

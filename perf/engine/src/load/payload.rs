@@ -1,4 +1,4 @@
-//! The payload of a record's value, which follows the audit's stamp.
+//! The payload in a record's value. It follows the stamp, a 32-byte header that identifies the record to the audit.
 
 use std::fmt;
 use std::fs;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::record::STAMP_BYTES;
 
-/// Limits a payload file, because the whole file is held in memory.
+/// The largest accepted payload file. It is limited because the whole file is held in memory.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -145,7 +145,8 @@ impl PayloadPool {
         }
     }
 
-    /// Returns from 1 to `count_max` payloads without their first `STAMP_BYTES`. A batch with more records than payloads repeats them.
+    /// Returns between 1 and `count_max` fillers: payloads without the `STAMP_BYTES` that the record's stamp takes. A batch with more
+    /// records than there are fillers reuses them.
     pub fn fillers(&self, message_bytes: usize, count_max: usize, seed: u64) -> Vec<Vec<u8>> {
         let filler_bytes = message_bytes - STAMP_BYTES;
         match self {

@@ -1,4 +1,4 @@
-//! A set of sequence numbers or offsets. Its size depends on the gaps, not on the members.
+//! A set of sequence numbers or offsets, stored as ranges. Its memory grows with the number of gaps, not with the number of members.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct RangeSet<T>(Vec<(T, T)>);
 
 impl<T: Copy + Ord + Into<i128>> RangeSet<T> {
-    /// Takes constant time at the upper end of the set.
+    /// Adds a range. This takes constant time if the range is at the upper end of the set.
     pub fn insert(&mut self, Range { start, end }: Range<T>) {
         if start >= end {
             return;

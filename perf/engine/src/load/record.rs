@@ -1,4 +1,5 @@
-//! The stamp in every record. From it, the audit learns the record's producer, sequence and send time, and whether the record is intact.
+//! The stamp: a 32-byte header at the start of every record's value. From it, the audit learns the record's producer, sequence and send time,
+//! and whether the record is intact. The rest of the value is the filler.
 //!
 //! A record's value, little endian:
 //! ```text
@@ -36,7 +37,7 @@ pub struct ProducerNumber(pub u32);
 pub struct Stamp {
     pub run: RunId,
     pub producer: ProducerNumber,
-    /// 0, 1, 2 ... within one producer and partition.
+    /// The record's sequence number. It counts from 0 for each producer and partition.
     pub sequence: u64,
     pub intended_unix_ns: i64,
 }
@@ -61,7 +62,7 @@ impl Stamp {
         bytes
     }
 
-    /// Reads the stamp without the pass over the filler that `decode_checked` makes.
+    /// Reads the stamp without verifying the checksum. That is cheaper than `decode_checked`, which reads the whole value.
     pub fn decode(value: &[u8]) -> Result<Self, StampError> {
         let (stamp, _) = value
             .split_first_chunk::<STAMP_BYTES>()

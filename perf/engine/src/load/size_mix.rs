@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::load::record::ProducerNumber;
 
-/// 2^64 divided by the golden ratio. Its multiples spread evenly over all `u64`, so every range of records has nearly the exact
-/// shares. Random draws would make the byte rate of a short run depend on a few large records.
+/// 2^64 divided by the golden ratio. Its multiples are spread evenly over all `u64`, so every range of records has almost exactly the
+/// configured mix of sizes. With random draws, the byte rate of a short run would depend on a few large records.
 const GOLDEN_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// One size of a mix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WeightedSize {
     pub bytes: usize,
-    /// Relative to the other sizes, and counted in records.
+    /// The relative number of records that have this size.
     pub weight: u32,
 }
 
-/// At least one size, in ascending order, each with a weight above 0.
+/// The record sizes of a load with their weights: at least one size, in ascending order, each with a weight above 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SizeMix(Vec<WeightedSize>);
 
 impl SizeMix {
-    /// `None` if no size has a weight.
+    /// Drops the sizes with weight 0 and sorts the rest. `None` if no size is left.
     pub fn new(mut sizes: Vec<WeightedSize>) -> Option<Self> {
         sizes.retain(|size| size.weight > 0);
         sizes.sort_by_key(|size| size.bytes);
@@ -58,7 +58,7 @@ impl SizeMix {
         RecordSizes {
             ends: self.0.iter().map(end).collect(),
             total_weight: self.total_weight(),
-            // Consecutive producers start far apart, so they do not send their large records at the same time.
+            // Start consecutive producers far apart in the sequence of sizes, so that they do not send their large records at the same time.
             start: u64::from(producer.0).reverse_bits(),
         }
     }
@@ -78,7 +78,7 @@ impl fmt::Display for SizeMix {
 /// The value sizes of one producer's records. A size depends only on the record's number, so a retry has the same bytes.
 #[derive(Clone, Debug)]
 pub struct RecordSizes {
-    /// The sum of the weights up to each size, and that size.
+    /// For each record size: the cumulative weight up to and including it, and the size in bytes.
     ends: Arc<[(u64, usize)]>,
     total_weight: u64,
     start: u64,

@@ -9,10 +9,10 @@ use crate::load::thread_group::Sample;
 /// One second of a step. The last entry may be shorter.
 #[derive(Clone, Debug, Serialize)]
 pub struct Second {
-    /// Since the step's start, warm-up included.
+    /// The entry's time since the start of the load step, including the warm-up.
     pub at_s: f64,
     pub seconds: f64,
-    /// None in a closed loop.
+    /// The rate that the schedule asked for. None in a closed loop, which has no target rate.
     pub offered_mb_per_s: Option<f64>,
     pub sent_mb_per_s: f64,
     pub acked_mb_per_s: f64,
@@ -70,7 +70,7 @@ impl Timeline {
         Some((before(to_ns)? - before(from_ns)?) as f64 * self.message_bytes / 1e6)
     }
 
-    /// Closes the interval that began with the last call.
+    /// Appends a `Second` for the time since the previous sample.
     pub fn add(&mut self, sample: &Sample) {
         let now_ns = sample.elapsed_ns;
         let seconds = now_ns.saturating_sub(self.last_ns) as f64 / 1e9;

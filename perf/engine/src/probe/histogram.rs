@@ -57,7 +57,7 @@ impl LatencyHistogram {
         self.0.value_at_quantile(quantile) as f64 / 1e6
     }
 
-    /// For the raw histogram files.
+    /// The underlying HdrHistogram, for example to write the report's raw histogram files.
     pub fn inner(&self) -> &Histogram<u64> {
         &self.0
     }
@@ -94,7 +94,7 @@ impl<'de> Deserialize<'de> for LatencyHistogram {
     }
 }
 
-/// HdrHistogram's V2 form in base64. These functions are not generic, so they are compiled in this crate.
+/// Converts to and from HdrHistogram's V2 format in base64. These functions are not generic, so they are compiled in this optimized crate.
 impl LatencyHistogram {
     fn encode(&self) -> Result<String, Box<dyn std::error::Error>> {
         let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! Reads the text that a spreadsheet exports. The separator and the header row are those with which the most headers are known.
+//! Reads a machine list from CSV. It detects the separator and the header row by picking those that yield the most known column names.
 
 use std::cmp::Reverse;
 
@@ -7,10 +7,10 @@ use super::sheet::{Cell, Place, Problem, Sheet};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
-/// A row with fewer known headers is a title.
+/// The header row must have at least this many known column names. A row with fewer is taken for a title.
 const KNOWN_HEADERS_MIN: usize = 2;
 
-/// The header must be among the first rows.
+/// The header row must be among this many rows at the start of the file.
 const TITLE_ROWS_MAX: usize = 50;
 
 struct Record {
@@ -29,7 +29,7 @@ impl Record {
     }
 }
 
-/// `text` has only line feeds.
+/// Parses the CSV text, whose line endings must already be normalized to `\n`.
 pub fn parse(text: &str) -> Result<Sheet, Problem> {
     let declared = declared_separator(text);
     let separators = declared.map_or(SEPARATORS.to_vec(), |separator| vec![separator]);
@@ -72,7 +72,7 @@ pub fn parse(text: &str) -> Result<Sheet, Problem> {
     })
 }
 
-/// Excel reads the separator from a first line such as `sep=;`.
+/// The separator that a first line such as `sep=;` declares, which is Excel's convention.
 fn declared_separator(text: &str) -> Option<u8> {
     let line = text.lines().next()?.trim_matches('"');
     let (key, rest) = line.split_at_checked("sep=".len())?;
@@ -81,7 +81,7 @@ fn declared_separator(text: &str) -> Option<u8> {
         .filter(|_| key.eq_ignore_ascii_case("sep="))
 }
 
-/// The rows that have any text.
+/// Splits the text into rows of cells, and drops the rows without any text.
 fn records(text: &str, separator: u8) -> Result<Vec<Record>, Problem> {
     let reader = csv::ReaderBuilder::new()
         .delimiter(separator)
@@ -92,7 +92,7 @@ fn records(text: &str, separator: u8) -> Result<Vec<Record>, Problem> {
     for record in reader.into_records() {
         let record = record.map_err(|error| Problem::of_file(error.to_string()))?;
         let position = record.position().expect("the reader sets positions");
-        // The position is before the empty lines that the reader skipped.
+        // Correct the line number: the `csv` crate reports the position before any empty lines that it skipped.
         let after = text.as_bytes()[position.byte() as usize..].iter();
         let line = position.line() as usize + after.take_while(|byte| **byte == b'\n').count();
         let cells: Vec<String> = record.iter().map(clean).collect();
@@ -103,13 +103,13 @@ fn records(text: &str, separator: u8) -> Result<Vec<Record>, Problem> {
     Ok(records)
 }
 
-/// The reader keeps quotes that follow a space, and line breaks inside a cell.
+/// Strips the quotes and collapses the whitespace of a cell. The `csv` crate keeps quotes that follow a space, and line breaks in a cell.
 fn clean(cell: &str) -> String {
     let words: Vec<&str> = cell.trim().trim_matches('"').split_whitespace().collect();
     words.join(" ")
 }
 
-/// If `next` is a row of units, returns the header with those units.
+/// If `next`, the row after the header, holds units, returns the header row with those units appended to its names.
 fn with_units(header: &Record, next: &Record) -> Option<Record> {
     let joined = |(index, name): (usize, &String)| {
         let unit = next.cells.get(index).filter(|unit| !unit.is_empty());
@@ -125,7 +125,7 @@ fn with_units(header: &Record, next: &Record) -> Option<Record> {
     })
 }
 
-/// An unquoted decimal comma adds a cell, which moves the following cells under the wrong headers.
+/// Rejects a row with more cells than the header. An unquoted decimal comma adds a cell, and shifts later cells under the wrong headers.
 fn check_widths(header: &Record, body: &[&Record]) -> Result<(), Problem> {
     let filled = |record: &Record| record.cells.iter().rposition(|cell| !cell.is_empty());
     let narrowest = body.iter().map(|record| record.cells.len()).min();

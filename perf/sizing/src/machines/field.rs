@@ -12,7 +12,7 @@ pub enum Field {
     Memory,
     DiskSpace,
     DiskRate,
-    /// The connection to network volumes, which limits the disk rate of a machine without a disk of its own.
+    /// The machine's bandwidth to network volumes such as EBS. It limits the disk rate of a machine without a local disk.
     VolumeRate,
     DiskIops,
     Nic,
@@ -21,7 +21,7 @@ pub enum Field {
     CrossRackPrice,
 }
 
-/// Letter case and punctuation do not matter. The first header of each field is the documented one.
+/// The accepted column headers of each field, of which the first is the documented one. Letter case and punctuation do not matter.
 const HEADERS: [(Field, &str); 8] = [
     (
         Field::Name,
@@ -86,11 +86,11 @@ impl Field {
         )
     }
 
-    /// Bytes, bytes per second or a count.
+    /// Converts a number and its unit to this field's base unit: bytes, bytes per second or a count.
     pub fn amount(self, number: f64, unit: &str) -> Result<u64, QuantityError> {
         let text = format!("{number} {unit}");
         match self {
-            // Sizes are never in bits, so `Gb` is `GB` in title case.
+            // Read `Gb` as `GB`: sizes are never given in bits, so the small `b` can only be title case.
             Self::Memory | Self::DiskSpace => {
                 quantity::bytes_with_unit(&text.trim().replace('b', "B")).map(|size| size.0)
             }
@@ -99,7 +99,7 @@ impl Field {
         }
     }
 
-    /// Spreadsheets lose letter case, so the column settles some ambiguous units: disks are rated in bytes and networks in bits.
+    /// Parses a rate. Spreadsheets lose letter case, so the column resolves some ambiguous units: disks are rated in bytes, networks in bits.
     fn rate(self, text: &str) -> Result<u64, QuantityError> {
         let lower = text.to_ascii_lowercase();
         match self {
@@ -145,9 +145,9 @@ fn known_names() -> impl Iterator<Item = (Field, &'static str)> {
 #[derive(Clone, Debug)]
 pub struct Header {
     pub field: Field,
-    /// Of cells that have no unit of their own.
+    /// The unit for this column's cells that have no unit of their own.
     pub unit: String,
-    /// Position in `HEADERS`. Of a `Name` and a `Type` column, the lower rank names the machine. Of prices, the lowest rank counts.
+    /// The column's priority, from its position in `HEADERS`. If several columns give the machine's name or its price, the lowest rank wins.
     pub rank: usize,
 }
 
@@ -178,7 +178,7 @@ impl Header {
         })
     }
 
-    /// The known header that an unknown one probably means.
+    /// Suggests a known header for a misspelt one.
     pub fn suggestion(text: &str) -> Option<&'static str> {
         let name = text.split(['(', '[']).next()?.trim();
         let prices = [Field::Price, Field::StoragePrice, Field::CrossRackPrice].map(Field::name);

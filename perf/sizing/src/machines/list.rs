@@ -13,19 +13,19 @@ use super::resource_cell::{self, Amount};
 use super::sheet::{Cell, Place, Problem, Sheet};
 use super::{csv_sheet, yaml_sheet};
 
-/// Each machine takes a sizing of its own. A longer list is refused.
+/// The most machine types in a list. It is limited because each needs its own sizing calculation.
 const MACHINES_MAX: usize = 2_000;
 
-/// A larger price is a typing error, and could overflow a sum.
+/// The highest accepted price. A higher one must be a typing error, and could overflow a sum.
 const PRICE_MAX: f64 = 1e12;
 
-/// A row that starts with one of these sums up the other rows.
+/// A row that starts with one of these labels is a spreadsheet's summary row, not a machine.
 const SUMMARY_LABELS: [&str; 5] = ["total", "totals", "grand total", "sum", "average"];
 
-/// A price list has these for a machine type that a region does not offer.
+/// The texts that a price list shows for a machine type that a region does not offer.
 const UNAVAILABLE: [&str; 5] = ["unavailable", "not available", "n/a", "na", "not supported"];
 
-/// The message names the file and, if possible, the line and the column.
+/// An error in a machine list. The message names the file and, if possible, the line and the column.
 #[derive(Debug, thiserror::Error)]
 #[error("--machines {0}")]
 pub struct MachinesError(pub String);
@@ -37,21 +37,21 @@ pub struct Machine {
     pub resources: BTreeMap<Field, u64>,
     /// The resources whose amount is only an upper bound, such as `Up to 25 Gigabit`.
     pub ceilings: BTreeSet<Field>,
-    /// Only if the list gives the disk space as a product, such as `12 x 28000 HDD`.
+    /// The number of disks. Known only if the list gives the disk space as count times size, such as `12 x 28000 HDD`.
     pub disk_count: Option<u64>,
     /// The list says that the machine has no disk of its own.
     pub needs_volume: bool,
-    /// It has less than one core.
+    /// The machine has less than one core.
     pub has_shared_core: bool,
     pub price_per_month: f64,
-    /// In addition to the machine's price.
+    /// The price of the machine's storage, which is added to `price_per_month`.
     pub storage_price_per_month: f64,
     pub storage_price_per_gb_month: f64,
     pub cross_rack_price_per_gb: Option<f64>,
 }
 
 impl Machine {
-    /// The list's amount replaces that of a flag, unless it is only an upper bound and the flag is lower.
+    /// The amount of a resource to plan with. The list's value overrides the flag's, unless it is only an upper bound and the flag's is lower.
     pub fn amount(&self, field: Field, flag: Option<u64>) -> Option<u64> {
         match (self.resources.get(&field).copied(), flag) {
             (Some(ceiling), Some(flag)) if self.ceilings.contains(&field) => {
@@ -61,7 +61,7 @@ impl Machine {
         }
     }
 
-    /// None if flags may describe the disks.
+    /// The number of the machine's local disks. None if the list gives no exact disk space, in which case the flags describe the disks.
     pub fn own_disks(&self) -> Option<u64> {
         let is_listed = self.resources.contains_key(&Field::DiskSpace)
             && !self.ceilings.contains(&Field::DiskSpace);
@@ -85,7 +85,7 @@ impl Machine {
         }
     }
 
-    /// The connection to volumes says nothing about the machine's own disks.
+    /// Uses the bandwidth to network volumes as an upper bound on the disk rate, unless the list gives the machine disks of its own.
     fn apply_volume_rate(&mut self) {
         self.ceilings.remove(&Field::VolumeRate);
         let has_disk = [Field::DiskSpace, Field::DiskRate]
@@ -107,12 +107,12 @@ pub struct MachineList {
     pub currency: Option<&'static str>,
     /// Never empty.
     pub machines: Vec<Machine>,
-    /// What was ignored.
+    /// Messages about the parts of the file that were ignored.
     pub warnings: Vec<String>,
 }
 
 impl MachineList {
-    /// `file` is the name for messages, whose extension also selects the format.
+    /// Parses a machine list. `file` is the file name for error messages, and its extension selects the format.
     pub fn parse(file: &str, text: &str) -> Result<Self, MachinesError> {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         sheet(file, &text).and_then(Self::of).map_err(|problem| {
@@ -137,7 +137,7 @@ impl MachineList {
         Ok(())
     }
 
-    /// Sets the price of a GB for a month, for the machines whose disk the list neither gives nor prices.
+    /// Sets the storage price per GB-month for the machines that have neither a disk size nor a storage price in the list.
     pub fn fill_in_storage(&mut self, price: PricePerGb) -> Result<(), MachinesError> {
         self.use_currency(price.currency)
             .map_err(|message| MachinesError(format!("with --storage-price: {message}")))?;
@@ -287,7 +287,7 @@ impl MachineList {
             }
         }
         let (mut machine, mut seen) = (Machine::default(), BTreeMap::new());
-        // `N/A` says that there is no disk, and an empty cell says nothing.
+        // A disk space of `N/A` means that the machine has no local disk. An empty cell only means that the size is not given.
         machine.needs_volume = known.iter().any(|(header, cell)| {
             header.field == Field::DiskSpace && cell.is_blank() && !cell.text.is_empty()
         });
@@ -341,14 +341,14 @@ impl MachineList {
         let number = number::split(text).ok_or_else(not_a_price)?;
         let (own, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
         let unit = own.or(&PriceUnit::parse(&header.unit).0);
-        // English spreadsheets format a monthly price as `$1,200`. An hourly price can have three decimals.
+        // Read the comma in a monthly price such as `$1,200` as a thousands separator. Not so in an hourly price, which can have three decimals.
         let has_thousands = header.field == Field::Price
             && unit.periods_per_month.is_some_and(|count| count <= 1.0)
             && matches!(number.before, "$" | "£")
             && !number.digits.contains('.');
         let mark = if has_thousands { mark.or_point() } else { mark };
         let value = mark.read(number.digits)?;
-        // Accountants write a negative amount in parentheses.
+        // Reject unknown words, excessive prices and negative prices. Accounting formats write a negative amount in parentheses.
         if !others.is_empty() || number.before.contains(['-', '−', '(']) || value > PRICE_MAX {
             return Err(not_a_price());
         }
@@ -380,7 +380,7 @@ impl MachineList {
         Ok(())
     }
 
-    /// Prices without a currency are taken to be in that of the others.
+    /// Records a price's currency, and fails if it differs from that of earlier prices. A price without a currency is assumed to match.
     fn use_currency(&mut self, currency: Option<&'static str>) -> Result<(), String> {
         match (self.currency, currency) {
             (Some(first), Some(other)) if first != other => Err(format!(

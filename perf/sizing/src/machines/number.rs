@@ -33,7 +33,7 @@ pub fn split(text: &str) -> Option<Split<'_>> {
     })
 }
 
-/// The value if `mark` is the decimal mark, and the other separators are between groups of three digits.
+/// Parses `digits` with `mark` as the decimal mark. None unless all other separators are between groups of three digits.
 fn read_with(digits: &str, mark: char) -> Option<f64> {
     let (mantissa, exponent) = digits.split_once(['e', 'E']).unwrap_or((digits, "0"));
     let (whole, fraction) = mantissa.split_once(mark).unwrap_or((mantissa, "0"));
@@ -49,7 +49,7 @@ fn read_with(digits: &str, mark: char) -> Option<f64> {
         .filter(|value| is_grouped_well && value.is_finite())
 }
 
-/// The decimal mark of a file. It decides only numbers with two readings, such as `1,234`.
+/// Whether a file uses a decimal point or a decimal comma. This matters only for ambiguous numbers such as `1,234`.
 #[derive(Clone, Copy)]
 pub struct DecimalMark {
     shown_by_other_numbers: Option<char>,
@@ -73,7 +73,7 @@ impl DecimalMark {
         }
     }
 
-    /// The point, unless the other numbers show the comma.
+    /// Assumes a decimal point, unless the file's other numbers show that it uses a decimal comma.
     pub fn or_point(self) -> Self {
         Self {
             shown_by_other_numbers: self.shown_by_other_numbers.or(Some('.')),

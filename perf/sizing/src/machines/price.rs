@@ -16,7 +16,7 @@ const CURRENCY_CODES: [&str; 10] = [
     "AUD", "BRL", "CAD", "CHF", "CZK", "DKK", "NOK", "PLN", "SEK", "SGD",
 ];
 
-/// The lower-case words of a header or a unit. A currency sign is a word, and `pricePerGB` has three.
+/// Splits a header or unit into lower-case words. A currency sign counts as a word, and `pricePerGB` splits into three words.
 pub fn words(text: &str) -> Vec<String> {
     let chars: Vec<char> = text.chars().collect();
     let mut spaced = String::new();
@@ -68,7 +68,7 @@ impl PriceUnit {
         (unit, others)
     }
 
-    /// Takes what this unit omits from `header`.
+    /// Fills in the currency, period or size that this unit lacks from the unit in the column's header.
     pub fn or(self, header: &Self) -> Self {
         Self {
             currency: self.currency.or(header.currency),

@@ -23,11 +23,11 @@ pub struct Ranking {
     pub max_utilization_percent: Percent,
     /// Whether the costs are for consumers that read from a replica in their own rack.
     pub reads_from_followers: bool,
-    /// The cheapest first.
+    /// The machine types that can carry the load, the cheapest first.
     pub ranked: Vec<Ranked>,
-    /// In the order of the file.
+    /// The machine types that cannot carry the load, in the order of the file.
     pub unsuitable: Vec<Unsuitable>,
-    /// About the list and the cheapest cluster.
+    /// Warnings about the machine list and about the cheapest cluster.
     pub warnings: Vec<String>,
 }
 
@@ -38,25 +38,25 @@ pub struct Ranked {
     pub limited_by: Resource,
     pub cost_per_month: Cost,
     pub cross_rack_bytes_per_month: f64,
-    /// What reads from followers save, or would save. None without a price of traffic.
+    /// The cross-rack cost that fetching from followers (KIP-392) saves, or would save if enabled. None if cross-rack traffic has no price.
     pub follower_reads_saving_per_month: Option<f64>,
     pub estimate: Estimate,
 }
 
-/// Of the whole cluster.
+/// The monthly cost of the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Cost {
     pub machines: f64,
     pub storage: f64,
     /// None: there is traffic between racks, but no price for it.
     pub cross_rack: Option<f64>,
-    /// None without tiered storage.
+    /// The cost of the object storage bucket. None without tiered storage.
     pub bucket: Option<f64>,
     pub total: f64,
 }
 
 impl Cost {
-    /// The disks and the bucket together.
+    /// The cost of the disks and the tiered storage bucket together.
     pub fn all_storage(self) -> f64 {
         self.storage + self.bucket.unwrap_or(0.0)
     }
@@ -152,7 +152,7 @@ impl Ranking {
                 named(&unpriced)
             ));
         }
-        // These can change the ranking, so they come before the notes on the file.
+        // Put these warnings before those about the file, because they can change the ranking.
         ranking.warnings.splice(0..0, doubts);
         ranking.add_warnings(incomplete);
         Ok(ranking)
@@ -231,7 +231,7 @@ impl Ranked {
     }
 }
 
-/// One sentence for each field, from its name and its machines.
+/// Groups the machine names in `found` by field, and makes one message per field by calling `sentence` with the field and the names.
 fn by_field(mut found: Vec<(Field, String)>, sentence: fn(&str, String) -> String) -> Vec<String> {
     found.sort();
     let of_group = |group: &[(Field, String)]| {
@@ -251,7 +251,7 @@ fn named(machines: &[String]) -> String {
     }
 }
 
-/// The resources for which the estimate counts on the list's upper bound.
+/// The resources for which the estimate relies on an amount that the list gives only as an upper bound, such as `Up to 25 Gigabit`.
 fn at_ceiling(machine: &Machine, estimate: &Estimate) -> impl Iterator<Item = Field> {
     let broker = &estimate.broker;
     let planned = [
@@ -266,7 +266,7 @@ fn at_ceiling(machine: &Machine, estimate: &Estimate) -> impl Iterator<Item = Fi
     })
 }
 
-/// The resources that neither the list nor a flag gives. The list's values reach the estimate as flags.
+/// The resources that neither the list nor a flag gives. The list's values have `Source::Flag` in the estimate, like those of real flags.
 fn assumed(estimate: &Estimate) -> impl Iterator<Item = Field> {
     let resources = [
         (Field::Cores, Resource::Cpu),

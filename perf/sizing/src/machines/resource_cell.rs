@@ -7,7 +7,7 @@ use crate::disks::DISKS_MAX;
 
 const TIMES: [char; 4] = ['x', 'X', '×', '*'];
 
-/// Before a rate that a machine reaches only at best.
+/// Prefixes that mark a rate as an upper bound, as in `Up to 25 Gigabit`.
 const CEILING_PREFIXES: [&str; 5] = ["up to", "upto", "max", "burst", "≤"];
 
 /// Words that say what a disk is, and nothing about its size.
@@ -27,7 +27,7 @@ const NO_DISK_WORDS: [&str; 8] = [
     "hyperdisk",
 ];
 
-/// Cells that rate a resource without a number.
+/// Cell texts that describe a resource only in words, without a number.
 const VAGUE_CELLS: [&str; 12] = [
     "very low",
     "low",
@@ -46,7 +46,7 @@ const VAGUE_CELLS: [&str; 12] = [
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Amount {
     Exact(u64),
-    /// A burst rate, or the limit of a connection to a volume.
+    /// An upper bound: a burst rate, or the bandwidth to a network volume.
     AtMost(u64),
     /// The machine has no disk of its own.
     NoDisk,
@@ -86,7 +86,7 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
         value *= mark.read(each.digits)?;
         number = each;
     } else if let Some(burst) = next(&['/'], number.after).filter(|_| field.is_rate()) {
-        // The baseline and the burst rate.
+        // The cell has a baseline rate and a burst rate, as in `0.75 / 12.5`. Use the lower.
         value = value.min(mark.read(burst.digits)?);
         number = burst;
     }
@@ -106,12 +106,12 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
     })
 }
 
-/// The number of disks in a cell such as `2 x 3750 NVMe SSD`, `7500 GB (2 * 3750 GB)` or `3750 x 2`. None without a product.
+/// The number of disks in a cell such as `2 x 3750 NVMe SSD`, `7500 GB (2 * 3750 GB)` or `3750 x 2`. None if it has no multiplication.
 pub fn disk_count(text: &str) -> Option<u64> {
     let first = number::split(text)?;
     let second = first.after.strip_prefix(TIMES).and_then(number::split);
     let Some(second) = second.filter(|second| second.before.is_empty()) else {
-        // Only one remark is searched, however many parentheses the cell has.
+        // Look for the multiplication in the first parenthesized remark only, however many parentheses the cell has.
         return disk_count(first.after.split('(').nth(1)?);
     };
     let counts = [first, second].map(|factor| factor.digits.parse().ok());
@@ -119,7 +119,7 @@ pub fn disk_count(text: &str) -> Option<u64> {
     counts.find(|count| (1..=DISKS_MAX).contains(count))
 }
 
-/// Without footnote marks, a remark in parentheses, and the burst time of `2 vCPUs for a 4h 48m burst`.
+/// Strips footnote marks, a remark in parentheses, and a burst time as in `2 vCPUs for a 4h 48m burst`.
 fn without_notes(text: &str) -> &str {
     let after_remark = text.strip_prefix('(').and_then(|rest| rest.split_once(')'));
     let text = after_remark.map_or(text, |(_, amount)| amount);

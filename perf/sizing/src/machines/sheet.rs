@@ -38,9 +38,9 @@ impl Cell {
 pub struct Sheet {
     /// The text above the header.
     pub title: Option<String>,
-    /// The keys beside the list and its title.
+    /// The top-level YAML keys other than the machine list and its title.
     pub other_keys: Vec<String>,
-    /// No row is empty.
+    /// The rows of cells. No row is empty.
     pub rows: Vec<Vec<Cell>>,
     /// Whether the format suggests that `1.234` has a decimal point.
     pub prefers_decimal_point: bool,

@@ -86,7 +86,7 @@ fn scalar(value: &Value) -> String {
     }
 }
 
-/// The line and column of the value at `path`. The parser reveals positions only in errors, so this fails at that value.
+/// Finds the line and column of the value at `path`. The YAML parser reports positions only in errors, so this provokes one at that value.
 pub fn locate(text: &str, path: &[Step]) -> Option<(usize, usize)> {
     let document = serde_norway::Deserializer::from_str(text);
     let location = FailAt(path).deserialize(document).err()?.location()?;
@@ -103,7 +103,7 @@ impl<'de> DeserializeSeed<'de> for FailAt<'_> {
     }
 }
 
-/// The default methods fail at every scalar.
+/// Follows the path, and then fails. Scalars need no methods here, because the default methods of `Visitor` already fail on them.
 impl<'de> Visitor<'de> for FailAt<'_> {
     type Value = ();
 

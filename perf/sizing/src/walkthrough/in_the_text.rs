@@ -1,4 +1,4 @@
-//! The calculation of the reference estimate.
+//! The calculation of the reference estimate, the example load in `docs/sizing.md`.
 
 use corelog_perf_engine::input::quantity::Percent;
 

@@ -1,4 +1,4 @@
-//! What the reference estimate is given: its load, and the one limit of its brokers.
+//! The inputs of the reference estimate (the example in `docs/sizing.md`): its load, and its brokers' write rate, which is their only limit.
 
 use crate::constraint::Constraint;
 use crate::defaults::{NIC_BYTES_PER_S, REQUEST_BYTES};
@@ -46,7 +46,7 @@ pub fn demand(day_s: u64) -> Demand {
     }
 }
 
-/// A broker receives all that it writes, so the slower of its network and its disk is the limit.
+/// The constraint on a broker's write rate: its disk or its network, whichever is slower, because it must receive all that it writes.
 pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
     if disk_bytes_per_s <= NIC_BYTES_PER_S {
         Constraint::of_all_replicas(Resource::DiskBandwidth, demand, disk_bytes_per_s)

@@ -32,7 +32,7 @@ pub fn lines(
             demand.retention_s.value,
         )
     };
-    // The rebuild time and the retention must count days of the same length.
+    // Compute the rebuild for both day lengths (86,400 s and 100,000 s), so that it is compared with a retention in the same kind of days.
     let (rebuild, rebuild_rounded) = (of_days(exact), of_days(rounded));
     let left = n - 1;
     let after_loss = writes.per_broker(left);

@@ -39,10 +39,10 @@ pub struct Walkthrough {
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Part {
-    /// What one broker stores: the disk's rate, or what a saturated broker reached.
+    /// The rate at which one broker can store data: the disk's rate, or the rate that a saturated broker reached.
     pub disk_bytes_per_s: Sourced<u64>,
     pub brokers: BrokerCounts,
-    /// Only with measured inputs: the whole model's result, from which `brokers` comes.
+    /// The result of the full sizing model, from which `brokers` comes. Present only with measured inputs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub estimate: Option<Estimate>,
     pub in_the_text: Vec<Line>,
@@ -74,7 +74,7 @@ impl Walkthrough {
     }
 }
 
-/// The reference estimate's own arithmetic, at any ingest.
+/// The broker counts by the reference estimate's simple arithmetic, for another ingest rate.
 pub fn assumed_counts(ingest_bytes_per_s: u64, headroom: Percent) -> BrokerCounts {
     let load = demand(DAY_S).at_ingest(ingest_bytes_per_s);
     BrokerCounts::even(

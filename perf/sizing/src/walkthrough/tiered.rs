@@ -9,10 +9,10 @@ use crate::line::Line;
 use crate::notation::{bytes, bytes_per_s, count, seconds};
 use crate::tiering::Tiering;
 
-/// Without `--local-retention`.
+/// The default local retention, used if `--local-retention` is not set.
 pub const LOCAL_RETENTION_S: u64 = 6 * 3_600;
 
-/// `brokers` is the count without tiered storage, which changes no write.
+/// Builds the output lines for tiered storage. `brokers` is the count without it, which still applies because the disk writes are the same.
 pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> {
     let untiered = demand(DAY_S);
     let ingest = untiered.average_log_bytes_per_s();

@@ -231,7 +231,7 @@ fn connect(
                 (coordinator.clone(), mine.cloned().collect())
             })
         })
-        // With several coordinators, a coordinator may have fewer groups than connections.
+        // Drop the connections that have no group: with several coordinators, one may have fewer groups than `--connections`.
         .filter(|(_, groups): &(String, Vec<String>)| !groups.is_empty())
         .collect();
     let count = parts.len() as u64;

@@ -74,7 +74,7 @@ pub struct CommitsDurability {
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct CommitsSecond {
-    /// Since the load began, warm-up included.
+    /// The time since the load began, including the warm-up.
     pub at_s: f64,
     pub commits_per_s: f64,
 }

@@ -1,4 +1,4 @@
-//! The broker processes and their temporary directories. Only the supervisor uses this file.
+//! The broker processes of `corelog-perf local` and their temporary directories. Only the supervisor, a child process, uses this file.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File};
@@ -44,15 +44,15 @@ struct Broker {
     process: Child,
 }
 
-/// The caller must call `remove`, even after an error.
+/// The temporary brokers and their directories. The caller must call `remove`, even after an error.
 pub struct Brokers {
-    /// One for each `--dir`. The first also has the brokers' output and the certificate.
+    /// One temporary directory for each `--dir`. The first also holds the brokers' output and the TLS certificate.
     directories: Vec<PathBuf>,
     brokers: Vec<Broker>,
 }
 
 impl Brokers {
-    /// Creates an empty directory under each of `parents`, and no broker yet. After an error, none is left.
+    /// Creates an empty directory under each of `parents`, but starts no broker. On an error, it removes the directories that it created.
     pub fn create_directories(parents: &[PathBuf]) -> Result<Self, StartError> {
         let mut created = Self {
             directories: Vec::new(),
@@ -62,7 +62,7 @@ impl Brokers {
             match create_directory(parent) {
                 Ok(directory) => created.directories.push(directory),
                 Err(error) => {
-                    // The first error is the one to act on.
+                    // Ignore errors from the clean-up, and report the original error.
                     let _ = created.remove();
                     let parent = parent.display();
                     return Err(StartError::Usage(format!(
@@ -144,7 +144,7 @@ impl Brokers {
         Ok(())
     }
 
-    /// `Ok(None)` while a broker is still starting.
+    /// Checks whether all brokers are ready. Returns `Ok(None)` while a broker is still starting, and an error if one has exited.
     pub fn ready(&mut self) -> Result<Option<Ready>, StartError> {
         if let Some(error) = self.brokers.iter_mut().find_map(Broker::early_exit) {
             return Err(error);
@@ -179,9 +179,9 @@ impl Brokers {
         exits.map(|error| error.to_string()).collect()
     }
 
-    /// Kills the brokers, since a controlled shutdown would only sync data that is deleted next. Returns what could not be removed.
+    /// Kills the brokers and deletes their data; a controlled shutdown would only sync that data first. Returns a message for each leftover.
     pub fn remove(mut self) -> Vec<String> {
-        // Both calls fail only for a process that is already gone.
+        // Ignore errors: `kill` and `wait` fail only for a process that is already gone.
         for broker in &mut self.brokers {
             let _ = broker.process.kill();
         }
@@ -278,7 +278,7 @@ fn configs(id: usize, all: &[Listeners], protocol: &str) -> Vec<String> {
             .zip(all)
             .map(|(id, node)| format!("{id}@{}", node.peer))
             .collect();
-        // By default, each broker would pin a shard to every core and take half of the memory.
+        // Divide the cores and memory among the brokers. By default, each would pin a shard to every core and take half of the memory.
         let cache_bytes = memory::limit_bytes() / 2 / all.len() as u64;
         configs.extend([
             format!("controller.quorum.voters={}", voters.join(",")),

@@ -1,4 +1,4 @@
-//! The certificate of temporary brokers with TLS. It is self-signed, and serves the brokers and the load as key store and trust store.
+//! The self-signed TLS certificate of the temporary brokers. It provides their key store, and the trust store of brokers and load generator.
 
 use std::error::Error;
 use std::fs;
@@ -8,7 +8,8 @@ pub fn path_in(directory: &Path) -> PathBuf {
     directory.join("certificate.pem")
 }
 
-/// Writes the files into `directory`, which only its owner can read. Returns the broker configs for TLS on the client and peer ports.
+/// Writes the certificate and key store into `directory`, which only its owner can read. Returns the broker configs that use them for TLS
+/// on the client and peer ports.
 pub fn create_in(directory: &Path) -> Result<Vec<String>, Box<dyn Error>> {
     let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     let (certificate, key_store) = (path_in(directory), directory.join("key-store.pem"));

@@ -1,4 +1,4 @@
-//! The parent process's handle on the supervisor, which owns the brokers.
+//! The parent process's handle on the supervisor: the child process that starts the temporary brokers and cleans them up.
 
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -12,21 +12,21 @@ use super::flags::SUBCOMMAND;
 use super::supervisor::{POLL_INTERVAL, Started};
 use crate::input::interrupt::Interrupt;
 
-/// Dropping it waits until the brokers and their data are gone.
+/// A running temporary cluster. Dropping it waits until the brokers and their data are gone.
 pub struct TemporaryCluster {
     supervisor: Child,
     lines: Receiver<String>,
 }
 
 impl TemporaryCluster {
-    /// Returns when all brokers serve clients. `argv` is the whole command line, `corelog-perf local ...`.
+    /// Starts the supervisor and waits until all brokers serve clients. `argv` is the whole command line, `corelog-perf local ...`.
     pub fn start(argv: &[String], interrupt: &Interrupt) -> Result<(Self, Ready), LocalError> {
         let mut supervisor = Command::new(std::env::current_exe()?)
             .args([SUBCOMMAND, "--supervisor"])
             .args(argv.iter().skip(2))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Ctrl-C must not reach the brokers: the interrupted run still reads its records back.
+            // Use a separate process group, so that Ctrl-C does not reach the brokers: an interrupted run still reads its records back.
             .process_group(0)
             .spawn()?;
         let stdout = supervisor.stdout.take().expect("stdout is piped");
@@ -66,7 +66,7 @@ impl TemporaryCluster {
 
 impl Drop for TemporaryCluster {
     fn drop(&mut self) {
-        // `wait` first closes the supervisor's stdin.
+        // `wait` first closes the supervisor's stdin, which tells the supervisor to clean up and exit.
         let _ = self.supervisor.wait();
     }
 }

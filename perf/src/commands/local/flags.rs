@@ -13,7 +13,8 @@ pub const SUBCOMMAND: &str = "local";
 
 const BROKERS: &str = "Temporary brokers";
 
-/// With these configs, a broker could keep data outside the temporary directory, leave loopback or join another cluster.
+/// The configs that `--set` rejects, because they could make a broker keep data outside the temporary directory, use an address other
+/// than loopback, or join another cluster.
 const RESERVED_CONFIGS: [&str; 14] = [
     "admin.listener",
     "advertised.listeners",
@@ -54,7 +55,7 @@ pub struct LocalArgs {
     pub run: RunArgs,
 }
 
-/// Hides the flags that `check` refuses, and corrects the help where `local` has other defaults.
+/// Adapts a flag of `run` for the help of `local`: hides it if `check` rejects it, and corrects its text where `local` differs.
 fn adapt_run_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" => flag.hide(true),

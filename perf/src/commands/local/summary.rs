@@ -1,4 +1,4 @@
-//! The one screen with which `local` ends. Its size does not depend on the number of rates; the report has the rest.
+//! The one-screen summary that `corelog-perf local` prints at the end. Its length does not depend on the number of rates in the run.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::{AuditOutcome, Limit, Loop, Report, StepReport, number};
 
-/// Of a complete run that did not fail its audit. `brokers` is the answer of the sizing.
+/// Formats the summary of a complete run that did not fail its audit. `brokers` is the sizing's result, as text.
 pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) -> String {
     let load = &report.workload;
     let heading = format!(

@@ -1,6 +1,6 @@
 //! The supervisor: a second `corelog-perf` process that owns the brokers and removes them when its stdin closes.
 //!
-//! The kernel closes that pipe however the parent ends, so the clean-up also follows a second Ctrl-C, a panic or `kill -9`.
+//! The kernel closes that pipe however the parent exits, so the clean-up also runs after a second Ctrl-C, a panic or `kill -9`.
 //! The supervisor writes two lines of JSON to stdout: a `Started` and, after the clean-up, a list of problems.
 
 use std::io::{self, Write};

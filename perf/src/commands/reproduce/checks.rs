@@ -7,11 +7,11 @@ use crate::results::report::{AuditOutcome, number};
 
 const BYTES_DIFFERENCE_MAX: f64 = 0.05;
 const CPU_DIFFERENCE_MAX: f64 = 0.15;
-/// Of the predicted rate. A faster catch-up is no deviation.
+/// The lowest accepted catch-up rate, as a fraction of the predicted rate. There is no upper limit.
 const CATCH_UP_SHARE_MIN: f64 = 0.7;
-/// Of the offered rate.
+/// The cluster has kept up if it acknowledged and delivered at least this fraction of the offered rate.
 const KEPT_UP_SHARE_MIN: f64 = 0.98;
-/// A stall that the cluster recovers from does not show in the mean rate.
+/// The highest accepted ack latency. It detects a stall that the cluster recovers from, which would not show in the mean rate.
 const ACK_LATENCY_MS_MAX: f64 = 8000.0;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,7 +73,8 @@ impl Metric {
             .collect()
     }
 
-    /// A short window at a low rate holds too few batches to resolve the usual limit.
+    /// The largest accepted relative difference from the prediction. For byte rates it is widened if the measurement window holds too few
+    /// batches for the usual tolerance, as a short window at a low rate does.
     pub fn difference_max(&self, plan: &Plan, window: &Window) -> f64 {
         match self.unit {
             Unit::Count => 0.0,
@@ -83,7 +84,8 @@ impl Metric {
     }
 }
 
-/// Relative to the prediction. A broker that leads nothing is predicted to get no produce traffic.
+/// The measured value's difference from the prediction, as a fraction of the prediction. That can be 0, as for the produce traffic of a
+/// broker that leads nothing: the result is then the measured value, capped at 1.
 pub fn difference([predicted, measured]: [f64; 2]) -> f64 {
     if predicted > 0.0 {
         measured / predicted - 1.0
@@ -92,7 +94,7 @@ pub fn difference([predicted, measured]: [f64; 2]) -> f64 {
     }
 }
 
-/// Adds to the report's failures and doubts.
+/// Checks the results, and adds what it finds to the report's `failures` and `doubts` (warnings).
 pub fn judge(report: &mut ReproduceReport) {
     if let Some(reason) = &report.partial {
         report.failures.insert(
@@ -160,7 +162,7 @@ pub fn judge(report: &mut ReproduceReport) {
     }
 }
 
-/// Whether every topic of the prediction check passed the checks of its throughput and its audit.
+/// Whether every topic passed its throughput check and its audit in the prediction check (the continuous load at `--rate`).
 pub fn has_kept_up(report: &ReproduceReport) -> bool {
     report.plan.topics.iter().all(|topic| {
         let load = report.loads.get(topic.label);
@@ -177,7 +179,7 @@ fn audit_failure(topic: &str, outcome: AuditOutcome) -> Option<String> {
     Some(format!("The audit of {topic} {finding}: see {topic}.json."))
 }
 
-/// A machine that is too slow for the full load causes each of these, so none is a failure.
+/// The warnings about a full-load run. They are not failures, because a machine that is merely too slow for that load can cause each one.
 fn full_load_doubts(run: &FullLoadRun) -> Vec<String> {
     let audit = run.audit;
     let unverified = audit.records_acked.saturating_sub(audit.records_verified);
@@ -196,10 +198,10 @@ fn full_load_doubts(run: &FullLoadRun) -> Vec<String> {
     doubts.into_iter().flatten().map(sentence).collect()
 }
 
-/// The rates of a load that was cut short say nothing about the cluster, but a lost record does.
+/// The failures of one topic's load. If the load ended early (`is_partial`), its rate is not checked, but lost or failed records still count.
 fn load_failures(plan: &TopicPlan, load: &TopicLoad, is_partial: bool) -> Vec<String> {
     let topic = plan.label;
-    // Each producer's last batch is still filling when the load ends.
+    // Allow for each producer's last batch, which is still being filled when the load ends.
     let filling_mb_per_s = (u64::from(plan.producers) * BATCH_BYTES) as f64 / 1e6 / load.seconds;
     let mut failures = Vec::from_iter(audit_failure(topic, load.audit.outcome));
     let (reached, failed_count) = (

@@ -1,4 +1,4 @@
-//! The unit costs that the prediction uses, from a report of `corelog-perf unit-costs`.
+//! The unit costs (CPU time per GB and per partition) that the prediction uses, from a report of `corelog-perf unit-costs`.
 
 use std::path::{Path, PathBuf};
 
@@ -19,27 +19,27 @@ const RECORD_FRAMING_BYTES: u64 = 10;
 const BATCH_PAYLOAD_BYTES: u64 =
     (BATCH_BYTES - BATCH_HEADER_BYTES) / (MESSAGE_BYTES + RECORD_FRAMING_BYTES) * MESSAGE_BYTES;
 
-/// Each run takes this share of the load's duration, within the limits below.
+/// Each run of `unit-costs` lasts this fraction of `--duration`, within the two limits below.
 const RUN_SHARE: f64 = 0.04;
 const RUN_S_MIN: f64 = 2.0;
 const RUN_S_MAX: f64 = 10.0;
 
-/// At a lower rate, a short run holds too few of the largest batches.
+/// The lowest rate per producer for measuring the unit costs. At a lower rate, a short run holds too few of the largest batches.
 const PRODUCER_BYTES_PER_S_MIN: u64 = 5_000_000;
 
-/// At the plan's batch size.
+/// A broker's measured CPU costs at the plan's batch size.
 #[derive(Clone, Debug, Serialize)]
 pub struct UnitCosts {
     pub produce_cpu_s_per_gb: f64,
     pub fetch_cpu_s_per_gb: f64,
     #[serde(flatten)]
     pub replica: ReplicaCost,
-    /// Of one broker.
+    /// The CPU use of one idle broker, in cores.
     pub idle_cores: f64,
     pub partition_cores: f64,
     /// The highest rate that the whole cluster reached without replication.
     pub max_bytes_per_s: f64,
-    /// Why the costs failed their own check.
+    /// Set if the costs failed the self-check of `unit-costs`: the reason.
     pub doubt: Option<String>,
     #[serde(skip)]
     pub path: PathBuf,
@@ -138,7 +138,7 @@ impl UnitCosts {
         Self::load(path).map_err(StepError::UnitCosts)
     }
 
-    /// Copies earlier costs into a new report's directory, so that the directory is input for `size --from` too.
+    /// Copies an earlier report's unit costs into the new report's directory, so that `size --from` can use that directory too.
     pub fn copy_to(&self, path: &Path) -> Result<(), StepError> {
         let text =
             text_file::read(&self.path).map_err(|error| StepError::UnitCosts(error.to_string()))?;
@@ -154,7 +154,7 @@ impl UnitCosts {
             })
     }
 
-    /// The file of unit costs that `path` is or holds.
+    /// Finds the unit costs file. `path` is that file, or a report that contains it.
     fn find(path: &Path) -> Result<PathBuf, String> {
         let opened = Collection::open(path).map_err(|error| error.to_string())?;
         let case = opened

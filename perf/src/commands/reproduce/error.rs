@@ -8,7 +8,7 @@ use crate::kafka::client::error::ClientError;
 use crate::probe::broker_metrics::MetricsError;
 use crate::results::report::{OccupiedError, WriteError};
 
-/// There is no report.
+/// An error that prevents `reproduce` from writing any report.
 #[derive(Debug, thiserror::Error)]
 pub enum ReproduceError {
     #[error(transparent)]
@@ -31,7 +31,7 @@ impl ReproduceError {
     }
 }
 
-/// The report is partial.
+/// An error that stops `reproduce` early. A partial report is still written.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
     #[error("interrupted")]

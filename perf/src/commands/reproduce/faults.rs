@@ -1,4 +1,4 @@
-//! Kills and restarts brokers through the caller's commands, and remembers which are down.
+//! Kills and restarts brokers with the user's `--kill-command` and `--restart-command`, and tracks which brokers are down.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use super::error::StepError;
 use super::flags::ReproduceArgs;
 
-/// A command that takes longer is killed, and its step fails.
+/// A kill or restart command that runs for longer than this is killed, and its step fails.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -36,7 +36,7 @@ impl<'a> Faults<'a> {
         &self.down
     }
 
-    /// The brokers count as down even if the command fails, because it may have killed some of them.
+    /// Runs `--kill-command` for these brokers. They count as down even if the command fails, because it may have killed some of them.
     pub fn kill(&mut self, nodes: &[i32]) -> Result<(), StepError> {
         assert!(self.down.is_empty(), "only one failure at a time");
         self.down = nodes.to_vec();
@@ -68,7 +68,7 @@ impl<'a> Faults<'a> {
         let mut log = File::options().create(true).append(true).open(&self.log)?;
         // The command itself is not logged, because it may contain a secret.
         writeln!(log, "== {flag} for brokers {brokers}")?;
-        // In its own process group, Ctrl-C does not stop the command halfway.
+        // Run the command in its own process group, so that Ctrl-C does not stop it halfway.
         let mut child = Command::new("sh")
             .arg("-c")
             .arg(template.replace("{brokers}", brokers))

@@ -100,7 +100,7 @@ impl ReproduceArgs {
         Ok(arguments)
     }
 
-    /// The shell commands are hidden whole, because they can hold a secret in any form.
+    /// The command line for the report, with secrets hidden. The kill and restart commands are hidden entirely, as any part may be a secret.
     pub fn argv_without_secrets(&self) -> Vec<String> {
         let is_command_flag = |word: &str| matches!(word, "--kill-command" | "--restart-command");
         let mut words = Vec::new();

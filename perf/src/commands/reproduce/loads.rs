@@ -19,7 +19,7 @@ pub struct Loads {
 }
 
 impl Loads {
-    /// The loads run until `end`, or for `seconds_max`.
+    /// Starts one load per topic. The loads run until `end` is called, or for at most `seconds_max`.
     pub fn start(
         flags: &ReproduceArgs,
         plan: &Plan,
@@ -28,7 +28,7 @@ impl Loads {
     ) -> Self {
         let embedding = Embedding {
             is_quiet: true,
-            // The brokers serve all three runs, so one run cannot relate their use to its own bytes.
+            // Do not measure the broker processes here: they serve all three runs, so one run cannot relate their resource use to its own bytes.
             ignores_processes: true,
             worker_group: Some(rand::random()),
             ..Embedding::default()
@@ -58,7 +58,7 @@ impl Loads {
     pub fn end(self) -> Vec<(&'static str, Outcome)> {
         self.embedding.ends_load.store(true, Relaxed);
         let join = |(label, run): (&'static str, JoinHandle<Outcome>)| {
-            // After a panic, the killed brokers must still be restarted.
+            // Turn a panic into an error instead of propagating it, because the killed brokers must still be restarted.
             (
                 label,
                 run.join()
@@ -69,7 +69,7 @@ impl Loads {
     }
 }
 
-/// Batches linger until they are full, so that they have the size whose costs were measured.
+/// Builds the `corelog-perf run` arguments for one topic. Batches linger until full, so that they have the size used for the unit costs.
 pub fn arguments(
     flags: &ReproduceArgs,
     topic: &TopicPlan,

@@ -13,7 +13,7 @@ use crate::probe::broker_metrics::MetricsSnapshot;
 /// The counters of the running brokers, by node id.
 pub struct Meter(BTreeMap<i32, Reading>);
 
-/// Each value has its own time, because reading all brokers takes a while.
+/// One broker's counters. The metrics and the log size have separate timestamps, because reading all brokers takes a while.
 struct Reading {
     metrics: MetricsSnapshot,
     metrics_at: Instant,
@@ -45,7 +45,7 @@ impl Meter {
         Ok(Self(readings))
     }
 
-    /// The rates since `earlier`, which has the same brokers. The counts of leaders and followers are 0.
+    /// Each broker's rates since `earlier`, which must cover the same brokers. The `leaders` and `followers` counts are left at 0.
     pub fn since(&self, earlier: &Self) -> Result<BrokerLoads, StepError> {
         let load = |(node, now): (&i32, &Reading)| {
             let before = &earlier.0[node];
@@ -61,7 +61,7 @@ impl Meter {
 impl Reading {
     fn since(&self, before: &Self) -> BrokerLoad {
         let seconds = (self.metrics_at - before.metrics_at).as_secs_f64();
-        // A counter has no series until its first event.
+        // Treat a missing counter as 0, because the broker exports no series until the counter's first event.
         let rate = |counter: fn(&MetricsSnapshot) -> Option<u64>| {
             let [now, before] =
                 [self, before].map(|reading| counter(&reading.metrics).unwrap_or(0));

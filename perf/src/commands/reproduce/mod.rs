@@ -1,4 +1,5 @@
-//! `corelog-perf reproduce`: the reference estimate's load on an existing cluster, with each broker's use predicted and measured.
+//! `corelog-perf reproduce`: runs the load of the reference estimate (see `docs/sizing.md`) on an existing cluster, and compares each
+//! broker's predicted and measured resource use.
 //! It has two parts: the full-load runs, and the prediction check, which is one continuous load at `--rate` during which brokers are killed.
 //!
 //! Owns: the order of the steps, the topics that it creates, the prediction and the report. Must never know: how to reach a broker's
@@ -44,7 +45,8 @@ use crate::kafka::client::connection::SecurityScope;
 use crate::output::columns::Columns;
 use crate::results::report::{check_free, default_directory, make_directory, write_files};
 
-/// Returns the report and its directory, or None after `--check`. A run that stops after the checks still has a report.
+/// Runs `reproduce`. Returns the report and its directory, or None with `--check`. Once the initial checks pass, even a run that stops
+/// early has a report.
 pub fn run(
     flags: &ReproduceArgs,
     interrupt: &Interrupt,

@@ -4,28 +4,28 @@ use serde::Serialize;
 
 pub const REFERENCE_BYTES_PER_S: f64 = 1e9;
 pub const REFERENCE_BROKERS: f64 = 6.0;
-/// What each of them writes to its disk, receives, and sends to followers and one consumer.
+/// The rate at which each broker of the reference estimate writes to disk, receives, and sends (to followers and one consumer).
 pub const REFERENCE_BROKER_BYTES_PER_S: f64 = 500e6;
 pub const REPLICATION_FACTOR: u16 = 3;
 pub const MESSAGE_BYTES: u64 = 1000;
 pub const BATCH_BYTES: u64 = 128 << 10;
 
-/// Gives each broker twelve replicas.
+/// The partitions that each broker leads. With replication factor 3, each broker then has twelve replicas.
 pub const LEADERS_PER_BROKER: u32 = 4;
 const CLICKS_PARTITIONS: u32 = 10;
 
-/// A producer is one thread, so a faster topic gets several.
+/// The highest rate per producer. A producer is one thread, so a topic with a higher rate gets several producers.
 pub const PRODUCER_BYTES_PER_S_MAX: f64 = 100e6;
 
 /// Disk space per payload byte of a replica, with framing, indexes and a margin.
 pub const DISK_BYTES_PER_BYTE: f64 = 1.1;
 
-/// The produce rate at which each of these brokers has the load of one in the reference estimate.
+/// The produce rate at which each of `brokers` brokers has the same load as one broker in the reference estimate.
 pub fn full_bytes_per_s(brokers: usize) -> f64 {
     REFERENCE_BYTES_PER_S * brokers as f64 / REFERENCE_BROKERS
 }
 
-/// Of the prediction check.
+/// The load of the prediction check, which compares each broker's predicted and measured resource use while brokers are killed.
 #[derive(Clone, Debug, Serialize)]
 pub struct Plan {
     pub bytes_per_s: f64,
@@ -41,7 +41,7 @@ pub struct TopicPlan {
     pub name: String,
     pub partitions: u32,
     pub bytes_per_s: f64,
-    /// The same number on each worker.
+    /// The topic's total number of producers. Each worker runs the same number of them.
     pub producers: u32,
 }
 
@@ -87,7 +87,7 @@ impl Plan {
         REFERENCE_BYTES_PER_S / self.bytes_per_s
     }
 
-    /// Of all replicas.
+    /// The rate at which the load fills the disks, summed over all replicas.
     pub fn disk_bytes_per_s(&self) -> f64 {
         DISK_BYTES_PER_BYTE * f64::from(REPLICATION_FACTOR) * self.bytes_per_s
     }

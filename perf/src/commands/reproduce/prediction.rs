@@ -1,4 +1,4 @@
-//! Each broker's load, predicted from the unit costs and the replica assignment. It sees nothing of the load itself.
+//! Predicts each broker's load from the unit costs and the replica assignment, without using any measurement of the running load.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,13 @@ pub struct Prediction<'a> {
     pub plan: &'a Plan,
     pub costs: UnitCosts,
     pub nodes: Vec<i32>,
-    /// Of each partition of each topic, in the plan's order.
+    /// The replica list of each partition of each topic, in the plan's order.
     pub replicas: Vec<Vec<Vec<i32>>>,
 }
 
 impl Prediction<'_> {
-    /// The controller replaces a lost leader by the replica whose broker leads the fewest partitions of the topic.
+    /// Predicts the leaders while the brokers in `down` are down. Like the controller, it replaces a lost leader with the replica whose broker
+    /// leads the fewest partitions of the topic.
     pub fn leaders(&self, down: &[i32]) -> Leaders {
         let of_topic = |partitions: &Vec<Vec<i32>>| {
             let mut leaders: Vec<_> = partitions.iter().map(|replicas| replicas[0]).collect();
@@ -41,7 +42,7 @@ impl Prediction<'_> {
         self.replicas.iter().map(of_topic).collect()
     }
 
-    /// Of the brokers that are not `down`. No replica is reassigned.
+    /// Predicts the load of each broker that is not in `down`, assuming that no replica is reassigned.
     pub fn loads(&self, down: &[i32], leaders: &Leaders) -> BrokerLoads {
         let idle = BrokerLoad {
             cpu: self.costs.idle_cores,
@@ -74,7 +75,7 @@ impl Prediction<'_> {
         load.cpu += self.costs.partition_cores;
     }
 
-    /// A leader receives from the producers, and sends to one consumer and its followers.
+    /// Adds the load of leading one partition: the leader receives from the producers, and sends to one consumer and to its followers.
     fn add_leader(&self, load: &mut BrokerLoad, bytes_per_s: f64, follower_count: usize) {
         let (costs, followers) = (&self.costs, follower_count as f64);
         let framed = bytes_per_s * costs.replica.framed_per_byte;
@@ -98,13 +99,13 @@ impl Prediction<'_> {
         load.cpu += bytes_per_s / 1e9 * self.costs.replica.follow_cpu_s_per_gb;
     }
 
-    /// What one disk wrote while the cluster ran at its maximum rate. It is too low if the load generator was the limit.
+    /// Estimates one disk's write rate from the cluster's maximum rate. The estimate is too low if the load generator was the bottleneck.
     pub fn disk_bytes_per_s(&self, shares_disk: bool) -> f64 {
         let disk_count = if shares_disk { 1 } else { self.nodes.len() };
         self.costs.max_bytes_per_s / disk_count as f64
     }
 
-    /// The rate of a broker's disk, less what other brokers write to the same disk.
+    /// The disk bandwidth available to broker `node`: its disk's rate minus what other brokers write to the same disk.
     pub fn spare_disk_bytes_per_s(&self, node: i32, shares_disk: bool) -> f64 {
         let others = self.loads(&[node], &self.leaders(&[node]));
         let writes = others
@@ -114,7 +115,7 @@ impl Prediction<'_> {
         (self.disk_bytes_per_s(shares_disk) - writes.sum::<f64>()).max(0.0)
     }
 
-    /// Only the shards that have a replica take part.
+    /// Predicts the rate at which broker `node` catches up after a restart. Only its shards that own a replica contribute.
     pub fn catch_up_bytes_per_s(&self, node: i32, shards: usize, shares_disk: bool) -> f64 {
         let load = self.loads(&[], &self.leaders(&[]))[&node];
         let shards = (shards as u64).min((load.leaders + load.followers).into());

@@ -1,4 +1,4 @@
-//! The report as text and as a page. Both open with the verdict and end with the command lines.
+//! Renders the report as text and as an HTML page. Both open with the verdict and end with the command lines.
 
 use maud::{Markup, html};
 
@@ -13,7 +13,7 @@ use crate::output::columns::{Column, Columns};
 use crate::output::page;
 use crate::output::page::bars::{Prediction, predicted_against_measured};
 
-/// Said only if the prediction check ran, and nothing failed.
+/// The success message. None unless the prediction check ran and nothing failed.
 fn success(report: &ReproduceReport) -> Option<String> {
     let cpu = if report.doubts.is_empty() {
         ", and so does its CPU use"
@@ -87,7 +87,7 @@ pub fn text(report: &ReproduceReport, columns: Columns) -> String {
     parts.join("\n")
 }
 
-/// Repeats the answer and the findings at the end, where a terminal still shows them.
+/// The text report, followed by a repeat of its answer and findings, so that these stay visible in a terminal.
 pub fn terminal_text(report: &ReproduceReport, columns: Columns) -> String {
     format!(
         "{}\n{}{}",
@@ -127,7 +127,7 @@ pub fn page(report: &ReproduceReport) -> String {
     page::page(report.verdict.question, &body)
 }
 
-/// The busiest broker in the full-load runs, or else in the prediction check.
+/// A chart of the busiest broker's resource use in the full-load runs or, without those, in the prediction check.
 fn opening_chart(report: &ReproduceReport) -> Markup {
     if let Some(full_load) = &report.full_load {
         let rows = full_load.runs.iter().flat_map(|run| {

@@ -15,7 +15,7 @@ use crate::results::report::{AuditReport, Report, WorkerReport};
 const SCHEMA: &str = "corelog-perf-reproduce";
 const SCHEMA_VERSION: u32 = 1;
 
-/// The keys of `sizings`.
+/// The keys of `ReproduceReport::sizings`: one for the disk rate that the reference estimate assumes, and one for the measured rate.
 pub const REFERENCE_DISK: &str = "the text's disk";
 pub const MEASURED_DISK: &str = "this machine's disk";
 
@@ -24,16 +24,16 @@ pub struct ReproduceReport {
     pub schema: &'static str,
     pub schema_version: u32,
     pub verdict: Verdict,
-    /// Bytes and records are the same on any machine, so a miss is a failure.
+    /// The checks that failed. Byte and record counts are the same on any machine, so a deviation in them is a failure.
     pub failures: Vec<String>,
-    /// CPU use and catch-up rates vary between runs, so a miss is only a warning.
+    /// The warnings. CPU use and catch-up rates vary between runs, so a deviation in them is only a warning.
     pub doubts: Vec<String>,
     pub not_run: Vec<String>,
     /// Why the run stopped early.
     pub partial: Option<String>,
     pub provenance: Provenance,
     pub full_load: Option<FullLoad>,
-    /// False with `--full-load only`, which does not use `plan`.
+    /// Whether the prediction check is part of this run. False with `--full-load only`, in which case `plan` is unused.
     pub checks_prediction: bool,
     pub plan: Plan,
     pub brokers: Vec<BrokerMachine>,
@@ -70,10 +70,10 @@ pub enum Answer {
     /// Six brokers carried 1 GB/s.
     #[serde(rename = "yes")]
     Measured,
-    /// Each broker of a cluster of another size carried the load that one of six has.
+    /// The cluster did not have six brokers, but each broker carried the load that it would have in a six-broker cluster at 1 GB/s.
     #[serde(rename = "yes_extrapolated")]
     Extrapolated,
-    /// Only with some batch sizes.
+    /// The full load was carried with only some of the batch sizes.
     Partly,
     /// The full load was offered, and not carried. Faster machines may carry it.
     NotReached,
@@ -111,44 +111,44 @@ pub struct Window {
     pub measured: BrokerLoads,
 }
 
-/// By node id.
+/// Each broker's load, by node id.
 pub type BrokerLoads = BTreeMap<i32, BrokerLoad>;
 
-/// Rates are in bytes per second.
+/// One broker's predicted or measured load. Rates are in bytes per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct BrokerLoad {
     pub leaders: u32,
     /// In-sync replicas that do not lead.
     pub followers: u32,
-    /// Produce requests.
+    /// The bytes of Produce requests received.
     pub taken_in: f64,
     pub disk_writes: f64,
-    /// From clients and other brokers.
+    /// The bytes received from clients and from other brokers.
     pub network_in: f64,
     pub network_out: f64,
     /// The part of `network_in` that comes from other brokers.
     pub replication_in: f64,
     pub replication_out: f64,
-    /// Growth of the logs.
+    /// The rate at which the broker's logs grow.
     pub storage: f64,
-    /// In cores.
+    /// The CPU use in cores.
     pub cpu: f64,
 }
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct CatchUp {
-    /// What the broker missed while it was down.
+    /// The estimated bytes that the broker missed while it was down.
     pub bytes: f64,
-    /// The bandwidth that other brokers leave of its disk, in bytes per second like the next two.
+    /// The broker's disk bandwidth that other brokers do not use. In bytes per second, like the `predicted` and `measured` catch-up rates.
     pub spare_disk: f64,
     pub predicted: f64,
     /// None if the catch-up was too short to measure.
     pub measured: Option<f64>,
-    /// From the start of the restart command.
+    /// The time from the start of the restart command until all replicas were in the ISR again.
     pub in_sync_after_s: f64,
 }
 
-/// From the report of one topic's run.
+/// The results of one topic's load, taken from the report of its run.
 #[derive(Clone, Debug, Serialize)]
 pub struct TopicLoad {
     pub audit: AuditReport,
@@ -161,7 +161,7 @@ pub struct TopicLoad {
     pub unsent_records: u64,
     pub publish_latency: Option<LatencySummary>,
     pub end_to_end_latency: Option<LatencySummary>,
-    /// None if one clock took all times.
+    /// The largest error in `end_to_end_latency` from clock differences between workers. None if all times came from one clock.
     pub end_to_end_uncertainty_ms: Option<f64>,
 }
 
@@ -209,7 +209,7 @@ impl Phase {
 }
 
 impl TopicLoad {
-    /// None if the run ended before its load.
+    /// Extracts the results from a run's report. None if the run ended before its load began.
     pub fn of(report: &Report) -> Option<Self> {
         let step = report.steps.first()?;
         Some(Self {

@@ -11,7 +11,7 @@ use crate::kafka::client::connection::security;
 pub struct StartTimes(BTreeMap<i32, Option<f64>>);
 
 impl StartTimes {
-    /// Fails if a broker that should be running does not answer, or has another process than at the last check.
+    /// Fails if a broker that should be running does not answer, or has restarted since the last check.
     pub fn check_all(&mut self, survey: &Survey, down: &[i32]) -> Result<(), StepError> {
         for (node, broker) in &survey.brokers {
             if !down.contains(node) {

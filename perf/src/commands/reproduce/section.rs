@@ -2,15 +2,15 @@
 
 use super::report::Window;
 
-/// Ends a cell whose difference exceeds its limit.
+/// The suffix of a table cell whose measured value differs from the prediction by more than the tolerance.
 pub const MISSED: &str = " MISSED";
 
 pub struct Section<'a> {
     pub title: &'static str,
     pub text: String,
-    /// The first row is the heading.
+    /// The table's rows. The first row holds the column headings.
     pub rows: Vec<Vec<String>>,
-    /// What the page draws charts of.
+    /// The measurements from which the HTML page draws this section's charts, if any.
     pub window: Option<&'a Window>,
 }
 

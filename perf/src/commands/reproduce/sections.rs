@@ -15,7 +15,7 @@ use super::units::{amount, audit_outcome, bytes, rate};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 
-/// Round numbers of the reference estimate.
+/// The rounded constants that the reference estimate uses, such as 100,000 s for a day.
 const REFERENCE_DAY_S: f64 = 100_000.0;
 const REFERENCE_DAYS: f64 = 7.0;
 const DATABASE_WRITES_PER_S: f64 = 5000.0;
@@ -178,7 +178,8 @@ fn clocks(report: &ReproduceReport) -> Section<'static> {
     section
 }
 
-/// The lines of the reference estimate, calculated from brokers' loads: the `what` of `size --reference --json`, a name, and the value.
+/// Recomputes the lines of the reference estimate from the brokers' loads. Each has its key (`what` in `size --reference --json`), a
+/// display name and the value.
 fn estimate_lines(
     loads: &BrokerLoads,
     framed_per_byte: f64,

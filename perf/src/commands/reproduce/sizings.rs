@@ -34,7 +34,7 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
         words.push(format!("--from={}", costs.path.display()));
         return size(words);
     }
-    // `size` refuses a report whose check has failed.
+    // Pass the costs as flags, because `size --from` rejects a unit costs report that failed its self-check.
     let cpu = [
         ("lead", costs.produce_cpu_s_per_gb),
         ("fetch", costs.fetch_cpu_s_per_gb),
@@ -50,7 +50,7 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
     size(words)
 }
 
-/// For 1 GB/s on the reference disks. Every other resource is ample, so that only the disks' bandwidth decides.
+/// The brokers needed for 1 GB/s on disks of 500 MB/s, with this write factor. All other resources are ample, so only disk bandwidth counts.
 pub fn broker_counts(write_factor: f64) -> Result<BrokerCounts, String> {
     let words = format!(
         "--ingest=1Mmsg/s --message-size=1KB --disk-rate={REFERENCE_BROKER_BYTES_PER_S:.0}B/s --write-factor={:.4} --racks=1 \

@@ -1,4 +1,4 @@
-//! The steps in their order, and the clean-up. Each result goes into the report at once, so that a run that stops early keeps it.
+//! Runs the steps of `reproduce` in order, and cleans up. Each result is added to the report at once, so that it is kept after an early stop.
 
 use std::path::Path;
 use std::thread::sleep;
@@ -25,8 +25,8 @@ use crate::kafka::client::connection::security;
 use crate::kafka::client::placement::PartitionState;
 use crate::results::report::write_json;
 
-/// Shares of the planned duration: the measured windows, and the time before each in which clients find their leaders and send what
-/// has piled up.
+/// Fractions of the planned duration: one for each measured window, and one for the settling time before each window, in which clients find
+/// their new leaders and send their backlog.
 const ALL_RUNNING_SHARE: f64 = 0.3;
 const BROKER_KILLED_SHARE: f64 = 0.2;
 const RACK_KILLED_SHARE: f64 = 0.25;
@@ -36,12 +36,12 @@ const SETTLING_S_MIN: f64 = 3.0;
 /// The load fails if the steps take longer than this many times the planned duration.
 const EXTENSION_MAX: f64 = 3.0;
 
-/// For waits while no load runs. Under load, the load's time limit applies.
+/// The timeout of waits while no load is running. Under load, the load's own time limit applies instead.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CATCH_UP_MEASURED_MIN: Duration = Duration::from_millis(500);
 
-/// Of each partition of each topic, in the plan's order.
+/// The leader, replicas and ISR of each partition of each topic, in the plan's order.
 type States = Vec<Vec<PartitionState>>;
 
 pub struct Steps<'a> {
@@ -92,9 +92,9 @@ impl<'a> Steps<'a> {
     ) -> ReproduceReport {
         self.report.full_load = earlier_full_load;
         let measured = self.run_parts(earlier_costs);
-        // A killed rack is still down, so the audit reads only the remaining replicas.
+        // Audit before any killed rack is restarted, so that the audit reads only the surviving replicas.
         let audited = self.audit();
-        // A crash also explains a failed step.
+        // Check for an unexpected broker restart even if a step failed, and list it first, because a crash may explain that failure.
         let outcomes = [self.check_restarts(), measured, audited];
         let mut reasons = Vec::new();
         for error in outcomes.into_iter().filter_map(Result::err) {
@@ -222,7 +222,7 @@ impl<'a> Steps<'a> {
         )
     }
 
-    /// The load may outlast the plan only as far as the disks have room.
+    /// The load's time limit: `EXTENSION_MAX` times the planned duration, or less if a broker's disk would be full before then.
     fn load_seconds_max(&self, prediction: &Prediction<'_>) -> f64 {
         let Survey {
             plan,
@@ -242,7 +242,7 @@ impl<'a> Steps<'a> {
         until_full_s.fold(EXTENSION_MAX * plan.seconds, f64::min)
     }
 
-    /// Returns when the kill command finished.
+    /// Kills the brokers and waits until they have left the ISRs. Returns the time at which the kill command finished.
     fn kill(&mut self, nodes: &[i32]) -> Result<Instant, StepError> {
         self.check_restarts()?;
         self.start_times.expect_restart(nodes);
@@ -313,7 +313,7 @@ impl<'a> Steps<'a> {
             Instant::now(),
         );
         self.faults.restart()?;
-        // The new process counts from 0. Only samples from before it has written what it missed show the catch-up rate.
+        // The restarted broker's disk write counter starts at 0. Use only samples below the bytes that it missed: later ones are past the catch-up.
         let (mut first, mut last, mut first_start_s) = (None, None, None);
         self.poll(&format!("waiting for broker {node} to catch up"), || {
             let metrics = survey.brokers[&node].page.scrape(&security()).ok();
@@ -396,7 +396,7 @@ impl<'a> Steps<'a> {
         outcome
     }
 
-    /// Runs to its end even after Ctrl-C. The topics go first, so that restarted brokers need not catch up on them.
+    /// Deletes the topics and restarts the killed brokers, even after Ctrl-C. Topics are deleted first, so that brokers need not catch up on them.
     fn clean_up(&mut self) {
         let cluster = &self.survey.cluster;
         self.created_topics
@@ -441,7 +441,7 @@ impl<'a> Steps<'a> {
         false
     }
 
-    /// None while no broker answers or a topic is incomplete.
+    /// Fetches the state of all partitions. None while no broker answers, or while a topic lacks some of its partitions.
     fn states(&self) -> Option<States> {
         let Survey { cluster, plan, .. } = self.survey;
         let states = plan.topics.iter().map(|topic| {

@@ -1,4 +1,4 @@
-//! The checks before anything changes, and the choice of the brokers to kill.
+//! Checks the cluster before `reproduce` changes anything, and chooses the brokers to kill.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::kafka::client::connection::{Connection, security};
 use crate::probe::broker_metrics::{BrokerMachine, MetricsUrl};
 use crate::probe::clock::Clock;
 
-/// On each disk, for the unit costs' runs at the maximum rate and for preallocated segments.
+/// The extra space required on each disk, for the maximum-rate runs of `unit-costs` and for preallocated segments.
 const SPARE_DISK_BYTES: f64 = 2e9;
 
 pub struct Broker {
@@ -42,7 +42,7 @@ pub struct Victims {
 }
 
 impl Survey {
-    /// The error lists every problem found.
+    /// Inspects the cluster and the workers. The error lists every problem found.
     pub fn take(flags: &ReproduceArgs) -> Result<Self, Vec<String>> {
         let mut problems = Vec::new();
         for worker in &flags.workers {
@@ -181,7 +181,7 @@ fn pair(
     brokers
 }
 
-/// Brokers on one host whose file systems have the same size are taken to use one disk.
+/// Whether all brokers share one disk. That is assumed if they are on one host and their file systems have the same size.
 fn shares_disk(brokers: &BTreeMap<i32, Broker>) -> bool {
     let disks = brokers.values().map(|broker| {
         let host = broker.address.0.rsplit_once(':').map(|(host, _)| host);
@@ -194,7 +194,7 @@ fn shares_disk(brokers: &BTreeMap<i32, Broker>) -> bool {
     disks.collect::<BTreeSet<_>>().len() == 1
 }
 
-/// `bytes` are those of all replicas.
+/// Returns a message for each broker that lacks the disk space for its part of `bytes`, which is the total size of all replicas.
 pub fn space_problems(
     bytes: f64,
     advice: &str,
@@ -206,7 +206,7 @@ pub fn space_problems(
         .iter()
         .map(|machine| machine.rack.as_ref())
         .collect();
-    // Such a rack holds a whole replica of the load, however few brokers it has.
+    // With no more racks than replicas, each rack holds at least one replica of every partition, however few brokers it has.
     let has_replica_per_rack = racks.len() <= replica_count && !racks.contains(&None);
     let needed_bytes = |machine: &BrokerMachine| {
         let in_rack = machines.iter().filter(|other| other.rack == machine.rack);
@@ -233,7 +233,8 @@ pub fn space_problems(
     short.map(problem).collect()
 }
 
-/// Neither loss may take a majority of the voters. The rack excludes the single broker, so that the audit reads a replica that caught up.
+/// Chooses one broker and one rack to kill. Neither may hold half or more of the controller's voters. The broker must be outside the rack,
+/// so that the audit reads a replica that has caught up after its restart.
 pub fn choose_victims(machines: &[BrokerMachine], has_commands: bool) -> (Victims, Vec<String>) {
     if !has_commands {
         let reason = "NOT RUN: killing and restarting a broker, and killing a rack. They need --kill-command and --restart-command.";
@@ -257,7 +258,7 @@ pub fn choose_victims(machines: &[BrokerMachine], has_commands: bool) -> (Victim
         .into_values()
         .filter(|nodes| has_racks && keeps_quorum(nodes))
         .max();
-    // The first broker comes last, because clients usually bootstrap from it.
+    // Try the first broker last, because clients usually bootstrap from it.
     let nodes = machines.iter().map(|machine| machine.node_id);
     let mut nodes = nodes.cycle().skip(1).take(machines.len());
     let broker = nodes

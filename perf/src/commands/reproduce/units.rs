@@ -2,7 +2,7 @@
 
 use crate::results::report::{AuditOutcome, number};
 
-/// Three digits, without trailing zeros.
+/// Formats a value with about three significant digits and without trailing zeros.
 pub fn amount(value: f64) -> String {
     let text = number(value);
     if text.contains('.') {
@@ -24,7 +24,7 @@ pub fn rate(bytes_per_s: f64) -> String {
     format!("{}/s", bytes(bytes_per_s))
 }
 
-/// Has a decimal where a whole number would hide a miss of the full rate, or would be 0.
+/// Formats a fraction as a percentage. It adds a decimal place below 1 % and just below 100 %, where rounding would mislead.
 pub fn percent(share: f64) -> String {
     let decimals = usize::from(share < 0.01 || (0.98..0.9995).contains(&share));
     format!("{:.decimals$} %", 100.0 * share)

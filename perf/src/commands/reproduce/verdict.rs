@@ -13,10 +13,10 @@ pub const QUESTION: &str = "Do six brokers carry 1 GB/s?";
 
 const FULL_LOAD: &str = "the load that one of six has at 1 GB/s";
 
-/// A rate that is written with three digits, such as 833MB/s for five brokers, counts as the full one.
+/// Rounding tolerance: this fraction of the full load counts as all of it, so that a `--rate` such as 833MB/s for five brokers qualifies.
 const FULL_SHARE_MIN: f64 = 0.999;
 
-/// One load that ran, reduced to what decides the answer. Shares are of the full load per broker.
+/// The results of one load that the verdict depends on. `offered_share` and `reached_share` are fractions of the full load per broker.
 struct Trial {
     batches: String,
     brokers: usize,
@@ -112,14 +112,14 @@ fn trials(report: &ReproduceReport) -> Vec<Trial> {
     trials
 }
 
-/// Of the prediction check.
+/// The total rate that was both acknowledged and consumed in the prediction check.
 fn reached_bytes_per_s(report: &ReproduceReport) -> f64 {
     let loads = report.loads.values();
     let rates = loads.map(|load| load.acked_mb_per_s.min(load.consumed_mb_per_s));
     1e6 * rates.sum::<f64>()
 }
 
-/// The answer is a measurement only if six brokers ran every load.
+/// The verdict for the loads that were carried. It is `Measured` only if all of them ran on six brokers, and otherwise `Extrapolated`.
 fn success(carried: &[&Trial]) -> (Answer, String) {
     let batches = listed(
         carried
@@ -276,7 +276,7 @@ fn add_prediction_check(verdict: &mut Verdict, report: &ReproduceReport) {
     }
 }
 
-/// What lies between the runs and the estimate.
+/// Adds to the verdict how the runs differ from the reference estimate: what was extrapolated, and what was not measured.
 fn add_gaps(verdict: &mut Verdict, report: &ReproduceReport) {
     let mut full = trials(report);
     full.retain(|trial| trial.offered_share >= FULL_SHARE_MIN);
@@ -340,7 +340,7 @@ fn is_reference_size(brokers: usize) -> bool {
     brokers as f64 == REFERENCE_BROKERS
 }
 
-/// Joins with "and", and drops a repetition of the item before.
+/// Joins the items with "and", dropping consecutive duplicates.
 fn listed(items: impl Iterator<Item = String>) -> String {
     let mut items: Vec<_> = items.collect();
     items.dedup();

@@ -1,4 +1,4 @@
-//! Decides when a backlog is large enough, when it is drained, and when to give up on it.
+//! Drives a load step with a consumer backlog: decides when the backlog is large enough, when it is drained, and when to give up.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ pub const LOAD_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 /// The minimum time between two checks of the pace.
 const PACE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The stages of one load step with a backlog. Instants count from the load's start.
+/// Tracks the stages of one load step that builds and drains a consumer backlog. Times count from the load's start.
 pub struct BacklogWatch {
     size_records: u64,
     drained_records: u64,
-    /// The number of subscriptions that read each record.
+    /// How many times each record is consumed: once per subscription (a consumer group or a fixed set of consumers).
     readings: u64,
     /// The end of the warm-up.
     window_start_ns: u64,
@@ -87,7 +87,7 @@ impl BacklogWatch {
         self.stage
     }
 
-    /// The unread records, summed over all subscriptions.
+    /// The backlog: the acknowledged records that are not consumed yet, summed over all subscriptions (consumer groups).
     pub fn unread_records(&self, totals: &Totals) -> u64 {
         (totals.acked_records * self.readings).saturating_sub(totals.passed_records())
     }
@@ -142,7 +142,7 @@ impl BacklogWatch {
             since_ns: elapsed_ns,
             unread_records,
         };
-        // Without progress, the result is infinite or NaN. Both mean giving up.
+        // If there was no progress, the remaining time is infinite or NaN. Both count as too slow.
         let rest_s = rest / done.max(0.0) * (looked_for_ns as f64 / 1e9);
         rest_s.is_nan() || rest_s > STAGE_TIME_MAX.as_secs_f64()
     }
@@ -154,7 +154,7 @@ mod tests {
 
     const S: u64 = 1_000_000_000;
 
-    /// A backlog of 1 MB in 100-byte records for two subscriptions, with a warm-up of 2 s, and 20 s of load after the drain.
+    /// A backlog of 1 MB in 100-byte records for two subscriptions (consumer groups), with a 2 s warm-up and 20 s of load after the drain.
     fn watch(drain_ratio: f64) -> BacklogWatch {
         let backlog = Backlog {
             bytes: 1_000_000,

@@ -9,7 +9,7 @@ use crate::probe::broker_metrics::{BrokerMachine, MetricsError, MetricsSnapshot,
 use crate::probe::cpu::{CpuSnapshot, CpuUse, Interface, Pid, pid_listening_on};
 use crate::setup::run_flags::RunArgs;
 
-/// A broker that takes longer to accept is not on this machine.
+/// The connect timeout when probing whether a broker is local. A broker that takes longer to accept is assumed to be remote.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +43,7 @@ enum Source {
 struct Broker {
     source: Source,
     is_on_this_machine: bool,
-    /// False for the metrics page of a local broker whose process is measured too, so that the broker is not counted twice.
+    /// Whether this source counts in the sum over all brokers. False for the metrics page of a local broker whose process is also measured.
     in_sum: bool,
 }
 
@@ -118,7 +118,7 @@ impl Brokers {
         self.brokers.iter().filter_map(pid).collect()
     }
 
-    /// Of the metrics pages that answer and describe their machine.
+    /// The brokers' hardware, from those metrics pages that answer and describe their machine.
     pub fn machines(&self) -> Vec<BrokerMachine> {
         let machine = |broker: &Broker| match &broker.source {
             Source::Page(url) => url.machine(&security()).ok()?,
@@ -171,7 +171,7 @@ impl Reading {
     }
 }
 
-/// Returns None if the counters were reset.
+/// The resource use between two scrapes of a metrics page. None if the counters were reset by a restart.
 fn page_since(now: &MetricsSnapshot, before: &MetricsSnapshot) -> Option<CpuUse> {
     let is_same = now.start_s == before.start_s && now.cpu_s >= before.cpu_s;
     let since =
@@ -201,7 +201,7 @@ fn listener_at(address: &str) -> Option<(Pid, SocketAddr)> {
 
 /// Connects to `address` and returns the connection's local and remote address.
 fn ends_of(address: &str) -> Option<(SocketAddr, SocketAddr)> {
-    // A metrics URL may omit port 80.
+    // Fall back to port 80, because the address of a metrics URL may have no port.
     let resolved = address
         .to_socket_addrs()
         .or_else(|_| (address, 80).to_socket_addrs());

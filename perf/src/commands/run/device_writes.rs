@@ -1,4 +1,4 @@
-//! Counts what block devices write during a step, for the write factor.
+//! Counts the bytes that block devices write during a load step, to compute the write factor (write amplification).
 
 use std::fs::{self, File};
 use std::io;
@@ -14,11 +14,12 @@ use super::Run;
 const SECTOR_BYTES: u64 = 512;
 const SECTORS_WRITTEN_FIELD: usize = 6;
 
-/// A sync does not reach records in a broker's own memory. Corelog's default `flush.ms` is 1 s.
+/// The wait before the final `syncfs`, which cannot flush records that are still in a broker's own memory. It exceeds Corelog's default
+/// `flush.ms` of 1 s.
 const FLUSH_WAIT: Duration = Duration::from_millis(1500);
 
 impl Run<'_> {
-    /// The sum of the counters of the devices that `--write-factor-dir` stands for, after a sync.
+    /// Syncs the file systems selected by `--write-factor-dir`, and returns the total bytes written to their devices so far.
     pub(super) fn device_written_bytes(&mut self) -> Option<u64> {
         let mut sum = None;
         for directory in &self.disks.write_factor_directories {

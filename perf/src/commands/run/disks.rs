@@ -1,4 +1,4 @@
-//! Chooses the disks that a run measures: all that a local broker has log directories on.
+//! Chooses the disks that a run measures: every disk on which a local broker has a log directory.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -9,9 +9,9 @@ use crate::results::report::provenance::{Broker, Storage};
 use crate::setup::run_flags::RunArgs;
 
 pub struct Disks {
-    /// One on each device. Empty for a remote broker without `--baseline-dir`.
+    /// The directories for the disk baseline, one on each device. Empty for a remote broker without `--baseline-dir`.
     pub baseline_directories: Vec<PathBuf>,
-    /// One on each file system. Empty without `--write-factor-dir`.
+    /// The directories whose device writes are counted, one on each file system. Empty without `--write-factor-dir`.
     pub write_factor_directories: Vec<PathBuf>,
 }
 
@@ -48,7 +48,8 @@ fn one_of_each<D: Ord>(
     directories.iter().filter(is_new).cloned().collect()
 }
 
-/// One disk of a broker has only a part of its writes, so `asked` stands for all of them. Any other disk is measured alone.
+/// Returns `asked`, plus one directory on each of the broker's other disks if `asked` is on a disk with a log directory (`logs`). One disk
+/// alone would show only part of the broker's writes.
 fn with_siblings<D: Ord>(
     asked: &Path,
     logs: &[PathBuf],
@@ -61,8 +62,8 @@ fn with_siblings<D: Ord>(
     vec![asked.to_owned()]
 }
 
-/// The parent of a log directory, so that the broker never finds a strange file among its own. The directory itself if its parent is on
-/// another disk.
+/// Where to put the baseline's files for the log directory `logs`: in its parent, so that the broker never finds a foreign file among its
+/// own. If the parent is on another file system, it returns `logs` itself.
 fn beside(logs: &Path) -> PathBuf {
     let mount_point = |directory: &Path| Storage::of(directory).map(|storage| storage.mount_point);
     let parent = logs
@@ -75,7 +76,7 @@ fn beside(logs: &Path) -> PathBuf {
 mod tests {
     use super::*;
 
-    /// The first letter of a path is its disk.
+    /// In these tests, the first letter of a path names its disk.
     fn disk_of(path: &Path) -> Option<char> {
         path.to_str()?.chars().next()
     }

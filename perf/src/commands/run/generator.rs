@@ -1,4 +1,4 @@
-//! Decides whether the load generator kept its schedule well enough for the latencies to be the broker's.
+//! Decides whether the load generator sent on time. If its own lag is too high, the measured latencies cannot be attributed to the broker.
 
 use crate::probe::cpu::MachineShare;
 use crate::probe::histogram::LatencySummary;
@@ -56,7 +56,7 @@ pub fn judged_by(bound: LatencyBound, generator: GeneratorReport) -> GeneratorRe
     }
 }
 
-/// Adds advice to the report of an invalid generator.
+/// Adds advice on how to reduce the generator's lag, if that lag made the measurement invalid.
 pub fn advised(generator: GeneratorReport, machine: &MachineShare) -> GeneratorReport {
     let taken = (machine.others + machine.steal) * 100.0;
     let what = match generator.valid {

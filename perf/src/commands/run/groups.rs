@@ -10,7 +10,8 @@ use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::GroupsReport;
 
 impl Run<'_> {
-    /// Every subscription gets a new group in every step, so that no step resumes from the offsets of another step.
+    /// Plans the consumer group members for one step. Each subscription (a set of consumers that reads a topic once) gets a new group in
+    /// every step, so that no step resumes from another step's committed offsets.
     pub(super) fn members(
         &self,
         settings: GroupSettings,

@@ -30,7 +30,7 @@ pub fn idle(
     })
 }
 
-/// Measures the same brokers while `work` runs.
+/// Measures the brokers' resource use while `work` runs. It finds the brokers as a run with these arguments would.
 pub fn metered<T>(
     arguments: &RunArgs,
     bootstrap: &str,

@@ -65,7 +65,7 @@ use crate::results::report::{
 use crate::setup::plan::LoadPlan;
 use crate::setup::run_flags::RunArgs;
 
-/// Everything that the phases share.
+/// The state that all phases of a run share.
 struct Run<'a> {
     arguments: &'a RunArgs,
     plan: LoadPlan,
@@ -79,7 +79,7 @@ struct Run<'a> {
     remote_workers: Workers,
     /// The names of the consumer groups of all steps so far.
     groups: BTreeSet<String>,
-    /// The consumption of those groups.
+    /// How many records those consumer groups received, repeated or skipped.
     consumption: Option<Consumption>,
     /// Why records have failed in any step so far.
     produce_errors: BTreeSet<String>,
@@ -91,7 +91,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// The read phases need at least one reader, even if the load has no consumers.
+    /// The consumer count for the read phases. It is at least 1, even if the load has no consumers.
     fn readers(&self) -> u32 {
         self.plan.consumers.max(1)
     }
@@ -146,7 +146,7 @@ pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
     run(arguments, plan, payloads, interrupt.clone())
 }
 
-/// Returns an error only if nothing could be measured. Later errors become part of the report.
+/// Performs the run. Returns an error only if nothing could be measured. Later errors become part of the report.
 fn run(
     arguments: &RunArgs,
     plan: LoadPlan,
@@ -171,7 +171,7 @@ fn run(
     let mut broker = Broker::new(cluster.bootstrap(), &brokers, &measured_brokers.pids());
     broker.is_remote = measured_brokers.is_remote;
     broker.machines = measured_brokers.machines();
-    // A broker that does not describe its settings can still be measured.
+    // Ignore errors: a broker that does not support DescribeConfigs can still be measured.
     broker.settings = brokers
         .first()
         .and_then(|(id, _)| cluster.broker_settings(*id).ok());
@@ -369,7 +369,7 @@ impl Run<'_> {
         if let Some(search) = self.plan.offer.search() {
             loss = self.search(search, measured, &mut ledgers)?;
         }
-        // Such a run has measured nothing, although its audit finds no loss.
+        // Fail a run that had produce errors and no acknowledged record. It has measured nothing, although its audit would find no loss.
         let mut streams = ledgers.iter().flatten().flat_map(|ledger| &ledger.streams);
         if !self.produce_errors.is_empty() && streams.all(|stream| stream.acked_count() == 0) {
             let errors = Vec::from_iter(self.produce_errors.clone()).join(", ");

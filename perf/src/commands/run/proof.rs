@@ -83,7 +83,7 @@ impl Loss {
 }
 
 impl Run<'_> {
-    /// Runs the audit. After a lost worker, it still audits the other producers, but cannot pass.
+    /// Runs the audit. If a worker was lost, the other workers' producers are still audited, but the audit cannot pass.
     pub(super) fn prove(
         &mut self,
         produced_topics: &[ProducedTopic],
@@ -110,7 +110,7 @@ impl Run<'_> {
             AuditArg::Watermark if advanced < records_acked as i64 => {
                 report.outcome = AuditOutcome::Failed
             }
-            // Markers and aborted records take offsets too, so the count alone can hide a loss.
+            // Also check that no acked offset is beyond the log end. Markers and aborted records use offsets too, so the count alone can hide a loss.
             AuditArg::Watermark => {
                 match produced_topics
                     .iter()
@@ -252,7 +252,7 @@ impl Run<'_> {
     }
 }
 
-/// Combines the results of the readers. An anomaly fails the audit even if another reader did not finish. `None`: interrupted.
+/// Combines the results of the readers. An anomaly fails the audit even if another reader did not finish. Returns None if it was interrupted.
 fn merge(
     results: Vec<Result<Option<AuditFindings>, ClientError>>,
     stalled_for: Option<Duration>,

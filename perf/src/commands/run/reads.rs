@@ -41,7 +41,7 @@ impl Run<'_> {
         reports
     }
 
-    /// `ranges` holds the start and end offsets by topic and partition.
+    /// Runs one read benchmark. `ranges` holds the start and end offsets by topic and partition.
     fn read(&mut self, kind: ReadKind, ranges: &[Vec<(i64, i64)>]) -> ReadReport {
         let name = match kind {
             ReadKind::Recent => "reading the newest records",

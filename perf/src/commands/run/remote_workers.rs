@@ -12,7 +12,7 @@ use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::{ClockReport, WorkerReport};
 
-/// A local or remote thread group that is ready to start.
+/// A thread group (the producers and consumers of one process), in this process or on a worker, that is connected and ready to start.
 pub enum PreparedLoad<'a> {
     Local(Box<ThreadGroup>),
     Remote {
@@ -113,7 +113,7 @@ struct WorkerClock {
     offset: ClockOffset,
     /// The largest possible error of `offset` during the step.
     error_ns: u64,
-    /// How far the worker's clock drifted against the coordinator's clock during the step.
+    /// How far the worker's clock drifted against this process's clock during the step.
     drift_ns: i64,
 }
 
@@ -226,7 +226,7 @@ impl Workers {
             let host = remote.link.host();
             let payload_gb = remote.payload_bytes as f64 / 1e9;
             let of_clock = |it: WorkerClock| ClockReport {
-                // Compare both wall clocks at the origin of the worker's monotonic clock.
+                // Compare the worker's wall clock with ours at the same instant: the origin of the worker's monotonic clock.
                 wall_clock_ahead_ms: (host.origin_unix_ns
                     - (clock.origin_unix_ns() - it.offset.offset_ns))
                     as f64

@@ -31,7 +31,7 @@ struct Watched {
 }
 
 impl Run<'_> {
-    /// Every consumer reads all of its topic, with a thread for each leader.
+    /// Plans the replay consumers. Each reads its whole topic, with one thread per leader.
     pub(super) fn replay_plans(&self, replay: ReplayPlan) -> Vec<PassesPlan> {
         let mut plans = Vec::new();
         for topic in &self.topics {
@@ -45,7 +45,8 @@ impl Run<'_> {
         plans
     }
 
-    /// Measures for the plan's duration after its warm-up. A single pass is measured completely, without a warm-up.
+    /// Runs the replay consumers without producers, and measures for the plan's duration after a warm-up. If they read the log only once, the
+    /// whole pass is measured, without a warm-up.
     pub(super) fn replay_alone(&mut self, replay: ReplayPlan) -> ReadReport {
         let warmup = match replay.once {
             true => Duration::ZERO,

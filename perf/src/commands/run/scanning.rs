@@ -16,34 +16,34 @@ use crate::results::report::Verifier;
 use crate::setup::plan::LoadPlan;
 use crate::setup::run_flags::AuditArg;
 
-/// Assumed for a step whose rate is not known in advance.
+/// The produce rate that is assumed for a load step whose rate is not known in advance.
 const BYTES_PER_S_MAX: f64 = 10e9;
 
-/// Assumed for a search or a backlog, whose duration is not known in advance.
+/// The duration that is assumed for a rate search or a backlog step, whose real duration is not known in advance.
 const OPEN_ENDED_DURATION: Duration = Duration::from_secs(24 * 3600);
 
-/// For connecting, draining and the read phases.
+/// The time added to the run's estimated duration for connecting, waiting for the last acks, and the read benchmarks.
 const OVERHEAD_DURATION: Duration = Duration::from_secs(600);
 
-/// More than the key, the record header and a batch header.
+/// An upper bound on a record's bytes other than its value: its key, its record header and a batch header.
 const RECORD_OVERHEAD_BYTES: f64 = 200.0;
 
-/// The extra reader measures no latency, so it spares the broker with larger fetches.
+/// The fetch configs of the extra reader that only verifies records. It measures no latency, so it uses large fetches to load the broker less.
 const READER_FETCH_BYTES_MIN: i32 = 256 * 1024;
 const READER_FETCH_WAIT_MS_MAX: i32 = 20;
 
-/// After a step, a reader that gets nothing for this long leaves the rest to the read-back.
+/// When verifying a step's remaining records, give up after this long without progress. The final audit reads the rest.
 const STALL_MAX: Duration = Duration::from_secs(5);
 
 const TICK: Duration = Duration::from_millis(20);
 
-/// What the audit learns about deletions before and during the load.
+/// What the audit needs to handle deleted records: the topics' retention configs, and what was verified during the load.
 pub struct Scanning {
-    /// By topic. None: the broker does not describe the topic.
+    /// The retention configs of each topic. None if the broker does not report the topic's configs.
     pub retention: Vec<Option<Retention>>,
-    /// None: retention is not expected to reach the run's records.
+    /// Which readers verify records during the load. None if retention is not expected to delete any of the run's records.
     pub verifier: Option<Verifier>,
-    /// By topic, of all steps so far.
+    /// The verification results of all load steps so far, by topic.
     pub scans: Vec<Vec<Scan>>,
 }
 
@@ -73,7 +73,7 @@ impl Scanning {
         }
     }
 
-    /// Allows for configs that changed during the run.
+    /// Reads the topics' retention configs again, in case they changed during the run. A deletion is accepted if the old or the new allow it.
     pub fn describe_again(&mut self, cluster: &Cluster, topics: &[Arc<Topic>]) {
         for (rules, topic) in self.retention.iter_mut().zip(topics) {
             let now = retention_of(cluster, topic);
@@ -89,7 +89,7 @@ fn retention_of(cluster: &Cluster, topic: &Topic) -> Option<Retention> {
         .then(|| Retention::of(&settings))
 }
 
-/// Upper limits of what one partition receives, and of the time until the audit has read it back.
+/// Upper bounds on the bytes that one partition receives, and on the time until the audit has read them back.
 fn extent(plan: &LoadPlan) -> (u64, Duration) {
     if plan.backlog.is_some() || plan.offer.search().is_some() {
         return (u64::MAX, OPEN_ENDED_DURATION);
@@ -103,13 +103,13 @@ fn extent(plan: &LoadPlan) -> (u64, Duration) {
     };
     let (rates, step) = (plan.offer.rates(), plan.warmup + plan.duration);
     let bytes = rates.iter().map(bytes_per_s).sum::<f64>() * step.as_secs_f64();
-    // Reading back may take as long as the load.
+    // Double the time, because reading the records back may take as long as the load.
     let time = step.saturating_mul(2 * rates.len() as u32);
     (bytes as u64, time.saturating_add(OVERHEAD_DURATION))
 }
 
 impl Run<'_> {
-    /// For a step that begins at `starts`.
+    /// Plans how records are verified during a load step. `starts` holds the step's start offsets by topic and partition.
     pub(super) fn scan_plan(&self, starts: &[Vec<i64>]) -> ScanPlan {
         let mut plan = ScanPlan {
             topics: self.scanned_topics(),
@@ -150,12 +150,13 @@ impl Run<'_> {
         }
     }
 
-    /// Verifies what the readers of the step that began at `starts` did not reach, before the next step displaces it.
+    /// Verifies the records that no reader reached during the last step, before the next step's writes make retention delete them. `starts`
+    /// holds that step's start offsets.
     pub(super) fn scan_rest(&mut self, starts: &[Vec<i64>]) {
         if self.scanning.verifier.is_none() || self.interrupt.is_asked() {
             return;
         }
-        // The read-back reports a broker that stays away.
+        // Ignore an unreachable broker here. If it stays down, the final audit reports that.
         let Ok(ends) = self.end_offsets() else {
             return;
         };

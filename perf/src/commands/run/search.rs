@@ -1,4 +1,4 @@
-//! Runs a rate search: one step per trial, whose verdict decides the next trial.
+//! Runs a search for the highest sustainable rate. Each trial is one load step, and its result decides the next trial's rate.
 
 use super::error::RunError;
 use super::generator::judged_by;
@@ -11,7 +11,7 @@ use crate::results::search::{Finding, Judge, Outcome, RateSearch, Trial, WITHIN_
 use crate::setup::offer::{Hold, RateUnit, SearchPlan};
 
 impl Run<'_> {
-    /// Only the final rate becomes a step of the report, and the report's `search` lists all trials. A lost worker ends the search.
+    /// Runs the search. Only the final rate becomes a step of the report, whose `search` field lists all trials. A lost worker ends the search.
     pub(super) fn search(
         &mut self,
         plan: SearchPlan,

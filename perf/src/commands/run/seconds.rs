@@ -1,4 +1,4 @@
-//! Merges the per-second samples of several thread groups into one timeline.
+//! Merges the per-second samples of several thread groups (one per load-generating process) into one timeline.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,7 @@ struct ReportedSamples {
     has_ended: bool,
 }
 
-/// A second is complete when every running thread group has reported it.
+/// Merges the thread groups' samples second by second. A second is complete when every running thread group has reported it.
 pub struct SampleMerger(Vec<ReportedSamples>);
 
 impl SampleMerger {
@@ -34,7 +34,7 @@ impl SampleMerger {
         self.0[thread_group].has_ended = true;
     }
 
-    /// The next complete second.
+    /// Returns the merged sample of the next second, once every running thread group has reported it.
     pub fn next(&mut self) -> Option<Sample> {
         let is_missing =
             |reported: &ReportedSamples| reported.waiting.is_empty() && !reported.has_ended;

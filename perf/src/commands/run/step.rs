@@ -43,7 +43,7 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// The rate and duration of one step.
 #[derive(Clone, Copy, Debug)]
 pub struct StepPlan {
-    /// Counts all steps of the run, so that producer numbers are unique.
+    /// The step's index among all steps of the run. It keeps producer numbers unique across steps.
     pub number: usize,
     pub rate: Rate,
     pub warmup: Duration,
@@ -160,7 +160,7 @@ impl Run<'_> {
         let window = Window {
             start_ns: plan.warmup.as_nanos() as u64,
             end_ns: match self.plan.backlog {
-                // An upper bound: the end is moved forward once the backlog is drained.
+                // With a backlog, this is only an upper bound: the window ends earlier, a fixed time after the backlog is drained.
                 Some(_) => LOAD_MAX,
                 None => plan.warmup + plan.duration,
             }
@@ -215,7 +215,8 @@ impl Run<'_> {
         self.plan.topics * self.plan.producers
     }
 
-    /// Plans the consumers with a fixed assignment. Each subscription divides its topic's partitions among its consumers.
+    /// Plans the consumers with a fixed assignment. Each subscription (a set of consumers that reads a topic once) divides the topic's
+    /// partitions among its consumers.
     fn tails(&self, starts_at: &[Vec<i64>]) -> Vec<ReadPlan> {
         if self.plan.consumers == 0 {
             return Vec::new();
@@ -234,7 +235,7 @@ impl Run<'_> {
         tails
     }
 
-    /// A transactional producer gets its identity from its coordinator instead.
+    /// Gets a producer id and epoch for each idempotent producer. A transactional producer gets them from its transaction coordinator instead.
     fn identities(&self) -> Result<Vec<ProducerIdentity>, ClientError> {
         let identity = |_| match self.plan.idempotence && self.plan.transactions.is_none() {
             true => self
@@ -246,7 +247,7 @@ impl Run<'_> {
         (0..self.producer_count()).map(identity).collect()
     }
 
-    /// Each producer gets an equal share of the rate, and their send times are staggered.
+    /// Builds one producer's send schedule. Each producer gets an equal share of the rate, and their send times are staggered.
     fn schedule(&self, rate: Rate, producer: u32, end_ns: u64) -> Schedule {
         let producers = f64::from(self.producer_count());
         let records_per_second = match rate {
@@ -317,7 +318,7 @@ impl Run<'_> {
         } = harvest;
         self.keep_scans(scans);
         let of_groups = self.plan.groups.map(|_| {
-            // The offsets that a lost worker's members received are unknown.
+            // Skip the consumption check if a worker was lost, because the offsets that its group members received are unknown.
             let consumption = match lost {
                 None => self.consumption(&groups, starts),
                 Some(_) => None,
@@ -393,7 +394,7 @@ impl Run<'_> {
             },
             workers,
             outages: outages(&history.timeline.seconds),
-            // The rate is expected to differ between a backlog's stages, so do not look for a ramp.
+            // Look for a trend in the rate (a ramp) only without a backlog. With one, the rate is expected to differ between the stages.
             ramp: match self.plan.backlog {
                 None => ramp(
                     &history.timeline.seconds,
@@ -477,7 +478,7 @@ impl Run<'_> {
     }
 }
 
-/// One invalid worker makes the step's generator invalid, even if the merged histograms hide its lag.
+/// Marks the step's generator report invalid if any one worker lagged too much, even if the merged histograms hide that lag.
 fn with_workers(merged: GeneratorReport, workers: &[WorkerStepReport]) -> GeneratorReport {
     let bad = workers.iter().find(|worker| !worker.generator.valid);
     match bad {

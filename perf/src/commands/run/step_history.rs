@@ -18,7 +18,7 @@ pub struct StepHistory {
     last: Totals,
 }
 
-/// All samples of one stage.
+/// The accumulated samples of one `LoadStage`.
 struct StageSamples {
     stage: LoadStage,
     begin_ns: u64,
@@ -85,7 +85,7 @@ impl StepHistory {
         }
     }
 
-    /// None: the step has no backlog.
+    /// Builds the report on building and draining the consumer backlog. None if the step has no backlog.
     pub fn backlog_report(&self) -> Option<BacklogReport> {
         let backlog = self.backlog.as_ref()?;
         let outcome = backlog.outcome;

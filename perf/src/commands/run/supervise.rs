@@ -16,7 +16,7 @@ use crate::load::load_stage::LoadStage;
 use crate::load::thread_group::LoadEvent;
 use crate::output::progress::Extent;
 
-/// How long consumers may take to reach the last record.
+/// How long consumers may take to reach the last record after the producers have finished.
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 const TICK: Duration = Duration::from_millis(100);
@@ -57,7 +57,7 @@ struct Watch {
 }
 
 impl Run<'_> {
-    /// Runs the thread groups until all have exited. `readings` is the number of subscriptions that read each record.
+    /// Runs the thread groups until all have exited. `readings` is how many times each record is consumed: once per subscription.
     pub(super) fn supervise_step(
         &mut self,
         thread_groups: Vec<PreparedLoad<'_>>,

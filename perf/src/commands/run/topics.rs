@@ -46,7 +46,7 @@ impl ProducedTopic {
             .sum()
     }
 
-    /// How many acknowledged records lie beyond the end of their partition.
+    /// How many acknowledged records have offsets at or after their partition's end offset, which means that the log was truncated.
     pub fn truncated_count(&self) -> u64 {
         self.ledgers
             .iter()
@@ -92,7 +92,8 @@ pub fn create(
     Ok((topics, created))
 }
 
-/// Where the topics do not suit the plan. `existed`: the run did not create all of them. `configs` are those of the first topic.
+/// Returns warnings about topics that do not match the plan. `existed` is true if the run did not create all topics. `configs` are those
+/// of the first topic.
 pub fn warnings(plan: &LoadPlan, existed: bool, configs: Option<&Settings>) -> Vec<String> {
     let config = |name: &str| configs?.get(name)?.as_deref();
     let mut lines = Vec::new();

@@ -1,7 +1,7 @@
 //! Parses fetched record batches. The code follows Kafka's format and shares nothing with the broker, so that the audit cannot
 //! repeat the broker's mistakes.
 //!
-//! `producer/batch.rs` draws the bytes.
+//! The byte layout of a batch is drawn in `producer/batch.rs`.
 
 use std::borrow::Cow;
 

@@ -32,11 +32,11 @@ const READY_TIMEOUT_PER_PARTITION: Duration = Duration::from_millis(10);
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The timeout in admin requests.
+/// The value of the `timeout_ms` field in admin requests.
 pub(super) const ADMIN_TIMEOUT_MS: i32 = 20_000;
 
-/// A larger topic gets its remaining partitions in steps of this size, because Kafka's controller rejects a request that produces more than
-/// 10,000 metadata records (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+/// The most partitions that one request creates. A larger topic gets the rest in further requests, because Kafka's controller rejects a
+/// request that produces more than 10,000 metadata records (`QuorumController.MAX_RECORDS_PER_USER_OP`).
 const PARTITIONS_PER_REQUEST_MAX: u32 = 5_000;
 
 const RESOURCE_TOPIC: i8 = 2;
@@ -124,7 +124,7 @@ impl Cluster {
         Err(last_error.expect("a split text has at least one part"))
     }
 
-    /// The address that answered.
+    /// The bootstrap address at which `connect` reached a broker.
     pub fn bootstrap(&self) -> &str {
         &self.bootstrap
     }

@@ -22,8 +22,8 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: Duration::from_secs(30),
 };
 
-/// For all connections of this process, which measures one cluster at a time. It is kept out of the plans because those are sent to
-/// workers and written to reports.
+/// The TLS and SASL settings of all connections of this process, which measures one cluster at a time. They are global, and not part of
+/// the load plans, because plans are sent to workers and written to reports.
 static SECURITY: LazyLock<RwLock<Security>> = LazyLock::new(RwLock::default);
 
 pub fn security() -> Security {
@@ -82,7 +82,7 @@ impl Connection {
         self.0.versions()
     }
 
-    /// Returns the traffic since the last call.
+    /// Returns the connection's network traffic since the last call.
     pub fn take_traffic(&mut self) -> Traffic {
         self.0.take_traffic()
     }

@@ -26,7 +26,7 @@ pub const KEY_TYPE_TRANSACTION: i8 = 1;
 pub const OFFSET_COMMIT_VERSION_MAX: i16 = 7;
 pub const OFFSET_COMMIT_VERSION_MIN: i16 = 2;
 
-/// Limits a DeleteGroups request, because each deleted group is a record in the coordinator's log.
+/// The most groups in one DeleteGroups request. It is limited because each deleted group adds a record to the coordinator's log.
 const GROUPS_PER_DELETION_MAX: usize = 500;
 
 /// A connection to a group's coordinator.
@@ -75,7 +75,7 @@ pub fn delete_groups(bootstrap: &str, groups: &[String]) -> Result<(), ClientErr
             let request = DeleteGroupsRequest::default().with_groups_names(some.to_vec());
             let answer = connection.call(&request, 0, 2)?;
             for result in &answer.results {
-                // The coordinator forgets a group without committed offsets when its last member leaves.
+                // GROUP_ID_NOT_FOUND is not an error here: the coordinator removes a group without committed offsets when its last member leaves.
                 if ErrorCode(result.error_code) != ErrorCode::GROUP_ID_NOT_FOUND {
                     connection.refuse_error(ApiKey::DeleteGroups, result.error_code, None)?;
                 }
@@ -162,7 +162,7 @@ impl Coordinator {
         self.connection.take_traffic()
     }
 
-    /// For the requests of the group protocols.
+    /// The underlying connection, for the group membership requests of the classic and the consumer protocol.
     pub fn connection(&mut self) -> &mut corelog_client::connection::Connection {
         self.connection.inner()
     }

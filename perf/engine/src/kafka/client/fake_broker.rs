@@ -30,7 +30,7 @@ pub enum Reaction {
     },
 }
 
-/// The appended batches of one partition's log, in order.
+/// The record batches that one Produce request appended to one partition.
 pub struct Appended {
     pub partition: i32,
     pub base_offset: i64,
@@ -70,7 +70,7 @@ struct Server {
     append: Sender<Appended>,
     request_count: usize,
     next_offsets: HashMap<i32, i64>,
-    /// By partition, with their epoch.
+    /// The producer epoch and the next expected sequence number, by partition.
     next_sequences: HashMap<i32, (i16, i32)>,
 }
 
@@ -126,7 +126,7 @@ impl Server {
         is_next
     }
 
-    /// Returns None to close the connection.
+    /// Handles a Produce request as the test's `Reaction` says. Returns None if the connection must be closed without a response.
     fn produce(&mut self, request: ProduceRequest) -> Option<ProduceResponse> {
         let reaction = (self.react)(self.request_count);
         self.request_count += 1;

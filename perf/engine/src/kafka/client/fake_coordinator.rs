@@ -46,7 +46,7 @@ const SERVED: [(ApiKey, i16); 9] = [
 
 const NON_EMPTY_GROUP: i16 = 68;
 
-/// The longest time that members wait for each other.
+/// The longest time that a group member's request waits for the other members during a rebalance.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// How long an empty fetch waits.
@@ -64,7 +64,7 @@ struct Group {
     offsets: BTreeMap<i32, i64>,
 }
 
-/// One group, and the record batches of every partition.
+/// A test broker that coordinates one consumer group and serves the same record batches for every partition.
 pub struct FakeCoordinator {
     pub address: String,
     state: Arc<State>,
@@ -197,7 +197,7 @@ impl State {
 
     /// Returns all batches from the batch that contains the fetch offset to the log end.
     fn fetch(&self, fetch: FetchRequest) -> FetchResponse {
-        // Every session is evicted at once, so that all tests of consumers also cover the recovery from that.
+        // Treat every fetch session as evicted, so that all consumer tests also cover the recovery from FETCH_SESSION_ID_NOT_FOUND.
         if fetch.session_epoch != 0 {
             let evicted = kafka_protocol::ResponseError::FetchSessionIdNotFound;
             return FetchResponse::default().with_error_code(evicted.code());
@@ -231,7 +231,7 @@ impl State {
             ])
     }
 
-    /// Answers when all members have joined.
+    /// Handles JoinGroup. Responds when all members have joined.
     fn join(&self, join: JoinGroupRequest) -> JoinGroupResponse {
         let mut group = self.lock();
         if join.member_id.is_empty() {
@@ -288,7 +288,7 @@ impl State {
             .0
     }
 
-    /// Responds when the group leader has sent the assignments.
+    /// Handles SyncGroup. Responds when the group leader has sent the assignments.
     fn sync(&self, sync: SyncGroupRequest) -> SyncGroupResponse {
         let mut group = self.lock();
         if !sync.assignments.is_empty() && group.generation == sync.generation_id {
@@ -320,7 +320,7 @@ impl State {
         }
     }
 
-    /// Accepts commits during a rebalance too.
+    /// Handles OffsetCommit. Stores the offsets even during a rebalance.
     fn commit(&self, commit: OffsetCommitRequest) -> OffsetCommitResponse {
         let code = self.check(&commit.member_id, commit.generation_id_or_member_epoch);
         let is_taken = code == 0 || code == ErrorCode::REBALANCE_IN_PROGRESS.0;

@@ -8,11 +8,11 @@ use super::error::ErrorCode;
 use super::fetch::{self, FetchLimits};
 
 const NO_SESSION: i32 = 0;
-/// A full fetch that closes the named session, if any, and asks for a new one.
+/// The session epoch of a full fetch, which closes the session named in the request, if any, and asks for a new session.
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
-/// At most one request is in flight. A broker that declines the session keeps getting full fetches.
+/// The state of one fetch session. At most one request may be in flight. If the broker declines a session, every request is a full fetch.
 #[derive(Default)]
 pub struct FetchSession {
     id: i32,
@@ -22,7 +22,7 @@ pub struct FetchSession {
 }
 
 impl FetchSession {
-    /// Fetches each `(partition, offset)` of `wanted`. Within a session, the request lists only the changes.
+    /// Builds a Fetch request for each `(partition, offset)` of `wanted`. Within a session, it lists only what changed since the last request.
     pub fn request(
         &mut self,
         topic: &str,
@@ -57,7 +57,8 @@ impl FetchSession {
             .with_session_epoch(self.next_epoch)
     }
 
-    /// Takes the top-level fields of a response. Returns its error, unless the full fetch that follows resolves it.
+    /// Updates the session from a Fetch response's top-level error and session id. Returns that error, or NONE for a session error that
+    /// the next request resolves by being a full fetch.
     pub fn answered(&mut self, error: ErrorCode, session_id: i32) -> ErrorCode {
         let epoch = std::mem::replace(&mut self.next_epoch, INITIAL_EPOCH);
         let was_incremental = epoch != INITIAL_EPOCH;
@@ -77,7 +78,7 @@ impl FetchSession {
         ErrorCode::NONE
     }
 
-    /// The request that frees the broker's slot, if there is a session.
+    /// Returns the Fetch request that closes the session and so frees its slot in the broker's session cache. None if there is no session.
     pub fn closing_request(&self) -> Option<FetchRequest> {
         let request = FetchRequest::default().with_session_epoch(FINAL_EPOCH);
         (self.id != NO_SESSION).then(|| request.with_session_id(self.id))
@@ -98,7 +99,7 @@ mod tests {
         is_read_committed: false,
     };
 
-    /// The session id, the epoch, and the listed and the forgotten partitions.
+    /// Builds the next request and returns its session id, session epoch, listed partitions and forgotten partitions.
     fn ask(session: &mut FetchSession, wanted: &[(i32, i64)]) -> (i32, i32, Vec<i32>, Vec<i32>) {
         let request = session.request("t", wanted, &LIMITS);
         let listed = request.topics.iter().flat_map(|topic| &topic.partitions);

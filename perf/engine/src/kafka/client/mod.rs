@@ -2,7 +2,7 @@
 //!
 //! This module chooses the API versions and implements the few APIs that a load needs, but knows nothing about the load. The connections
 //! come from Corelog's client, which works with any broker. All calls run on the caller's thread. Requests use non-flexible versions that
-//! all brokers since Kafka 2.1 support. Only transactions of version 2 and leader elections need later versions.
+//! all brokers since Kafka 2.1 support. Only `transaction.version` 2 (KIP-890) and ElectLeaders need later versions.
 
 pub mod batches;
 pub mod cluster;

@@ -27,7 +27,7 @@ impl OffsetAt {
         match self {
             Self::Latest => -1,
             Self::Earliest => -2,
-            // Negative timestamps have special meanings in ListOffsets.
+            // Clamp to 0, because negative timestamps have special meanings in ListOffsets.
             Self::UnixMs(unix_ms) => unix_ms.max(0),
         }
     }

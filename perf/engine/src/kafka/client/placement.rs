@@ -14,7 +14,7 @@ use super::error::{ClientError, ErrorCode};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
-    /// -1 if there is none.
+    /// The leader's broker id, or -1 if the partition has no leader.
     pub leader: i32,
     /// The preferred leader comes first.
     pub replicas: Vec<i32>,
@@ -22,7 +22,7 @@ pub struct PartitionState {
 }
 
 impl Cluster {
-    /// By partition index. None if the topic does not exist.
+    /// Returns the leader, replicas and ISR of each partition, by partition index. None if the topic does not exist.
     pub fn partition_states(
         &self,
         topic: &str,
@@ -51,7 +51,7 @@ impl Cluster {
         Ok(Some(states.collect()))
     }
 
-    /// Only asks: `partition_states` shows which elections succeeded.
+    /// Requests a preferred leader election for all partitions. It does not check which elections succeeded: use `partition_states` for that.
     pub fn elect_preferred_leaders(&self, topic: &str, partitions: u32) -> Result<(), ClientError> {
         let asked = TopicPartitions::default()
             .with_topic(name(topic))

@@ -18,9 +18,9 @@ use super::error::ClientError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
-    /// The producer adds each partition before it writes to it.
+    /// The producer adds each partition to the transaction with AddPartitionsToTxn before it writes to that partition.
     Classic,
-    /// KIP-890: the leaders add the partitions, and each transaction has a new producer epoch.
+    /// KIP-890: the partition leaders add their partitions to the transaction, and each transaction has a new producer epoch.
     V2,
 }
 
@@ -48,7 +48,7 @@ impl TransactionCoordinator {
         })
     }
 
-    /// Chooses the flow from the cluster's finalized `transaction.version`, as the Java client does.
+    /// Chooses the transaction protocol (`Flow`) from the cluster's finalized `transaction.version`, as the Java client does.
     pub fn flow(&mut self) -> Result<Flow, ClientError> {
         let (versions, address) = (self.connection.versions(), self.connection.address());
         if versions.choose(address, ApiKey::EndTxn, 5, 5).is_err() {
@@ -66,7 +66,7 @@ impl TransactionCoordinator {
         Ok(if is_v2 { Flow::V2 } else { Flow::Classic })
     }
 
-    /// Aborts a transaction that is open, and starts a new epoch.
+    /// Sends InitProducerId, which aborts any open transaction and starts a new producer epoch.
     pub fn init(&mut self, timeout: Duration) -> Result<Identity, ClientError> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.id.clone()))
@@ -95,7 +95,7 @@ impl TransactionCoordinator {
             .call(ApiKey::AddPartitionsToTxn, &request, 1)?
             .results_by_topic_v3_and_below;
         let results = topics.iter().flat_map(|topic| &topic.results_by_partition);
-        // If one partition has an error, the others have OPERATION_NOT_ATTEMPTED.
+        // Pick the real error: if one partition fails, the others report OPERATION_NOT_ATTEMPTED.
         let code = results
             .map(|result| result.partition_error_code)
             .filter(|code| *code != 0)
@@ -105,7 +105,7 @@ impl TransactionCoordinator {
             .refuse_error(ApiKey::AddPartitionsToTxn, code, None)
     }
 
-    /// Returns the identity for the next transaction.
+    /// Commits or aborts the transaction with EndTxn. Returns the producer id and epoch for the next transaction.
     pub fn end(
         &mut self,
         identity: Identity,

@@ -1,4 +1,4 @@
-//! The null broker's response to each API.
+//! The response to each API of the null broker, which discards all records.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;

@@ -1,4 +1,4 @@
-//! One connection. It handles all frames that have arrived and sends their responses in one write.
+//! One client connection of the null broker. It handles all request frames that have arrived and sends their responses in one write.
 
 use std::io::{self, Write};
 use std::net::TcpStream;
@@ -48,7 +48,7 @@ impl Session {
         }
     }
 
-    /// Serves until the client goes away.
+    /// Handles requests until the client disconnects.
     pub fn serve(&mut self) -> Result<(), SessionEnd> {
         self.stream.set_nodelay(true)?;
         let mut answers = BytesMut::new();

@@ -1,4 +1,4 @@
-//! The topics: names, ids, and the offset that comes next in each partition.
+//! The null broker's topics: their names, their ids and each partition's next offset.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -45,7 +45,7 @@ impl Topics {
         topic
     }
 
-    /// Returns None if the topic already exists.
+    /// Creates a topic. Returns None if it already exists.
     pub fn create(&self, name: &str, partitions: Option<u32>) -> Option<Arc<Topic>> {
         let mut by_name = self.lock();
         if by_name.contains_key(name) {
@@ -56,7 +56,7 @@ impl Topics {
         Some(topic)
     }
 
-    /// Returns whether the topic existed.
+    /// Deletes a topic. Returns whether it existed.
     pub fn delete(&self, name: &str) -> bool {
         self.lock().remove(name).is_some()
     }
@@ -77,7 +77,7 @@ impl Topics {
 
 impl Topic {
     fn new(partitions: u32) -> Self {
-        // Kafka reserves the ids 0 and 1, so the upper half is not zero.
+        // Kafka reserves the topic ids 0 and 1. Setting the upper 64 bits of the id to 1 avoids both.
         static TOPIC_COUNT: AtomicU64 = AtomicU64::new(0);
         Self {
             id: Uuid::from_u64_pair(1, TOPIC_COUNT.fetch_add(1, Relaxed)),

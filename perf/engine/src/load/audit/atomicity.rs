@@ -1,4 +1,5 @@
-//! Finds torn transactions among those whose outcome the producer never learned.
+//! Checks that transactions in doubt (the producer never learned their outcome) are atomic. A transaction is torn if only some of its
+//! records are visible.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +18,14 @@ pub(super) struct Part {
     pub missing_count: u64,
 }
 
-/// The parts that were audited so far, by transaction. A report has only the number of transactions.
+/// The per-partition audit results so far of each transaction in doubt. It serializes as just the number of these transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TransactionsInDoubt(BTreeMap<(ProducerNumber, u64), Parts>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Parts {
     is_any_visible: bool,
-    /// The parts with missing records that have not been reported.
+    /// The transaction's partitions that have missing records and have not been reported as torn yet.
     incomplete: Vec<Part>,
 }
 
@@ -42,7 +43,8 @@ impl TransactionsInDoubt {
         self.0.is_empty()
     }
 
-    /// Returns the parts that lack records although some of their transaction is visible. Each part is returned once.
+    /// Adds the results in `other`. Returns the parts of torn transactions: those with missing records, although other records of the same
+    /// transaction are visible. Each part is returned only once.
     pub fn merge(&mut self, other: Self) -> Vec<Part> {
         let mut torn = Vec::new();
         for (key, added) in other.0 {

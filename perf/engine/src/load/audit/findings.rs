@@ -20,7 +20,7 @@ pub enum Anomaly {
     RefusedButPresent,
     OffsetHole,
     TornTransaction,
-    /// The log starts later than retention explains.
+    /// The log start offset has advanced further than the topic's retention configs allow.
     DeletedEarly,
 }
 
@@ -52,12 +52,12 @@ impl Anomalies {
         self.show(&finding);
     }
 
-    /// Of a reader of other offsets.
+    /// Adds the anomalies from a reader that read different offsets, so the counts are summed.
     pub fn merge(&mut self, other: &Self) {
         self.combine(other, |ours, theirs| ours + theirs);
     }
 
-    /// Of a reader that may have seen the same records.
+    /// Adds the anomalies from a reader that may have read the same records. Keeps the larger count of each kind, to avoid counting twice.
     pub fn merge_overlapping(&mut self, other: &Self) {
         self.combine(other, u64::max);
     }
@@ -83,19 +83,19 @@ pub struct AuditFindings {
     pub records_sent: u64,
     pub records_acked: u64,
     pub records_read: u64,
-    /// Acknowledged and read intact. Every other acknowledged record is lost or in `records_deleted_unverified`.
+    /// Records that were acknowledged and read back intact. Every other acknowledged record is lost or in `records_deleted_unverified`.
     pub records_verified: u64,
-    /// Those of them that were no longer in the log after the load.
+    /// The subset of `records_verified` that was read during the load and was no longer in the log after it.
     pub records_verified_before_deletion: u64,
-    /// Acknowledged, and deleted before any reader reached them.
+    /// Records that were acknowledged, but deleted before any reader reached them.
     pub records_deleted_unverified: u64,
-    /// Records by anomaly; empty if all is well.
+    /// The number of affected records for each kind of anomaly. Empty if the audit found none.
     pub anomalies: BTreeMap<Anomaly, u64>,
     /// Records that are in the log although no ack arrived. This is allowed.
     pub records_unacked_but_present: u64,
     /// Records of other runs or programs in the same topic.
     pub records_foreign: u64,
-    /// Records that cannot be verified, because their producer's worker was lost together with its ledger.
+    /// Records that cannot be verified, because their producer's worker process was lost, and with it the ledger of sent and acked records.
     #[serde(skip_serializing_if = "is_zero")]
     pub records_of_lost_producers: u64,
     #[serde(skip_serializing_if = "TransactionsInDoubt::is_empty")]

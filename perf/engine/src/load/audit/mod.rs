@@ -4,11 +4,11 @@
 //! is duplicated, follows a later record of its producer, has changed bytes, has a different offset than its ack, or is present although
 //! the broker rejected it. A record that was sent but never acked may be present or missing.
 //!
-//! A committed record counts as acked and an aborted record as refused. A transaction whose commit failed must be visible wholly or
-//! not at all, which is checked as the findings of its partitions are merged.
+//! A record of a committed transaction counts as acked, and one of an aborted transaction as rejected. If a commit failed, either all or
+//! none of the transaction's records must be visible. That is checked when the findings of the partitions are merged.
 //!
-//! Where the broker may delete records before they are read back, readers also make a [`Scan`] during the load. A record that was deleted
-//! before any reader reached it is neither verified nor lost.
+//! If retention or compaction may delete records before the final pass, readers also check them during the load, into a [`Scan`]. A record
+//! that was deleted before any reader reached it counts as neither verified nor lost.
 //!
 //! This module defines the anomalies and does not know how records are fetched. It runs on the thread that reads the partition.
 

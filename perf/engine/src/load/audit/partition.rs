@@ -1,4 +1,4 @@
-//! Compares one partition's log with the producers' ledgers.
+//! Compares one partition's log with the producers' ledgers, which record what each producer sent and what the broker acked.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ use crate::kafka::client::batches::Batch;
 use crate::load::producer::ledger::{Ledger, StreamLedger};
 use crate::load::record::{ProducerNumber, RunId};
 
-/// What the run knows about deletions in a topic.
+/// What the audit needs to account for records that the broker has deleted from a topic.
 #[derive(Clone, Copy)]
 pub struct History<'a> {
-    /// None: the broker does not describe the topic, so every deletion passes.
+    /// The topic's retention configs. None if the broker does not report them: the audit then accepts every deletion.
     pub retention: Option<Retention>,
-    /// Made during the load, of any partition of the topic.
+    /// What readers found during the load, for all partitions of the topic.
     pub scans: &'a [Scan],
-    /// No record of the run is older.
+    /// The start time of the run. No record of the run is older.
     pub started_unix_ms: i64,
     pub message_bytes: u64,
 }
@@ -30,14 +30,14 @@ pub struct PartitionAudit<'a> {
     read_back: Scan,
     during_load: Vec<&'a Scan>,
     history: Option<History<'a>>,
-    /// Set if the log start has passed records of the run.
+    /// The log start offset. Set only if the broker deleted records of this run before the audit read them.
     log_start: Option<i64>,
-    /// From the log start on.
+    /// The size of the batches read from the log start offset on.
     retained_bytes: u64,
 }
 
 impl<'a> PartitionAudit<'a> {
-    /// `ledgers`: those of all producers of the topic; `first_offset`: the log end before the run.
+    /// Starts the audit. `ledgers` has the ledger of every producer of the topic. `first_offset` is the log end offset before the run.
     pub fn new(
         run: RunId,
         topic: &str,
@@ -59,7 +59,7 @@ impl<'a> PartitionAudit<'a> {
         }
     }
 
-    /// Excludes the producers whose ledgers are lost.
+    /// Marks the producers whose ledgers were lost with their workers. Their records are counted but cannot be verified.
     pub fn without(mut self, lost: &BTreeSet<ProducerNumber>) -> Self {
         self.lost_producers = lost.clone();
         self
@@ -80,18 +80,18 @@ impl<'a> PartitionAudit<'a> {
             .anomaly(Anomaly::Corrupted, 1, offset, detail);
     }
 
-    /// The offsets before `offset` hold markers and aborted records.
+    /// Advances to `offset` without reporting a gap, because the offsets before it hold transaction markers and aborted records.
     pub fn skip_to(&mut self, offset: i64) {
         self.read_back.skip_to(offset);
     }
 
-    /// The log now starts at `log_start`, which the reader had not reached.
+    /// Records that the broker deleted everything before `log_start` before the reader got there. The audit continues at `log_start`.
     pub fn deleted_before(&mut self, log_start: i64) {
         self.read_back.resume_at(log_start);
         (self.log_start, self.retained_bytes) = (Some(log_start), 0);
     }
 
-    /// Counts the size of batches in the log, hidden ones included.
+    /// Adds `bytes` to the partition's retained size. This includes the markers and aborted batches that `read_committed` hides.
     pub fn add_stored_bytes(&mut self, bytes: u64) {
         self.retained_bytes += bytes;
     }
@@ -115,16 +115,16 @@ impl<'a> PartitionAudit<'a> {
         }
     }
 
-    /// Fails the audit if the log starts later than retention explains at `now_unix_ms`. Call it after the last batch.
+    /// Fails the audit if the log start offset is higher than the retention configs allow at `now_unix_ms`. Call it after the last batch.
     pub fn check_log_start(&mut self, now_unix_ms: i64) {
         let (Some(log_start), Some(history)) = (self.log_start, self.history) else {
             return;
         };
-        // Compaction can empty the oldest segments at any time.
+        // Skip the check for a compacted topic: compaction can empty the oldest segments at any time.
         let Some(retention) = history.retention.filter(|rules| !rules.is_compacted) else {
             return;
         };
-        // Another producer may have filled the log after the run's last record.
+        // If the topic has records from outside this run, their producer may have triggered `retention.bytes` after the run's last record.
         let is_shared = self.scans().any(|scan| scan.records_foreign > 0);
         if retention.explains_size(self.retained_bytes) || is_shared && retention.bytes.is_some() {
             return;
@@ -151,7 +151,7 @@ impl<'a> PartitionAudit<'a> {
             .anomaly(Anomaly::DeletedEarly, record_count, Some(log_start), detail);
     }
 
-    /// Call this after the last batch of the partition.
+    /// Compares what was read with each producer's ledger and returns the findings. Call it after the last batch of the partition.
     pub fn finish(self) -> AuditFindings {
         let mut verdict = Verdict::new(&self.during_load, &self.read_back);
         let found = self.scans().flat_map(|scan| scan.streams.keys().copied());

@@ -10,7 +10,7 @@ use crate::kafka::client::cluster::Settings;
 /// How far the broker's clock may be ahead of the generator's.
 const CLOCK_SKEW_MAX_MS: i64 = 30_000;
 
-/// The default deletes nothing.
+/// A topic's retention and compaction configs. The `Default` value allows no deletion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Retention {
     /// `retention.bytes`. None: no limit.
@@ -21,7 +21,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// From a topic's configs, which include the broker's defaults.
+    /// Reads the retention from a topic's configs, which include the broker's defaults.
     pub fn of(settings: &Settings) -> Self {
         let value = |name: &str| settings.get(name)?.as_deref();
         let policies = value("cleanup.policy").unwrap_or("delete");
@@ -34,7 +34,7 @@ impl Retention {
         }
     }
 
-    /// Allows every deletion that one of the two allows.
+    /// Combines two sets of retention configs into one that allows every deletion that either allows.
     pub fn or(self, other: Self) -> Self {
         let lower = |a: Option<u64>, b: Option<u64>| a.into_iter().chain(b).min();
         Self {
@@ -51,7 +51,8 @@ impl Retention {
             || self.ms.is_some_and(|ms| Duration::from_millis(ms) <= time)
     }
 
-    /// Retention by size leaves at least `retention.bytes`. Half of it passes, because a broker may count bytes that it does not serve.
+    /// Whether `retention.bytes` can explain that only `retained_bytes` are left. Retention by size leaves at least `retention.bytes`, but
+    /// half of that is accepted, because a broker may count bytes that it does not return in fetches.
     pub(super) fn explains_size(&self, retained_bytes: u64) -> bool {
         self.bytes.is_some_and(|limit| retained_bytes >= limit / 2)
     }

@@ -1,6 +1,7 @@
-//! Checks the batches of one partition as they are read, and keeps a summary to compare with the producers' ledgers later.
+//! Checks the batches of one partition as they are read. Keeps the ranges of offsets and sequences that it saw, to compare them later with
+//! the producers' ledgers of sent and acked records.
 //!
-//! The summary grows with the gaps in what was read (aborted transactions, failed batches, deleted offsets), not with the records.
+//! Memory grows with the number of gaps in these ranges (aborted transactions, failed batches, deleted offsets), not with the records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +14,7 @@ use crate::kafka::client::batches::Batch;
 use crate::load::range_set::RangeSet;
 use crate::load::record::{ProducerNumber, RunId, Stamp, StampError};
 
-/// Beyond this many timestamps, every second one is dropped.
+/// The most samples in `Scan::timestamps`. At this limit, every second sample is dropped and the sampling interval doubles.
 const TIMESTAMPS_MAX: usize = 64;
 
 const TIMESTAMP_INTERVAL_MS_MIN: i64 = 1000;
@@ -24,12 +25,12 @@ pub struct Scan {
     run: RunId,
     pub(super) topic: String,
     pub(super) partition: usize,
-    /// Compaction leaves holes in the offsets.
+    /// Whether the topic is compacted. If so, gaps in the offsets are expected.
     pub(super) is_compacted: bool,
-    /// Everything in here was read, except `unread`.
+    /// The offset range that the reader has passed. It read all of these offsets except those in `unread`.
     pub(super) offsets: Range<i64>,
     pub(super) unread: RangeSet<i64>,
-    /// Records before this offset are ignored until the first new one.
+    /// After `resume_at`, records before this offset are ignored, because the reader is reading them again. Reset at the first new record.
     repeated_end: i64,
     pub(super) streams: BTreeMap<ProducerNumber, StreamScan>,
     /// Samples of a batch's first offset and its timestamp in Unix ms.
@@ -41,7 +42,7 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// No record of the run lies before `first_offset`.
+    /// Starts a scan at `first_offset`. No record of the run may have a lower offset.
     pub fn new(
         run: RunId,
         topic: &str,
@@ -78,14 +79,15 @@ impl Scan {
         self.offsets.end
     }
 
-    /// The reader continues at `offset`. It may have jumped ahead, or gone back to a committed offset.
+    /// Records that the reader continues at `offset`. It may have jumped ahead, which leaves offsets unread, or gone back to its group's
+    /// committed offset.
     pub fn resume_at(&mut self, offset: i64) {
         self.unread.insert(self.offsets.end..offset);
         self.offsets.end = self.offsets.end.max(offset);
         self.repeated_end = self.offsets.end;
     }
 
-    /// The offsets before `offset` hold markers and aborted records.
+    /// Advances to `offset` without reporting a gap, because the offsets before it hold transaction markers and aborted records.
     pub fn skip_to(&mut self, offset: i64) {
         if self.is_compacted {
             self.resume_at(offset);
@@ -93,7 +95,7 @@ impl Scan {
         self.offsets.end = self.offsets.end.max(offset);
     }
 
-    /// Calls `each` with the offset, stamp and size of every intact record of this run that is new and in order.
+    /// Checks a batch. Calls `each` with the offset, `Stamp` and value size of every intact record of this run that is new and in order.
     pub fn batch(&mut self, batch: &Batch, mut each: impl FnMut(i64, Stamp, usize)) {
         if batch.next_offset() <= self.repeated_end {
             return;
@@ -165,7 +167,7 @@ impl Scan {
         self.timestamps.push((offset, unix_ms));
     }
 
-    /// The offsets whose content is known.
+    /// The offsets that this scan has read.
     pub(super) fn covered(&self) -> RangeSet<i64> {
         RangeSet::from(self.offsets.clone()).without(&self.unread)
     }

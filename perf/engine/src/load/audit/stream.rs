@@ -10,14 +10,15 @@ use crate::load::range_set::RangeSet;
 pub(super) struct StreamScan {
     pub read: RangeSet<u64>,
     pub offset_sums: OffsetSums,
-    /// The sequences between two records that had no unread offset between them.
+    /// Gaps in the producer's sequence numbers that unread offsets cannot explain: the reader read every offset between the adjacent records.
     skipped: RangeSet<u64>,
-    /// Of the record with the highest sequence.
+    /// The offset of the record with the highest sequence number so far.
     last_offset: Option<i64>,
 }
 
 impl StreamScan {
-    /// Notes that `sequence` was read, and returns what is wrong with its order. `unread_end` follows the last offset that was not read.
+    /// Records that `sequence` was read at `offset`. Returns an anomaly if it is a duplicate or out of order. `unread_end` is one past the
+    /// highest offset that the reader skipped without reading.
     pub fn place(
         &mut self,
         sequence: u64,
@@ -42,12 +43,13 @@ impl StreamScan {
         None
     }
 
-    /// The sequences that would have been read if the log had them.
+    /// The sequence numbers that are certainly missing from the log: the reader passed their position and never found them.
     pub fn absent(&self) -> RangeSet<u64> {
         self.skipped.without(&self.read)
     }
 
-    /// The sequences after the last record, unless they may be at unread offsets. Only for a reader that reached the log end.
+    /// The sequence numbers after the producer's last record found, which are missing from the log. Empty if the reader skipped offsets after
+    /// that record, because they may be there. Call it only for a reader that reached the log end.
     pub fn absent_at_end(&self, unread_end: Option<i64>) -> RangeSet<u64> {
         if unread_end <= self.last_offset {
             RangeSet::from(self.read.end().unwrap_or(0)..u64::MAX)

@@ -17,7 +17,7 @@ const RUN: RunId = RunId(7);
 const MESSAGE_BYTES: usize = 64;
 const BATCH_RECORDS: i64 = 10;
 
-/// Two producers take turns in one partition, one batch a second.
+/// A simulated load: two producers write alternately to one partition, one batch per second.
 struct Load {
     clock: Clock,
     templates: [BatchTemplate; 2],
@@ -57,7 +57,7 @@ impl Load {
         self
     }
 
-    /// The ack is wrong by `ack_shift` offsets.
+    /// Appends and acks the next batch. The ack reports an offset that is wrong by `ack_shift`.
     fn append(&mut self, ack_shift: i64) {
         let (producer, offset) = (self.log.len() % 2, self.end_offset());
         let span = BatchSpan {
@@ -123,7 +123,7 @@ impl Load {
     }
 }
 
-/// The records that are verified, deleted unverified and lost.
+/// The numbers of records that were verified, deleted before verification, and lost.
 fn counts(findings: &AuditFindings) -> [u64; 3] {
     let lost = findings.anomalies.get(&Anomaly::Lost).copied().unwrap_or(0);
     let counts = [
@@ -211,7 +211,7 @@ fn a_wrong_offset_in_an_ack_is_found_after_the_ledger_has_dropped_it() {
 #[test]
 fn a_log_start_that_retention_cannot_explain_fails_the_audit() {
     let mut load = Load::new().produce(400).consume(0..400);
-    // The last 10 batches remain: less than 10 s and 10,000 bytes.
+    // Only the last 10 batches remain in the log. They cover less than 10 s and hold less than 10,000 bytes.
     for (bytes, ms, is_explained) in [
         (Some(6000), None, true),
         (None, Some(10_000), true),

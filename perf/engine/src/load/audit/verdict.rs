@@ -1,7 +1,7 @@
 //! Decides for each acknowledged record of a partition whether it is verified, lost, or deleted unverified.
 //!
-//! A record is lost if a reader should have found it and did not: between two other records of its producer, at the offset of its ack,
-//! or before the log end. A record that no reader found is deleted only if an unread offset is left for it.
+//! A record is lost if a reader should have found it and did not: between two other records of its producer, at the offset in its ack,
+//! or before the log end. A record that no reader found counts as deleted only if it can have been at an offset that no reader read.
 
 use std::ops::Range;
 
@@ -13,13 +13,13 @@ use crate::load::producer::ledger::StreamLedger;
 use crate::load::range_set::RangeSet;
 use crate::load::record::ProducerNumber;
 
-/// Compares all scans of a partition with the ledgers, one producer at a time.
+/// Compares what all readers found in a partition with the producers' ledgers of sent and acked records, one producer at a time.
 pub(super) struct Verdict<'a> {
     during_load: &'a [&'a Scan],
     read_back: &'a Scan,
-    /// For each scan, the offsets at which it would have found a record.
+    /// For each scan, the offsets that it read: if a record was at one of them, the scan found it.
     covered: Vec<RangeSet<i64>>,
-    /// The offsets of the run that no scan has read.
+    /// The number of this run's offsets that no scan has read.
     unread_count: u64,
     anomalies: Anomalies,
     findings: AuditFindings,
@@ -34,7 +34,7 @@ impl<'a> Verdict<'a> {
             anomalies.merge(&scan.anomalies);
         }
         anomalies.merge_overlapping(&read_back.anomalies);
-        // No record can be after the log end either.
+        // The final read-back also covers all offsets after the log end: it proves that no record is there.
         covered.push(RangeSet::from(read_back.offsets.start..i64::MAX).without(&read_back.unread));
         let unread = covered
             .iter()
@@ -56,7 +56,7 @@ impl<'a> Verdict<'a> {
         }
     }
 
-    /// `ledger` is None if it was lost with its worker.
+    /// Classifies one producer's records and adds them to the findings. `ledger` is None if it was lost with the producer's worker.
     pub fn judge(&mut self, producer: ProducerNumber, ledger: Option<&StreamLedger>) {
         let read_back = self.read_back;
         let scans = self.during_load.iter().copied().chain([read_back]);
@@ -83,7 +83,7 @@ impl<'a> Verdict<'a> {
         if self.unread_count == 0 {
             absent = absent.union(&sent.without(&read));
         }
-        // After a truncation, a consumer may have seen other records at the offsets of those that the log has now.
+        // A record that the final read-back found is not missing, even if a consumer saw another record at its offset before a log truncation.
         let absent = absent.without(&retained.read);
         let lost = acked.intersection(&absent);
         let verified = acked.intersection(&read).without(&lost);
@@ -131,7 +131,8 @@ impl<'a> Verdict<'a> {
         }
     }
 
-    /// Covers the acks whose single offsets the ledger has dropped, and the records that were deleted before the read-back.
+    /// Checks that records are at their acked offsets by comparing `OffsetSums`. This covers what the check of each record cannot: acks whose
+    /// offsets the ledger no longer stores, and records that were deleted before the final read-back.
     fn compare_offsets(
         &mut self,
         producer: ProducerNumber,
@@ -161,7 +162,7 @@ impl<'a> Verdict<'a> {
     }
 
     pub fn into_findings(mut self) -> AuditFindings {
-        // Each deleted record had an offset of its own.
+        // Each deleted record needs an unread offset. If more records are missing than offsets are unread, the excess was lost.
         let missing_count = self.findings.records_deleted_unverified;
         if missing_count > self.unread_count {
             let detail = format!(

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::kafka::client::batches::Batch;
 
-/// For one partition of one fetch response.
+/// Tracks the aborted transactions of one partition in one Fetch response, to find the batches that `read_committed` hides.
 pub struct Hidden {
-    /// The first offset and the producer id of each aborted transaction that has not begun yet. The next to begin is last.
+    /// The first offset and producer id of each aborted transaction that the reader has not reached yet, by descending offset.
     ahead: Vec<(i64, i64)>,
     aborting: BTreeSet<i64>,
 }
 
 impl Hidden {
-    /// `aborted` is the response's list: a producer id and a first offset in each 16 bytes.
+    /// `aborted` is the Fetch response's raw `aborted_transactions` list. Each 16-byte entry has a producer id and a first offset.
     pub fn new(aborted: &[u8]) -> Self {
         let numbers: Vec<_> = aborted
             .as_chunks()
@@ -31,7 +31,7 @@ impl Hidden {
         }
     }
 
-    /// Whether the batch is a marker or is aborted. Call it for each batch in order.
+    /// Whether the batch is a transaction marker or belongs to an aborted transaction. Call it for each batch in offset order.
     pub fn includes(&mut self, batch: &Batch<'_>) -> bool {
         while let Some((_, producer)) = self.ahead.pop_if(|(first, _)| *first < batch.next_offset())
         {

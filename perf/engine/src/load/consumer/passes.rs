@@ -29,7 +29,7 @@ pub struct ConsumerRank {
 }
 
 impl ConsumerRank {
-    /// The consumer's start with [`ReplayFrom::Spread`].
+    /// The consumer's start offset with [`ReplayFrom::Spread`], which spaces the consumers evenly over the partition.
     fn spread_start(self, start_offset: i64, end_offset: i64) -> i64 {
         let skipped =
             i128::from(end_offset - start_offset) * i128::from(self.index) / i128::from(self.count);
@@ -48,7 +48,7 @@ pub struct PassesPlan {
     #[serde(with = "crate::input::replay_from::as_written")]
     pub from: ReplayFrom,
     pub rank: ConsumerRank,
-    /// Stop after one pass.
+    /// Stop after one pass from the start position to the log end.
     pub once: bool,
     pub limits: FetchLimits,
 }
@@ -110,7 +110,8 @@ enum Pass {
     Ended,
 }
 
-/// Reads until `done` is set. After an error, the pass restarts and reads from the current leaders, one after another.
+/// Reads from the start position to the log end repeatedly, until `done` is set. After an error, it restarts the current pass and reads
+/// from the partitions' current leaders, one leader after another.
 pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -> PassesResult {
     let mut result = PassesResult::default();
     let mut parts = vec![(plan.clone(), None)];

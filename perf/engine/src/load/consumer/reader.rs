@@ -33,7 +33,7 @@ pub struct ReadPlan {
     pub brokers: Vec<BrokerAddress>,
     pub positions: Vec<Position>,
     pub limits: FetchLimits,
-    /// The reader verifies the records for the audit, if the topic is verified during the load.
+    /// Whether the reader also checks its records for the audit. This applies only if the topic is verified during the load.
     pub is_scanned: bool,
 }
 
@@ -72,9 +72,9 @@ pub struct Fetched<'a> {
     /// From the consumer's previous position to its new position. Some of these offsets may have no record.
     pub offsets: Range<i64>,
     pub records: &'a [u8],
-    /// The size of the batches in the log, hidden ones included.
+    /// The size of the batches in the log, including the markers and aborted batches that `read_committed` hides.
     pub stored_bytes: usize,
-    /// The offsets were deleted before the reader reached them, and end at the log start.
+    /// If true, there are no records: the broker deleted `offsets` before the reader reached them. The range ends at the log start offset.
     pub is_deleted: bool,
 }
 
@@ -89,16 +89,17 @@ struct Place {
 pub struct Reader {
     connection: Connection,
     plan: ReadPlan,
-    /// The current response. The next one waits in the socket.
+    /// The Fetch response that is being processed. The next response stays in the socket's buffer until then.
     buffer: Vec<u8>,
     /// The correlation id of the request in flight.
     asked: Option<i32>,
-    /// A change of leader replaces the reader, and so the session.
+    /// The incremental fetch session (KIP-227). After a leader change, a new `Reader` starts a new session.
     session: FetchSession,
 }
 
 impl Drop for Reader {
-    /// Kafka keeps a session after its connection closes, and has few slots. Waiting for the response would delay a rebalance.
+    /// Closes the fetch session, because Kafka keeps it after the connection closes and caches only a limited number of sessions. Does not
+    /// wait for the response, which would delay a rebalance.
     fn drop(&mut self) {
         if let Some(request) = self.session.closing_request() {
             let _ = self.connection.send(&request, FETCH_VERSION);
@@ -132,7 +133,7 @@ impl Reader {
         &self.plan.positions
     }
 
-    /// Asks the leader for the offsets of `partitions` at `at`. Call it only between passes.
+    /// Sends ListOffsets for `partitions` to the leader. Call it only while no fetch is in flight.
     pub fn offsets(
         &mut self,
         partitions: &[usize],
@@ -147,14 +148,14 @@ impl Reader {
         self.connection.take_traffic()
     }
 
-    /// Seeks to these positions. Call it only between passes, after `step` has returned false.
+    /// Seeks to these positions. Call it only while no fetch is in flight, such as after `step` has returned false.
     pub fn rewind(&mut self, positions: Vec<Position>) {
         assert!(self.asked.is_none(), "a fetch is in flight");
         self.plan.positions = positions;
     }
 
-    /// Takes one answer and hands out its records. A partition that fell behind the log start continues there. False: every partition
-    /// is at its end.
+    /// Receives one Fetch response and passes its records to `each`. A position below the log start offset is reset to that offset. Returns
+    /// false if every partition has reached its end offset.
     pub fn step(&mut self, mut each: impl FnMut(Fetched)) -> Result<bool, ClientError> {
         if self.asked.is_none() {
             self.ask()?;
@@ -184,7 +185,8 @@ impl Reader {
         asked.map(|()| true)
     }
 
-    /// Like `auto.offset.reset=earliest`, but a position after the log end stays an error: the log was truncated.
+    /// Resets out-of-range positions to the log start offset, like `auto.offset.reset=earliest`. A position after the log end remains an
+    /// error, because it means that the log was truncated.
     fn move_to_log_start(
         &mut self,
         out_of_range: &[usize],
@@ -231,8 +233,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves the positions on and notes, for each partition that has records, where they lie in the answer. Returns the partitions
-    /// whose position is out of range.
+    /// Parses a Fetch response, advances the positions, and adds the location of each partition's records to `fetched`. Returns the
+    /// partitions that got OFFSET_OUT_OF_RANGE.
     fn take_answer(
         &mut self,
         answer: &[u8],
@@ -301,7 +303,7 @@ impl Reader {
         })
         .and_then(|error| Ok(self.session.answered(error, session_id(answer)?)))
         .map_err(|error| self.connection.protocol(format!("Fetch: {error}")))?;
-        // A broker fills its response in the order of the request, so partitions that got records move to the back.
+        // Move the partitions that got records to the end of the list, for fairness: a broker fills its response in request order.
         let mut is_served = is_served.into_iter();
         let served: Vec<_> = positions
             .extract_if(.., |_| is_served.next() == Some(true))

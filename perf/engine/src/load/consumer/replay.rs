@@ -11,12 +11,12 @@ use crate::probe::clock::Clock;
 pub struct ReplayResult {
     pub records: u64,
     pub fetches: u64,
-    /// The number of completed passes.
+    /// How many times the offset range was read to its end.
     pub passes: u64,
 }
 
-/// Reads until `until_ns`, or until the end if that comes first and `repeat` is off. Without `message_bytes` the records have
-/// mixed sizes, and are parsed to count their bytes.
+/// Reads the plan's offset range until the time `until_ns`. Without `repeat`, it also stops at the end of the range. If `message_bytes` is
+/// None, the records have mixed sizes and are parsed to count their bytes.
 pub fn replay(
     plan: ReadPlan,
     message_bytes: Option<u64>,
@@ -37,7 +37,7 @@ pub fn replay(
                 records += record_count;
                 match message_bytes {
                     Some(bytes) => value_bytes += record_count * bytes,
-                    // The audit reports a batch that cannot be parsed.
+                    // Ignore a batch that cannot be parsed: the audit reports it.
                     None => _ = batch.records(|_, value| value_bytes += value.len() as u64),
                 }
             }
@@ -50,7 +50,7 @@ pub fn replay(
         result.fetches += u64::from(more);
         if !more {
             result.passes += 1;
-            // After an empty pass, retention has deleted the whole range.
+            // Stop also if this pass read no records, which means that retention has deleted the whole range.
             if !repeat || result.records == records_before_pass {
                 break;
             }

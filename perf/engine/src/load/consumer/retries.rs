@@ -7,7 +7,8 @@ use crate::kafka::client::error::{ClientError, ErrorCode};
 /// The back-off after an error.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// With `RETRY_DELAY` between them, these retries take one second: the shortest outage. Every further error is a failure.
+/// The most consecutive errors that count as normal retries. With `RETRY_DELAY` between them they take one second, the shortest interruption
+/// that counts as an outage. Every further error is a failure.
 const RETRIES_MAX: u32 = 10;
 
 /// Counts the errors since the last successful request.
@@ -15,13 +16,13 @@ const RETRIES_MAX: u32 = 10;
 pub struct RetryStreak(u32);
 
 impl RetryStreak {
-    /// Returns true if the error is part of a normal leadership change, which Kafka's clients would hide from the application.
+    /// Counts the error. Returns true if it is part of a normal leadership change, which Kafka's clients would hide from the application.
     pub fn absorbs(&mut self, error: &ClientError) -> bool {
         self.0 = self.0.saturating_add(1);
         let is_move = match error {
-            // The whole request timeout has passed already.
+            // A timeout is always a failure: the consumer has already waited for the whole request timeout.
             ClientError::Silent { .. } => false,
-            // A member that lost its coordinator may have missed a generation.
+            // ILLEGAL_GENERATION is normal only after another error: a member that lost its coordinator may have missed a generation.
             _ if error.code() == Some(ErrorCode::ILLEGAL_GENERATION) => self.0 > 1,
             _ => error.is_outage() || error.is_transient(),
         };

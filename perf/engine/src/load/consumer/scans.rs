@@ -1,4 +1,5 @@
-//! The audit's part of the load: the scans that consumers fill, and the reader that fills them where no consumer does.
+//! Verification during the load: consumers record what they read in each partition's `Scan`, for the audit. Where no consumer does, extra
+//! readers do.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -13,7 +14,7 @@ use crate::load::record::RunId;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ScanPlan {
     pub topics: Vec<ScannedTopic>,
-    /// Readers that only verify. They count in no result of the step.
+    /// Extra readers that only verify records. Their reads are not included in the load step's results.
     pub readers: Vec<ReadPlan>,
 }
 
@@ -24,7 +25,7 @@ pub struct ScannedTopic {
     pub is_compacted: bool,
 }
 
-/// One scan for each partition. The members of a group share it, so that a rebalance does not interrupt it.
+/// One `Scan` for each partition, by topic. The members of a consumer group share it, so that a rebalance does not interrupt it.
 #[derive(Default)]
 pub struct Scans(BTreeMap<String, Vec<Mutex<Scan>>>);
 
@@ -38,13 +39,13 @@ impl Scans {
         Self(topics.iter().map(of_topic).collect())
     }
 
-    /// None: the topic is not verified during the load.
+    /// Locks the partition's scan. None if the topic is not verified during the load.
     pub(super) fn lock(&self, topic: &str, partition: usize) -> Option<MutexGuard<'_, Scan>> {
         let scan = self.0.get(topic)?.get(partition)?;
         Some(scan.lock().expect("no reader panics"))
     }
 
-    /// The scans that a reader has advanced.
+    /// Returns clones of the scans in which a reader has made progress.
     pub fn started(&self) -> Vec<Scan> {
         let scans = self.0.values().flatten();
         scans

@@ -37,7 +37,7 @@ pub struct Following {
 }
 
 impl Following {
-    /// Since the start of the load. None before that is set.
+    /// The time since the start of the load. None until `begun` is set.
     pub fn elapsed(&self) -> Option<Duration> {
         let start_ns = self.begun.get()?.start_ns;
         let elapsed_ns = self.clock.now_ns().saturating_sub(start_ns);
@@ -45,7 +45,7 @@ impl Following {
     }
 }
 
-/// The load's start time and its measured window, on the thread group's clock.
+/// The load's start time and its measurement window, on the clock that the load threads of this process share.
 #[derive(Clone, Copy, Debug)]
 pub struct Begun {
     pub start_ns: u64,
@@ -54,10 +54,10 @@ pub struct Begun {
 
 /// Tracks which offsets a consumer has received.
 pub trait OffsetTracker: Sync {
-    /// Returns the lowest offset at or after `first` that is new to the subscription.
+    /// Returns the lowest offset at or after `first` that neither this consumer nor a member of its group in this process has received yet.
     fn first_new(&self, partition: usize, first: i64) -> i64;
     fn received(&self, partition: usize, offsets: Range<i64>);
-    /// The broker deleted these offsets before the consumer reached them.
+    /// Records that the broker deleted these offsets before the consumer reached them.
     fn missed(&self, partition: usize, offsets: Range<i64>);
 }
 
@@ -80,8 +80,9 @@ pub struct TailResult {
     pub errors: BTreeMap<String, u64>,
 }
 
-/// Reads until `is_over` or the plan's end. A broker that goes away is asked again until it is back or another one leads; partitions that
-/// part get a thread for each leader. While a backlog is built it has no connection, so that none goes idle for too long.
+/// Consumes until `is_over` returns true or the plan's end offsets are reached. If the leader fails, it retries until that broker is back
+/// or another broker leads. If the partitions then have different leaders, it starts one thread per leader. While the benchmark builds
+/// a backlog, the consumer pauses and closes its connection, so that the connection does not stay idle for too long.
 pub fn tail(
     mut plan: ReadPlan,
     following: &Following,

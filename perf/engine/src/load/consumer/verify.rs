@@ -13,7 +13,8 @@ use crate::load::producer::ledger::Ledger;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::probe::clock::Clock;
 
-/// Audits each partition of `plan` from its position to its end. The `lost` producers have no ledgers. Returns None if it was stopped early.
+/// Audits each partition of `plan` from its start position to its end offset. `lost` names the producers whose ledgers were lost with their
+/// workers. Returns None if the run was stopped before the audit finished.
 pub fn verify(
     plan: ReadPlan,
     run: RunId,
@@ -58,7 +59,7 @@ pub fn verify(
                 } else {
                     audit.skip_to(fetched.offsets.end);
                 }
-                // Markers, aborted records and deleted records are progress too.
+                // Count markers, aborted records and deleted records as consumed too, so that the audit's progress includes them.
                 let hidden_count = fetched.offsets.end.abs_diff(fetched.offsets.start);
                 Live::add(&live.consumed_records, hidden_count);
             }
@@ -80,7 +81,7 @@ pub fn verify(
                 }
                 break;
             }
-            // A leader change is no evidence of a damaged log.
+            // Return NOT_LEADER_OR_FOLLOWER to the caller instead of reporting an anomaly: a leader change does not mean that the log is damaged.
             Err(error @ ClientError::Refused { code, .. })
                 if code.0 == ResponseError::NotLeaderOrFollower.code() =>
             {

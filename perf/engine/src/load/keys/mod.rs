@@ -23,12 +23,12 @@ use rand::{RngExt, SeedableRng};
 /// All keys have this length, so that a batch's layout does not depend on its keys.
 pub const KEY_BYTES: usize = 10;
 
-/// As in the OpenMessaging Benchmark.
+/// The default number of distinct keys, as in the OpenMessaging Benchmark.
 pub const KEY_COUNT_DEFAULT: u32 = 10_000;
-/// Bounds the start-up work: every producer computes the partition of each key in advance.
+/// The most distinct keys. The limit bounds the start-up time, because every producer computes the partition of each key in advance.
 pub const KEY_COUNT_MAX: u32 = 1_000_000;
 
-/// The default of the Yahoo Cloud Serving Benchmark.
+/// The default exponent of the Zipf distribution, as in the Yahoo Cloud Serving Benchmark (YCSB).
 pub const ZIPF_EXPONENT_DEFAULT: f64 = 0.99;
 
 /// The keys of a load, the same for all its producers.
@@ -41,7 +41,7 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// None for `NoKey`. `count` is at least 1.
+    /// Prepares `count` distinct keys, which must be at least 1. Returns None for `NoKey`.
     pub fn new(distributor: KeyDistributor, count: u32, zipf_exponent: f64) -> Option<Self> {
         assert!(count > 0, "a keyed record needs a key");
         let cumulative = match distributor {
@@ -99,7 +99,7 @@ impl KeySequence {
         }
     }
 
-    /// The number of the next record's key.
+    /// Picks the next record's key and returns its index.
     pub fn draw(&mut self) -> u32 {
         let count = self.keys.count;
         match self.keys.distributor {

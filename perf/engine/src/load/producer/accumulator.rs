@@ -1,5 +1,5 @@
-//! Collects due keyed records into batches. A record waits in its key's partition until the batch is full, the batch has lingered, or a
-//! request to the partition's leader has room.
+//! Collects keyed records into per-partition batches as they become due, like Java's `RecordAccumulator`. A record waits until its batch is
+//! full, `linger.ms` has passed, or a request to the partition's leader has space left for the batch.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,23 +25,23 @@ pub struct KeyedRecord {
 pub struct Complete {
     pub partition: usize,
     pub records: Vec<KeyedRecord>,
-    /// As [`BatchLimit`] counts them.
+    /// The batch's size in the units of [`BatchLimit`]: records, or bytes if the records have mixed sizes.
     pub units: usize,
     pub since_ns: u64,
 }
 
-/// A batch that takes more records.
+/// An open batch, to which more records can be added.
 #[derive(Clone, Default)]
 struct Filling {
     records: Vec<KeyedRecord>,
     units: usize,
 }
 
-/// The time at which a partition's batch has lingered long enough.
+/// The time at which `linger.ms` expires for a partition's open batch.
 struct Lingering {
     at_ns: u64,
     partition: usize,
-    /// Identifies the batch. If the partition has a different first record, this batch is already complete.
+    /// Identifies the batch. If the partition's open batch now starts with a different record, this batch was completed earlier.
     first_record: u64,
 }
 
@@ -51,14 +51,14 @@ pub struct Accumulator {
     partitions: Vec<u32>,
     /// The open batch of each partition.
     filling: Vec<Filling>,
-    /// Sorted by time, because records are added in time order.
+    /// The linger deadlines of the open batches. They are sorted by time, because records are added in time order.
     lingering: VecDeque<Lingering>,
     complete: VecDeque<Complete>,
     limit: BatchLimit,
     linger: Duration,
-    /// No batch that is being filled has more units.
+    /// An upper bound on the size of every open batch, in `BatchLimit` units.
     longest: usize,
-    /// Records from this one on belong to a later transaction.
+    /// The number of the first record that belongs to a later transaction.
     end_record: u64,
 }
 
@@ -89,7 +89,8 @@ impl Accumulator {
         self.limit = limit;
     }
 
-    /// Holds back the records from `end_record` on. The records before it do not linger once all are due, because a commit flushes them.
+    /// Stops adding records at `end_record`, where the current transaction ends. Once all earlier records are due, their batches complete
+    /// without lingering, because a commit flushes them.
     pub fn end_at(&mut self, end_record: u64) {
         self.end_record = end_record;
     }
@@ -106,7 +107,7 @@ impl Accumulator {
             self.deal(*next_record, intended_ns);
             *next_record += 1;
         }
-        // If no more records follow, lingering cannot fill a batch.
+        // Complete the open batches at once if no more records follow, because lingering could not fill them.
         let is_last = *next_record >= self.end_record
             || (schedule.is_over(now_ns) && *next_record >= due_count);
         while let Some(first) = self.lingering.front() {
@@ -160,7 +161,7 @@ impl Accumulator {
 
     fn complete(&mut self, partition: usize, since_ns: u64) {
         let batch = &mut self.filling[partition];
-        // The partition's next batch is probably as long, so it needs only one allocation.
+        // Preallocate the partition's next batch at the same length, so that it probably needs only one allocation.
         let next = Vec::with_capacity(batch.records.len());
         self.complete.push_back(Complete {
             partition,
@@ -170,7 +171,7 @@ impl Accumulator {
         });
     }
 
-    /// The oldest complete batch that may be sent.
+    /// Removes and returns the oldest complete batch whose partition `may_send` accepts.
     pub fn take(&mut self, may_send: impl Fn(usize) -> bool) -> Option<Complete> {
         let at = self
             .complete
@@ -179,8 +180,8 @@ impl Accumulator {
         self.complete.remove(at)
     }
 
-    /// `first`, and the oldest complete batch of each other partition that may be sent.
-    /// `fits` gets the batch count and the units that the request would have.
+    /// Returns the batches for one request: `first`, and the oldest complete batch of each other partition that `may_send` accepts.
+    /// `fits` decides whether a request with the given batch count and size (in `BatchLimit` units) is allowed.
     pub fn take_request(
         &mut self,
         first: Complete,
@@ -192,7 +193,7 @@ impl Accumulator {
         let mut units = first.units;
         let mut batches = vec![first];
         self.complete.retain_mut(|batch| {
-            // A batch that does not fit also holds back the later batches of its partition.
+            // Consider only the oldest batch of each partition. If it does not fit, the partition's later batches must wait too, to stay in order.
             if std::mem::replace(&mut is_seen[batch.partition], true)
                 || !fits(batches.len() + 1, units + batch.units)
                 || !may_send(batch.partition)
@@ -209,8 +210,8 @@ impl Accumulator {
         batches
     }
 
-    /// Adds the oldest batch of each other partition that may be sent, complete or not, as Kafka's Java producer does.
-    /// `fits` gets the batch count and the units that the request would have.
+    /// Adds to `batches` the oldest batch, complete or not, of each other partition that `may_send` accepts, as Kafka's Java producer does.
+    /// `fits` decides whether a request with the given batch count and size (in `BatchLimit` units) is allowed.
     pub fn fill_request(
         &mut self,
         batches: &mut Vec<Complete>,

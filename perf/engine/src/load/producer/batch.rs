@@ -1,5 +1,5 @@
-//! A record batch that is encoded once and then only patched: the payload stays where it lies, each send changes
-//! the header and the stamp of every record.
+//! A record batch that is encoded once, as a template, and then only patched. The payload stays in place. Each send rewrites only the batch
+//! header and each record's stamp (the header in its value that the audit checks).
 //!
 //! ```text
 //! 0            8        12      16  17    21         23            27          35          43          51       53       57      61
@@ -55,7 +55,8 @@ impl ProducerIdentity {
 pub struct BatchHeader {
     identity: ProducerIdentity,
     attributes: i16,
-    /// By partition, its identity and the record that has the sequence 0 on the wire. A missing entry means `identity` and record 0.
+    /// For each partition: the producer id and epoch, and the ledger sequence of the record that has sequence 0 on the wire in that epoch.
+    /// A missing entry means `identity` and ledger sequence 0.
     epochs: Vec<(ProducerIdentity, u64)>,
 }
 
@@ -68,7 +69,8 @@ impl BatchHeader {
         }
     }
 
-    /// From now on batches are transactional and have this identity. `sent_counts` has the records sent to each partition so far.
+    /// Marks all further batches as transactional, with this producer id and epoch, and restarts their sequences at 0. `sent_counts` has the
+    /// number of records sent to each partition so far.
     pub fn begin_epoch(
         &mut self,
         identity: ProducerIdentity,
@@ -80,7 +82,7 @@ impl BatchHeader {
         self.epochs.extend(epochs);
     }
 
-    /// From the record `first_sequence` on, the batches of one partition have this identity.
+    /// Switches one partition to a new producer id and epoch. The record with ledger sequence `first_sequence` gets sequence 0 on the wire.
     pub fn begin_partition_epoch(
         &mut self,
         partition: usize,
@@ -101,7 +103,7 @@ impl BatchHeader {
         epoch.unwrap_or((self.identity, 0))
     }
 
-    /// Writes all fields but the CRC. `batch` has the batch's size.
+    /// Writes all batch header fields except the CRC. The slice `batch` must be exactly as long as the batch.
     pub fn write(&self, batch: &mut [u8], span: &BatchSpan, schedule: &Schedule, clock: &Clock) {
         let (count, size_bytes) = (span.record_count, batch.len());
         let built_ms = clock.unix_ns(span.intended_ns(schedule, 0)) / 1_000_000;
@@ -131,14 +133,14 @@ pub struct BatchTemplate {
     /// A full batch with first sequence 0 and all times 0. A shorter batch is a prefix of it.
     bytes: Vec<u8>,
     places: Vec<RecordPlace>,
-    /// One CRC shift for each distinct record length.
+    /// One `Shift` for each distinct record length. It appends a record's CRC to the batch's CRC.
     shifts: Vec<Shift>,
     sums: RecordSums,
     /// None: records have no keys.
     keys: Option<Arc<Keys>>,
     /// The distance from a record's key to its stamp.
     key_to_stamp_bytes: usize,
-    /// After this many records, random payloads repeat.
+    /// The number of records after which the random payloads start to repeat.
     unrepeated_count: usize,
 }
 
@@ -153,7 +155,7 @@ struct RecordPlace {
 }
 
 impl BatchTemplate {
-    /// Batches of at most `batch_bytes_max` with at least one record. `message_bytes` is at least `STAMP_BYTES`.
+    /// Builds the template for batches of at most `batch_bytes_max`, but with at least one record. `message_bytes` is at least `STAMP_BYTES`.
     pub fn new(
         run: RunId,
         producer: ProducerNumber,
@@ -233,13 +235,14 @@ impl BatchTemplate {
         self.bytes.len()
     }
 
-    /// How many records fit into `batch_bytes` after compression. They repeat no random payload, which a codec would remove.
+    /// How many records fit into `batch_bytes` after compression. The count stops before a random payload repeats, because compression
+    /// would remove the repetition.
     pub(super) fn fitting_count(
         &self,
         batch_bytes: usize,
         mut compressed_bytes: impl FnMut(&[u8]) -> usize,
     ) -> u32 {
-        // These bytes of a record are zero in the template, and may not compress in a real batch.
+        // Count the sequence, time, checksum and key as incompressible: they are zero in the template, but may not compress in a real batch.
         let patched_bytes = STAMP_BYTES - SEQUENCE_AT + self.keys.as_ref().map_or(0, |_| KEY_BYTES);
         let counts = Vec::from_iter(1..=self.places.len().min(self.unrepeated_count));
         counts.partition_point(|&count| {
@@ -248,18 +251,18 @@ impl BatchTemplate {
         }) as u32
     }
 
-    /// Returns a buffer that already holds the payload. `encode` can patch it repeatedly.
+    /// Returns a slot: a reusable batch buffer that already holds the payload. `encode` can patch it repeatedly.
     pub fn slot(&self) -> Vec<u8> {
         self.bytes.clone()
     }
 
-    /// Extends a slot that began empty, so that it has the payload of at least `record_count` records.
+    /// Extends a slot (a reusable batch buffer) that started empty, so that it holds the template's bytes for at least `record_count` records.
     pub(super) fn grow_slot(&self, slot: &mut Vec<u8>, record_count: u32) {
         let end = self.places[record_count as usize - 1].end as usize;
         slot.extend_from_slice(&self.bytes[slot.len().min(end)..end]);
     }
 
-    /// Turns a slot into the batch of `span` and returns the batch's size.
+    /// Patches the buffer `slot` in place to become the batch that `span` describes. Returns the batch's size.
     pub fn encode(
         &self,
         slot: &mut [u8],
@@ -296,7 +299,7 @@ impl BatchTemplate {
     }
 }
 
-/// Appends what precedes a record's value.
+/// Appends the fields of a record that precede its value, from the record's length to the value's length.
 pub(super) fn put_record_head(
     out: &mut Vec<u8>,
     offset_delta: i64,
@@ -309,7 +312,7 @@ pub(super) fn put_record_head(
     put_varint(out, key.map_or(-1, |_| KEY_BYTES as i64));
     out.extend(key.iter().flatten());
     put_varint(out, value_bytes as i64);
-    // The length comes first, but counts these fields too.
+    // The record's length includes the fields just written, so append it now and rotate it to the front.
     let head_bytes = out.len() - start;
     put_varint(out, (head_bytes + value_bytes + HEADER_COUNT_BYTES) as i64);
     out[start..].rotate_left(head_bytes);

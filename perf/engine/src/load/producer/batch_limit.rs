@@ -1,19 +1,19 @@
-//! When a batch is full. Records of one size are counted, and records of mixed sizes are measured in bytes.
+//! Decides when a batch is full: by record count if all records have the same size, and by bytes if they have mixed sizes.
 
 use super::batch::BATCH_HEADER_BYTES;
 use crate::load::size_mix::RecordSizes;
 
-/// The bytes of a record beside its key and its value, if its three lengths and offsets take two bytes each.
+/// A record's encoded bytes other than its key and value, assuming two bytes each for its length, offset delta and value length.
 pub const RECORD_OVERHEAD_BYTES: usize = 10;
 
-/// The limit in units: a unit is a record if all have one size, and otherwise a byte before compression.
+/// The size limit of a batch, in units. A unit is one record if all records have the same size, and otherwise one byte before compression.
 #[derive(Clone, Debug)]
 pub struct BatchLimit {
-    /// A record with more units gets its own batch.
+    /// The units in a full batch. A record that is larger than this gets a batch of its own.
     pub units_max: usize,
-    /// On the wire; an estimate with compression.
+    /// The bytes on the wire per unit. With compression, this is an estimate.
     pub bytes_per_unit: f64,
-    /// The value sizes, and what each record adds to its value.
+    /// Only with mixed sizes: the size of each record's value, and the encoding overhead per record in bytes.
     pub mixed: Option<(RecordSizes, usize)>,
 }
 
@@ -42,7 +42,8 @@ impl BatchLimit {
         }
     }
 
-    /// How many consecutive records fit beside `used_units`, but at least one. With mixed sizes the count stops at `count_max`.
+    /// How many records from `first_record` on fit into a batch that already holds `used_units`. The result is at least 1. With mixed sizes,
+    /// counting stops at `count_max`.
     pub fn fitting_count(
         &self,
         first_record: u64,
@@ -61,7 +62,8 @@ impl BatchLimit {
         (0..count_max()).take_while(fits).count().max(1) as u32
     }
 
-    /// A request takes a fixed number of full batches. Only records of mixed sizes can make these exceed `request_bytes`.
+    /// Whether a request with these batches would exceed `request_bytes`. This can happen only with mixed record sizes: otherwise, the fixed
+    /// number of full batches per request already keeps it within the limit.
     pub fn exceeds_request(&self, batch_count: usize, units: usize, request_bytes: usize) -> bool {
         self.mixed.is_some() && self.wire_bytes(batch_count, units) > request_bytes
     }

@@ -1,4 +1,5 @@
-//! Encodes a batch into a request's slot. It patches the slot in place, or patches a separate buffer and compresses that into the slot.
+//! Encodes a batch into a slot, one of a request's reusable batch buffers. Without compression, it patches the slot in place. Otherwise it
+//! patches a separate buffer and compresses that into the slot.
 
 use super::batch::{
     ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchHeader, BatchTemplate, CRC_AT, CRC_COVERS_FROM,
@@ -18,7 +19,7 @@ use crate::probe::clock::Clock;
 enum Records {
     OneSize {
         template: Box<BatchTemplate>,
-        /// Java splits a batch that turns out too large. This limit prevents such a batch instead.
+        /// The most records that fit `batch.size` after compression. Kafka's Java producer splits an oversized batch; this limit prevents one.
         fitting_count: u32,
     },
     Mixed(MixedBatches),
@@ -52,7 +53,7 @@ pub struct BatchEncoder {
 }
 
 impl BatchEncoder {
-    /// `template_of` makes a template of at most the given size before compression.
+    /// `template_of` builds a `BatchTemplate` whose uncompressed size is at most the given number of bytes.
     pub fn new(
         template_of: impl Fn(usize) -> BatchTemplate,
         batch_bytes: usize,
@@ -108,7 +109,7 @@ impl BatchEncoder {
         }
     }
 
-    /// For a transactional producer, whose sequences start at 0 in each epoch.
+    /// Switches a transactional producer to a new producer epoch, in which the sequences of all partitions restart at 0.
     pub fn begin_epoch(&mut self, identity: ProducerIdentity, ledger: &Ledger) {
         let sent_counts = ledger.streams.iter().map(|stream| stream.sent_count);
         self.header().begin_epoch(identity, sent_counts);
@@ -121,7 +122,7 @@ impl BatchEncoder {
         }
     }
 
-    /// With compression, each encoded batch may change it.
+    /// The current size limit of a batch. With compression it can change after each batch, as the estimated compression ratio does.
     pub fn limit(&self) -> BatchLimit {
         let codec = self.compressor.codec();
         let room_bytes = self.batch_bytes_max - BATCH_HEADER_BYTES;
@@ -157,12 +158,12 @@ impl BatchEncoder {
         }
     }
 
-    /// A full batch on the wire; an estimate with compression.
+    /// The size of a full batch on the wire. With compression, this is an estimate.
     pub fn batch_bytes_max(&self) -> usize {
         self.batch_bytes_max
     }
 
-    /// Makes the slot's first bytes the batch of `span` and returns how many they are. A new slot is empty.
+    /// Writes the batch that `span` describes to the start of the buffer `slot`, and returns its size. A new slot must be empty.
     pub fn encode(
         &mut self,
         slot: &mut Vec<u8>,

@@ -12,17 +12,17 @@ use crate::kafka::client::connection::CLIENT_ID;
 use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::wire::{Cursor, Truncated};
 
-/// The supported versions without compact encodings.
+/// The supported range of non-flexible Produce versions.
 pub const PRODUCE_VERSION_MIN: i16 = 3;
 pub const PRODUCE_VERSION_MAX: i16 = 8;
 
-/// The version that asks for transactions of version 2. It has the compact encodings.
+/// The Produce version for `transaction.version` 2 (KIP-890). It is a flexible version, with compact encodings and tagged fields.
 pub const PRODUCE_VERSION_V2: i16 = 12;
 
 /// The empty tagged fields of the last partition, of the topic and of the request.
 const FLEXIBLE_TRAILER: &[u8] = &[0; 3];
 
-/// Each partition needs two slices, and all slices must fit one `writev`.
+/// The most partitions in one request. Each needs two I/O slices, and all slices must fit one `writev` call.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ struct Part {
 
 /// A reusable Produce request.
 pub struct ProduceFrame {
-    /// Everything but the batches, in the order of sending.
+    /// All bytes of the request except the record batches, in wire order.
     heads: Vec<u8>,
     parts: Vec<Part>,
     /// The buffers of the batches; the first `parts.len()` are in use.
@@ -121,7 +121,7 @@ impl ProduceFrame {
         self.total_bytes = 0;
     }
 
-    /// The size of the sealed request, including its length prefix.
+    /// The size of the request after `seal`, including its length prefix.
     pub fn total_bytes(&self) -> usize {
         self.total_bytes
     }
@@ -131,10 +131,10 @@ impl ProduceFrame {
         self.sent_bytes > 0
     }
 
-    /// Adds a batch for `partition`: `encode` writes it into the slot and returns its size.
+    /// Adds a batch for `partition`. `encode` writes the batch into the given buffer and returns its size.
     pub fn push(&mut self, partition: i32, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
         let batch_bytes = encode(&mut self.slots[self.parts.len()]);
-        // The first partition's head also includes the request header.
+        // The bytes before the first partition's batch also include the request header, so they start at 0.
         let head_start = if self.parts.is_empty() {
             0
         } else {
@@ -168,7 +168,7 @@ impl ProduceFrame {
         self.heads[8..12].copy_from_slice(&correlation_id.to_be_bytes());
         let count_at = self.partition_count_at;
         let count = if self.is_flexible {
-            // A varint that is padded to four bytes, because the count is not known when its place is reserved.
+            // Encode the partition count as a varint padded to four bytes, because its space was reserved before the count was known.
             let value = self.parts.len() + 1;
             [value as u8 | 0x80, (value >> 7) as u8 | 0x80, 0x80, 0]
         } else {

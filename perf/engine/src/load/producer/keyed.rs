@@ -7,7 +7,7 @@ use super::{Next, Producer};
 use crate::load::schedule::Schedule;
 
 impl Producer {
-    /// Starts one request if a batch is complete and its leader's connection has room.
+    /// Starts one request if a batch is complete and the connection to its leader can take another request.
     pub(super) fn send_keyed(&mut self, now_ns: u64) -> Next {
         if self.live.is_stopped() {
             return Next::NothingToSend;
@@ -41,7 +41,7 @@ impl Producer {
         }
     }
 
-    /// `first` and batches of other partitions that the same broker leads, as many as fit one request.
+    /// Returns the batches for one request: `first`, and as many batches as fit from other partitions with the same leader.
     fn take_complete(&mut self, first: Complete, now_ns: u64) -> Vec<BatchSpan> {
         let broker = self.routes.leader_of(first.partition);
         let full_batches_max = self.full_batches_per_request();
@@ -54,7 +54,7 @@ impl Producer {
                 && !limit.exceeds_request(batch_count, units, request_bytes)
         };
         let mut batches = accumulator.take_request(first, fits, is_led);
-        // A closed loop stands for a producer with a backlog, whose unfinished batches wait behind its full ones.
+        // Add incomplete batches only at a fixed rate. A closed loop models a producer with a backlog, which sends its full batches first.
         if let Schedule::Paced { .. } = self.plan.schedule {
             let fits = |batch_count, units| {
                 batch_count <= batches_max && limit.wire_bytes(batch_count, units) <= request_bytes

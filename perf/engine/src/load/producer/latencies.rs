@@ -1,11 +1,11 @@
-//! The latencies of a producer's records. The result counts only the measured window, and the timeline counts all records.
+//! The latencies of a producer's records. The final result counts only the measured window, and the per-second timeline counts all records.
 
 use super::Window;
 use crate::load::live::Live;
 use crate::probe::histogram::LatencyHistogram;
 
-/// Records each latency once, as inside or outside the window. Each publication to the timeline also adds the latencies inside the window to
-/// the result.
+/// Records each latency in one of two histograms: inside or outside the measured window. `publish` passes both to the per-second timeline,
+/// and adds the first to the final result.
 pub struct Latencies {
     window: Window,
     within: LatencyHistogram,
@@ -32,7 +32,7 @@ impl Latencies {
         side.record_many_ns(acked_ns.saturating_sub(intended_ns), record_count);
     }
 
-    /// Records how long unacknowledged records have waited. The timeline does not show them.
+    /// Records the wait of records that were never acknowledged as their latency. It counts in the final result, but not in the timeline.
     pub fn record_unacked(&mut self, intended_ns: u64, ended_ns: u64, record_count: u64) {
         if self.window.contains(intended_ns) {
             self.within

@@ -8,8 +8,8 @@ use super::offset_sums::OffsetSums;
 use super::span::BatchSpan;
 use crate::load::record::ProducerNumber;
 
-/// A producer keeps the offsets of its latest acks, between this many and twice as many over all partitions. Of older acks it keeps the
-/// sequences and an [`OffsetSums`].
+/// To bound memory, a producer keeps the offsets of only its latest acks: between this many and twice as many, over all partitions. For
+/// older acks it keeps only the sequence numbers and a checksum of the offsets ([`OffsetSums`]).
 const ACK_OFFSETS_KEPT: usize = 32_768;
 const ACK_OFFSETS_KEPT_PER_PARTITION_MIN: usize = 32;
 
@@ -18,7 +18,7 @@ const ACK_OFFSETS_KEPT_PER_PARTITION_MIN: usize = 32;
 pub struct Acked {
     pub first_sequence: u64,
     pub record_count: u64,
-    /// None where the ack carried no offset, as that of a repeated batch may, and where the ledger has dropped the offset.
+    /// None if the ack had no offset, which can happen for a duplicate batch, or if the ledger has dropped the offset to save memory.
     pub base_offset: Option<i64>,
 }
 
@@ -42,7 +42,7 @@ impl Acked {
 /// One partition's records of a transaction whose commit failed. The transaction must be visible wholly or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InDoubt {
-    /// Counts the producer's transactions in doubt, from 0.
+    /// The transaction's index among this producer's transactions with an unknown outcome, from 0.
     pub transaction: u64,
     pub sequences: Range<u64>,
 }
@@ -76,7 +76,7 @@ impl StreamLedger {
         self.offset_sums = sums;
     }
 
-    /// How many records of the latest acks were acknowledged at `offset` or after it.
+    /// How many records were acknowledged at or after `offset`. Counts only the latest acks, whose offsets the ledger still has.
     pub fn acked_count_from(&self, offset: i64) -> u64 {
         let count = |acked: &Acked| {
             let before_count = (offset - acked.base_offset?).max(0) as u64;
@@ -124,7 +124,8 @@ impl StreamLedger {
             .filter(|acked| acked.sequences().contains(&sequence))
     }
 
-    /// Without offsets, consecutive acks become one entry.
+    /// Drops the offsets of old acks and keeps those of the latest `kept_count`. This saves memory, because consecutive acks without offsets
+    /// merge into one entry.
     fn drop_old_offsets(&mut self, kept_count: usize) {
         let first = self.acked.len().checked_sub(2 * kept_count);
         let Some(first) = first.filter(|first| self.acked[*first].base_offset.is_some()) else {
@@ -141,7 +142,7 @@ impl StreamLedger {
     }
 
     fn add_acked(&mut self, acked: Acked) {
-        // A partition's acks arrive in order except after retries, so this is nearly always the end.
+        // Find the entry's position by sequence. It is nearly always the end, because a partition's acks arrive in order except after retries.
         let at = self
             .acked
             .partition_point(|earlier| earlier.first_sequence <= acked.first_sequence);
@@ -154,7 +155,7 @@ impl StreamLedger {
     }
 }
 
-/// All streams of one producer.
+/// One producer's account of its sent, acked and rejected records, with one `StreamLedger` per partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger {
     pub producer: ProducerNumber,
@@ -192,7 +193,7 @@ impl Ledger {
         stream.drop_old_offsets(kept_count.max(ACK_OFFSETS_KEPT_PER_PARTITION_MIN));
     }
 
-    /// `spans` are all batches of one transaction whose outcome is unknown.
+    /// Records a transaction as in doubt, because its outcome is unknown. `spans` must be all of its batches.
     pub fn doubt<'a>(&mut self, spans: impl IntoIterator<Item = &'a BatchSpan>) {
         let latest = self
             .streams

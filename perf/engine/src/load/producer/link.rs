@@ -11,7 +11,7 @@ use super::span::BatchSpan;
 use crate::kafka::client::connection::{Connection, NonblockingConnection, Traffic, frame_size};
 use crate::kafka::client::error::ClientError;
 
-/// Produce responses are small, so one read takes all that have arrived.
+/// The size of the receive buffer. Produce responses are small, so one read gets all that have arrived.
 const RECEIVE_BYTES: usize = 64 * 1024;
 
 /// A request that waits for its response.
@@ -88,7 +88,7 @@ impl Link {
         self.writing.is_some()
     }
 
-    /// Whether the responses in flight must arrive before the next request, so that the SASL session can be renewed.
+    /// Whether SASL re-authentication is due and is waiting for the responses in flight. No new request may be sent until they arrive.
     pub fn awaits_login(&self) -> bool {
         self.stream.is_login_due() && !self.in_flight.is_empty()
     }
@@ -103,8 +103,8 @@ impl Link {
         oldest.map(|request| request.started_ns)
     }
 
-    /// Builds the next request, with one slot per batch, and returns its size. `encode` writes a batch into its slot and returns the batch's
-    /// size. The previous request must be completely written.
+    /// Builds the next Produce request and returns its size. `encode` writes one batch into the given buffer and returns the batch's size.
+    /// The previous request must be completely written.
     pub fn start(
         &mut self,
         spans: Vec<BatchSpan>,

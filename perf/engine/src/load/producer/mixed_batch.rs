@@ -1,4 +1,4 @@
-//! Encodes batches whose records have mixed sizes. No two such batches have the same layout, so each is written whole.
+//! Encodes batches whose records have mixed sizes. Their layouts differ, so each is encoded in full instead of patched from a template.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl MixedBatches {
         }
     }
 
-    /// At least what a record of a batch of `batch_bytes` adds to its value.
+    /// An upper bound on a record's encoded bytes other than its value, in a batch of `batch_bytes`.
     pub fn overhead_bytes(&self, batch_bytes: usize) -> usize {
         // From 8,192 on, a zigzag varint needs a third byte, and from 2^20 on a fourth.
         let more_bytes =
@@ -95,7 +95,8 @@ impl MixedBatches {
         out.len()
     }
 
-    /// `filler` is zeroed. `before_bytes` counts the batch's earlier values, so that a batch takes consecutive slices of a file.
+    /// Writes a record's payload into `filler`, which must be zeroed. `before_bytes` is the size of the batch's earlier values, so that the
+    /// records of a batch get consecutive slices of a payload file.
     fn fill(&self, filler: &mut [u8], record: u64, before_bytes: usize) {
         match &self.payloads {
             PayloadPool::Random {
@@ -107,7 +108,7 @@ impl MixedBatches {
                 let random_bytes = (filler.len() as f64 * random_bytes_ratio) as usize;
                 SmallRng::seed_from_u64(seed).fill_bytes(&mut filler[..random_bytes]);
             }
-            // The file has at least the largest size.
+            // The payload file is at least as long as the largest record, so the subtraction cannot underflow.
             PayloadPool::File(bytes) => {
                 let start = (before_bytes + STAMP_BYTES) % (bytes.len() - filler.len() + 1);
                 filler.copy_from_slice(&bytes[start..start + filler.len()]);

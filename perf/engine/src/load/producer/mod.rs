@@ -66,7 +66,7 @@ const RECONNECT_DELAY_NS: u64 = 100_000_000;
 /// The back-off before a failed batch is retried.
 const RESEND_DELAY_NS: u64 = 50_000_000;
 
-/// How often latencies are published to the progress bar. It also limits each wait, so that the producer notices a stop.
+/// How often latencies are published to the progress bar. It also limits each `poll`, so that the producer notices when the run is stopped.
 const PUBLISH_INTERVAL_NS: u64 = 100_000_000;
 
 pub struct Producer {
@@ -218,7 +218,7 @@ impl Producer {
     }
 
     pub fn run(mut self) -> ProducerResult {
-        // The default timer slack of 50 us would dominate the generator's lag. If the call fails, the lag shows it.
+        // Reduce the timer slack: the default of 50 us would dominate how late sends are. If the call fails, the reported `lag` shows it.
         let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
         loop {
             self.end_early_if_asked();
@@ -261,7 +261,7 @@ impl Producer {
         if self.live.stage() != LoadStage::Ending {
             return;
         }
-        // After the first call the end lies in the past, so later calls change nothing.
+        // This takes effect only once: afterwards the window's end is in the past, so `early_ns` is 0.
         let end_ns = self.clock.now_ns();
         let early_ns = self.plan.window.end_ns.saturating_sub(end_ns);
         if early_ns > 0 {
@@ -272,7 +272,7 @@ impl Producer {
         }
     }
 
-    /// Starts one request with batches of new records, whose sending could have begun at `due_ns`.
+    /// Starts one request with batches of new records. `due_ns` is when the batches were ready to send, which is used to measure the lag.
     fn start_request(&mut self, broker: usize, spans: Vec<BatchSpan>, due_ns: u64, now_ns: u64) {
         if let Path::Up { free_since_ns, .. } = &self.paths[broker] {
             let lag_ns = now_ns.saturating_sub(due_ns.max(*free_since_ns));
@@ -291,7 +291,7 @@ impl Producer {
         Live::add(&self.live.sent_bytes, sent_bytes);
         self.enter_transaction(&spans, now_ns);
         if self.outcomes.has_failed_transaction() {
-            // A batch for a partition that was not added would leave a hanging transaction on a broker that does not verify it.
+            // Do not send: if AddPartitionsToTxn failed, the batch would leave a hanging transaction on a broker that does not verify partitions.
             return self.outcomes.discard(spans, &self.live);
         }
         self.write_request(broker, spans);
@@ -356,7 +356,7 @@ impl Producer {
         }
     }
 
-    /// Refreshes the metadata if a leader is unreachable or silent, or has returned an error.
+    /// Refreshes the metadata if a leader is unreachable, has stopped responding, or has returned an error.
     fn follow_leaders(&mut self, now_ns: u64) {
         if now_ns < self.next_look_up_ns {
             return;
@@ -438,14 +438,14 @@ impl Producer {
             tv_sec: (wait_ns / 1_000_000_000) as i64,
             tv_nsec: (wait_ns % 1_000_000_000) as i64,
         };
-        // With one connection and no time to wait, a `poll` would cost as much as the read itself.
+        // With one connection and a zero timeout, skip `poll` and read directly: the `poll` would cost as much as the read itself.
         if let ([Path::Up { link, .. }], 0) = (&self.paths[..], wait_ns)
             && !link.is_writing()
         {
             return self.read(0);
         }
         let mut fds: Vec<_> = self.paths.iter().filter_map(Path::poll_fd).collect();
-        // An interrupted `poll` only shortens the wait.
+        // Ignore the error: an interrupted `poll` only shortens the wait.
         let _ = poll(&mut fds, Some(&timeout));
         let stirred: Vec<_> = fds.iter().map(|fd| !fd.revents().is_empty()).collect();
         let mut stirred = stirred.into_iter();

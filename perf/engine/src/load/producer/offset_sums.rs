@@ -1,13 +1,13 @@
 //! A checksum of the offsets of one producer's records in one partition, in constant space.
 //!
-//! The producer sums the offsets of its acks and a reader sums the offsets at which it finds the records. Both split the sequence
-//! numbers into the same blocks, so a record that one side lacks spoils only its own block.
+//! The producer sums the offsets in its acks, and a reader sums the offsets at which it finds the records. Both keep one sum per block of
+//! consecutive sequence numbers, so a record that one side lacks prevents the comparison of only its own block.
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-/// Beyond this many blocks, neighbors are joined.
+/// The most blocks of sequence numbers. If more are needed, adjacent blocks are merged in pairs.
 const BLOCKS_MAX: u64 = 64;
 
 /// The smallest block has 2^12 records.
@@ -15,14 +15,14 @@ const BLOCK_BITS_MIN: u32 = 12;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetSums {
-    /// How often the blocks were doubled.
+    /// How many times the block size has doubled.
     doublings: u32,
-    /// The number of records and the wrapping sum of their offsets.
+    /// For each block of sequence numbers: the number of records and the wrapping sum of their offsets.
     blocks: Vec<(u64, u64)>,
 }
 
 impl OffsetSums {
-    /// The records `sequences` are at consecutive offsets from `base_offset` on.
+    /// Adds the records with these sequence numbers, which are at consecutive offsets starting at `base_offset`.
     pub fn add(&mut self, mut sequences: Range<u64>, base_offset: i64) {
         while sequences.end.saturating_sub(1) >> self.block_bits() >= BLOCKS_MAX {
             self.double();
@@ -44,7 +44,7 @@ impl OffsetSums {
         }
     }
 
-    /// The blocks in which both sides have the same number of records at different offsets, each with that number.
+    /// Returns the blocks in which `self` and `other` have equal record counts but different offset sums, as (sequence range, record count).
     pub fn differences(&self, other: &Self) -> Vec<(Range<u64>, u64)> {
         let mut sides = [self.clone(), other.clone()];
         for side in &mut sides {

@@ -27,7 +27,7 @@ pub enum Fate {
     Committed,
     /// Aborted on purpose.
     Aborted,
-    /// One of its requests or its abort failed. The producer never asked to commit it.
+    /// One of the transaction's requests, or its abort, failed. The producer never asked to commit it.
     Failed(Failure),
     /// The commit failed, so the transaction may have ended either way.
     Unknown(Failure),
@@ -52,12 +52,12 @@ pub struct Outcomes {
     errors: BTreeMap<String, u64>,
     resends: Vec<BatchSpan>,
     resend_from_ns: u64,
-    /// The partitions in which a batch of an idempotent producer has failed for good. Empty with transactions.
+    /// The partitions with a sequence gap, because a batch of this idempotent producer failed permanently. Empty with transactions.
     gaps: BTreeSet<usize>,
     was_refused: bool,
     resent: BTreeMap<String, u64>,
     unsent_records: u64,
-    /// `None` without transactions.
+    /// The open transaction. `None` if the producer is not transactional.
     pending: Option<Pending>,
 }
 
@@ -135,7 +135,7 @@ impl Outcomes {
         self.count_acked(span, now_ns, live);
     }
 
-    /// Fails the transaction and drops its retries, because later batches would get OUT_OF_ORDER_SEQUENCE_NUMBER forever.
+    /// Marks the open transaction as failed and drops its pending retries, which would get OUT_OF_ORDER_SEQUENCE_NUMBER forever.
     pub fn fail_transaction(&mut self, failure: Failure, live: &Live) {
         if let Some(pending) = &mut self.pending {
             pending.failure.get_or_insert(failure);
@@ -144,7 +144,7 @@ impl Outcomes {
         }
     }
 
-    /// Gives up batches of a transaction that has failed.
+    /// Counts the batches as failed, without sending them, because their transaction has failed.
     pub fn discard(&mut self, spans: Vec<BatchSpan>, live: &Live) {
         let failure = self.pending.as_ref().and_then(|pending| pending.failure);
         let failure = failure.expect("the transaction has failed");
@@ -226,7 +226,7 @@ impl Outcomes {
         }
     }
 
-    /// Counts the due records from `next_record` on, which the run ended without sending.
+    /// Counts the records from `next_record` on that were due but still unsent when the run ended.
     pub fn never_sent(&mut self, next_record: u64) {
         let due_count = self
             .schedule
@@ -252,7 +252,7 @@ impl Outcomes {
 
     fn failed(&mut self, span: &BatchSpan, failure: Failure, detail: Option<&str>, live: &Live) {
         if self.pending.is_some() {
-            // Even if the batch was written, its transaction will not commit.
+            // Record the batch as rejected: even if the broker wrote it, its transaction will not commit.
             self.ledger.refuse(span);
             self.fail_transaction(failure, live);
         } else if self.is_idempotent {
@@ -295,7 +295,7 @@ impl Outcomes {
         }
         *self.resent.entry(reason.to_string()).or_default() += u64::from(span.record_count);
         live.will_be_resent(reason, u64::from(span.record_count));
-        // A new epoch closes a gap at once.
+        // Skip the retry back-off if a known sequence gap caused the error: a new producer epoch resolves that at once.
         let is_after_gap = reason == Failure::Code(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
             && self.gaps.contains(&span.partition);
         if !is_after_gap {
@@ -308,8 +308,8 @@ impl Outcomes {
         self.gaps.first().copied()
     }
 
-    /// Gives new sequences to the partition's batches that wait to be sent again, and returns the first sequence after the gap. If an earlier
-    /// attempt was written after all, the audit counts it as present without an ack.
+    /// Closes a partition's sequence gap: assigns new sequences to its batches that await a retry, and returns the first sequence after the gap.
+    /// If the broker did write an earlier attempt, the audit counts that attempt as present without an ack.
     pub fn close_gap(&mut self, partition: usize) -> u64 {
         self.gaps.remove(&partition);
         let first_sequence = self.ledger.streams[partition].sent_count;
@@ -322,7 +322,7 @@ impl Outcomes {
         first_sequence
     }
 
-    /// Takes the oldest batch to retry from each wanted partition.
+    /// Removes and returns the oldest batch awaiting a retry from each partition that `is_wanted` accepts, at most `count_max` in total.
     pub fn take_resends(
         &mut self,
         count_max: usize,
@@ -342,8 +342,8 @@ impl Outcomes {
             }
             !take
         });
-        // Without idempotence the first attempt may be in the log too, even after NOT_LEADER_OR_FOLLOWER. New sequences keep the two
-        // apart: the audit counts the first as present without an ack, and still finds what the broker itself duplicates or reorders.
+        // Without idempotence, give the retry new ledger sequences, because the first attempt may be in the log even after NOT_LEADER_OR_FOLLOWER.
+        // The audit then counts the first attempt as present without an ack, and can still detect duplication or reordering by the broker.
         if !self.is_idempotent {
             for span in &mut taken {
                 span.first_sequence = self.ledger.send(span.partition, span.record_count);

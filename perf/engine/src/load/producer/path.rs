@@ -4,10 +4,10 @@ use rustix::event::{PollFd, PollFlags};
 
 use super::link::Link;
 
-/// If a busy connection frees no slot for this long, the producer suspects a leader change.
+/// If a connection with requests in flight makes no progress for this long, the producer suspects a leader change.
 pub const SILENCE_NS: u64 = 1_000_000_000;
 
-/// The connection to one broker, or when to try again.
+/// The connection to one broker or, if it is down, the time at which to reconnect.
 pub enum Path {
     Up { link: Box<Link>, free_since_ns: u64 },
     Down { retry_ns: u64 },

@@ -21,7 +21,7 @@ use crate::load::schedule::Schedule;
 use crate::load::size_mix::SizeMix;
 use crate::probe::histogram::LatencyHistogram;
 
-/// The measured part of a step. The time before it is the warm-up.
+/// The measured time range of a load step. The time before it is the warm-up.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Window {
     pub start_ns: u64,
@@ -59,7 +59,7 @@ pub struct ProducerPlan {
     pub linger: Duration,
     /// The limit of requests in flight to one broker.
     pub in_flight_max: usize,
-    /// With a `size_mix`, its mean.
+    /// The size of a record's value. With a `size_mix`, this is the mean size.
     pub message_bytes: usize,
     pub size_mix: Option<SizeMix>,
     pub batch_bytes_max: usize,
@@ -82,8 +82,8 @@ impl ProducerPlan {
 /// One producer's measurements.
 pub struct ProducerResult {
     pub ledger: Ledger,
-    /// The time from the intended send to the ack, for records intended within the window. A record without an ack counts with its wait until
-    /// the end of the step, which understates its latency.
+    /// The time from the intended send to the ack, for records scheduled within the measured window. For a record that was never acked, it is
+    /// the wait until the end of the load step, which understates the latency.
     pub latency: LatencyHistogram,
     /// The generator's own lag per request: the time from when a request was due and could be sent until the send began.
     pub lag: LatencyHistogram,

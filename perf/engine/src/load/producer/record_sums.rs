@@ -17,7 +17,7 @@ impl Shares {
         Self(u64::from(own) << 32 | u64::from(in_batch))
     }
 
-    /// Writes the stamp's checksum into a record with sequence 0 and intended time 0, and returns both checksums.
+    /// Computes a template record's two checksums, and writes the first into its stamp. The record must have sequence 0 and intended time 0.
     pub fn of_record(record: &mut [u8], stamp_start: usize) -> Self {
         let stamp_end = stamp_start + STAMP_BYTES;
         let checksum_at = stamp_start + STAMP_CHECKED_BYTES;
@@ -34,7 +34,7 @@ impl Shares {
         (self.0 >> 32) as u32
     }
 
-    /// The checksum of the record's bytes.
+    /// The CRC of the whole encoded record, which goes into the batch's CRC.
     pub fn in_batch(self) -> u32 {
         self.0 as u32
     }
@@ -48,16 +48,17 @@ impl std::ops::BitXor for Shares {
     }
 }
 
-/// Look-up tables for the contributions of the changing fields. They are valid for all records with the same filler length.
+/// Look-up tables for what the changing fields (sequence, intended time, key) contribute to a record's CRCs. They are valid for all records
+/// with the same length of filler (the payload after the stamp).
 pub struct RecordSums {
     sequence: FieldShares,
     intended: FieldShares,
-    /// What each byte of a key adds to the batch's checksum, by its place and value.
+    /// What each byte of a key contributes to the record's CRC within the batch, indexed by byte position and byte value.
     of_key_byte: Box<[[u32; 256]; KEY_BYTES]>,
 }
 
 impl RecordSums {
-    /// `key_to_stamp_bytes` counts from the key's first byte.
+    /// Builds the tables. `key_to_stamp_bytes` is the distance from the first byte of a record's key to the first byte of its stamp.
     pub fn new(filler_bytes: usize, key_to_stamp_bytes: usize) -> Self {
         let filler = FillerShifts {
             own: Shift::new(filler_bytes),
@@ -80,7 +81,7 @@ impl RecordSums {
         }
     }
 
-    /// Starts the look-ups for one batch.
+    /// Returns a calculator for the CRC contributions of one batch's records.
     pub fn of_batch(&self) -> BatchShares<'_> {
         BatchShares {
             sequence: Nearby::new(&self.sequence),
@@ -101,7 +102,7 @@ struct FillerShifts {
     in_batch: Shift,
 }
 
-/// Computes the shares of a batch's records in order.
+/// Computes what the sequence and intended time contribute to the CRCs of each record of a batch, in record order.
 pub struct BatchShares<'a> {
     sequence: Nearby<'a>,
     intended: Nearby<'a>,
@@ -113,7 +114,7 @@ impl BatchShares<'_> {
     }
 }
 
-/// The look-up table for one field of the stamp: eight bytes, little endian.
+/// The look-up table for the CRC contributions of one 8-byte, little-endian field of a record's stamp.
 struct FieldShares {
     /// Indexed by byte position and byte value.
     of_byte: Box<[[Shares; 256]; 8]>,
@@ -146,7 +147,7 @@ impl FieldShares {
     }
 }
 
-/// Caches the shares of a field's high bytes, which consecutive values have in common.
+/// Caches the CRC contribution of a field's high bytes, which are usually the same in consecutive records.
 struct Nearby<'a> {
     field: &'a FieldShares,
     high: u64,

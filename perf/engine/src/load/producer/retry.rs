@@ -22,7 +22,7 @@ pub struct RetryPolicy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Retries {
     Never,
-    /// Batches that were sent to a former leader.
+    /// Retries only the batches that failed with NOT_LEADER_OR_FOLLOWER or LEADER_NOT_AVAILABLE.
     #[default]
     LeaderChanges,
     /// Every retriable error and every lost connection, like Kafka's Java client.

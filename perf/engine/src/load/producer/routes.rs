@@ -11,7 +11,7 @@ pub struct Routes {
     leaders: Vec<usize>,
     /// The partitions that each broker leads, with the next to send to at the front.
     led: Vec<VecDeque<usize>>,
-    /// The value of `turn_count` at each partition's last batch.
+    /// For each partition, the value of `turn_count` when it last got a batch. The lowest value has waited longest.
     last_turns: Vec<usize>,
     turn_count: usize,
 }
@@ -67,7 +67,7 @@ impl Routes {
         ready.min_by_key(|it| self.last_turns[self.led[*it][0]])
     }
 
-    /// Takes the broker's partition that has waited longest.
+    /// Picks the partition for the next batch to this broker: of those that it leads, the one that has waited longest.
     pub fn take_partition(&mut self, broker: usize) -> usize {
         let partition = self.led[broker][0];
         self.led[broker].rotate_left(1);

@@ -1,4 +1,4 @@
-//! How an idempotent producer continues after a batch has failed for good.
+//! How an idempotent producer continues after a batch has failed permanently and left a gap in the sequence numbers.
 //!
 //! The leader still expects the failed batch's sequence, and answers all later batches with OUT_OF_ORDER_SEQUENCE_NUMBER. Like Kafka's Java
 //! client (KIP-360), the producer starts the partition's sequences again at 0 in a higher epoch. The other partitions keep their epoch, so that
@@ -9,7 +9,7 @@ use super::batch::ProducerIdentity;
 use crate::kafka::client::cluster::Cluster;
 
 impl Producer {
-    /// Returns whether no partition has a gap any more. No request may be in flight.
+    /// Starts a new producer epoch for each partition with a sequence gap. Returns false if a gap remains. No request may be in flight.
     pub(super) fn close_sequence_gaps(&mut self) -> bool {
         while let Some(partition) = self.outcomes.partition_with_gap() {
             let Some(identity) = self.next_identity(partition) else {
@@ -22,7 +22,7 @@ impl Producer {
         true
     }
 
-    /// After the last epoch comes a new producer id. None if the leader does not give one now.
+    /// Returns the partition's next producer epoch or, if the epochs are exhausted, a new producer id. None if InitProducerId fails.
     fn next_identity(&mut self, partition: usize) -> Option<ProducerIdentity> {
         let ProducerIdentity { id, epoch } = self.encoder.header().identity_in(partition);
         let (id, epoch) = epoch.checked_add(1).map(|next| (id, next)).or_else(|| {

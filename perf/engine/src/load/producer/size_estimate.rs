@@ -3,12 +3,13 @@
 use super::batch::BATCH_HEADER_BYTES;
 use crate::kafka::compression::Compression;
 
-/// The estimate falls slowly and rises quickly, so that batches rarely exceed the limit.
+/// The steps by which the estimated compression ratio moves. It falls slowly and rises quickly, so that batches rarely exceed `batch.size`.
 const RATIO_FALL: f64 = 0.005;
 const RATIO_RISE: f64 = 0.05;
 const SAFETY_FACTOR: f64 = 1.05;
 
-/// Java has no such limits. They bound a producer's memory if the payload compresses to almost nothing.
+/// Limits on a batch's uncompressed size: as a multiple of `batch.size`, and in bytes. Kafka's Java producer has neither. They bound a
+/// producer's memory if the payload compresses to almost nothing.
 const EXPANSION_MAX: usize = 64;
 const EXPANDED_BYTES_MAX: usize = 16 << 20;
 
@@ -23,14 +24,14 @@ pub fn plain_batch_bytes_max(batch_bytes: usize, compression: Compression) -> us
 }
 
 pub struct SizeEstimate {
-    /// Compressed bytes per plain byte.
+    /// The estimated ratio of compressed to uncompressed size.
     ratio: f64,
 }
 
 impl SizeEstimate {
     pub const INITIAL: Self = Self { ratio: 1.0 };
 
-    /// Both sizes exclude the batch header.
+    /// Updates the estimate with one batch's sizes before and after compression. Both exclude the batch header.
     pub fn observe(&mut self, plain_bytes: usize, compressed_bytes: usize) {
         let observed = compressed_bytes as f64 / plain_bytes as f64;
         let step = if observed > self.ratio {
@@ -41,12 +42,12 @@ impl SizeEstimate {
         self.ratio = observed.max(self.ratio + step);
     }
 
-    /// Bytes on the wire per plain byte.
+    /// The estimated ratio of compressed to uncompressed size, with a safety margin.
     pub fn cautious_ratio(&self) -> f64 {
         self.ratio * SAFETY_FACTOR
     }
 
-    /// The records of a full batch. The last record must fit with its plain size.
+    /// The number of records in a full batch. The last record counts with its uncompressed size, the others with their estimated compressed size.
     pub fn record_count(&self, batch_bytes: usize, record_bytes: f64) -> u32 {
         let room_bytes = batch_bytes as f64 - BATCH_HEADER_BYTES as f64 - record_bytes;
         (1.0 + room_bytes.max(0.0) / (record_bytes * self.cautious_ratio())) as u32

@@ -43,7 +43,7 @@ impl BatchSpan {
         self.first_sequence..self.first_sequence + u64::from(self.record_count)
     }
 
-    /// The place of its record `index` in the producer's schedule.
+    /// The number, in the producer's schedule, of the batch's record at `index`.
     pub fn record(&self, index: u32) -> u64 {
         match &self.keyed {
             Some(records) => records[index as usize].record,
@@ -51,7 +51,7 @@ impl BatchSpan {
         }
     }
 
-    /// When its record `index` was meant to be sent.
+    /// The intended send time of the batch's record at `index`.
     pub fn intended_ns(&self, schedule: &Schedule, index: u32) -> u64 {
         schedule.intended_ns(self.record(index), self.built_ns)
     }

@@ -1,7 +1,7 @@
 //! How a producer groups its records into transactions.
 //!
-//! As in the Java client, a producer has one transaction at a time. When it is full, the producer waits for all its acks, and then ends
-//! it. A record counts as acked when its transaction has committed, and as refused when its transaction has aborted.
+//! As in the Java client, a producer has one transaction at a time. When the transaction is full, the producer waits for all its acks and then
+//! ends it. A record counts as acked when its transaction has committed, and as rejected when its transaction has aborted.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
-/// How long a new producer waits for its coordinator, whose topic may not exist yet.
+/// How long a new producer waits for its transaction coordinator. The `__transaction_state` topic may not exist yet.
 const START_TIMEOUT_NS: u64 = 60_000_000_000;
 
 /// How long retries continue after the load is stopped early.
 const STOP_TIMEOUT_NS: u64 = 2_000_000_000;
 
-/// The pause before a request is repeated while the previous transaction completes. The Java client waits 20 ms or more.
+/// The back-off after CONCURRENT_TRANSACTIONS, while the previous transaction completes. The Java client waits 20 ms or more.
 const CONCURRENT_DELAY: Duration = Duration::from_millis(1);
 
 /// The pause after other retriable errors. The Java client waits 100 ms.
@@ -46,7 +46,7 @@ pub struct TransactionPlan {
     pub duration_max: Option<Duration>,
     /// Every n-th transaction is aborted on purpose.
     pub abort_every: Option<u32>,
-    /// The coordinator aborts a transaction that is open for longer.
+    /// `transaction.timeout.ms`: the coordinator aborts a transaction that is open for longer.
     pub timeout: Duration,
 }
 
@@ -82,7 +82,7 @@ pub(super) struct Transactions {
     ended_count: u64,
     /// The records in all finished transactions.
     ended_record_count: u64,
-    /// The coordinator has not given this producer a new epoch, so it sends nothing more.
+    /// The producer could not get a new epoch from the coordinator, so it sends nothing more.
     is_lost: bool,
     measured: TransactionResult,
 }
@@ -90,7 +90,7 @@ pub(super) struct Transactions {
 struct Open {
     begun_ns: u64,
     record_count: u64,
-    /// The partitions added with AddPartitionsToTxn. Only the classic flow uses this.
+    /// The partitions added with AddPartitionsToTxn. Unused with `transaction.version` 2, where the leaders add them.
     added: BTreeSet<i32>,
 }
 
@@ -184,7 +184,7 @@ impl Transactions {
         &self.contact.id
     }
 
-    /// How many more records the current transaction takes, beyond `taken_count` that are about to be sent.
+    /// How many more records fit into the current transaction, after the `taken_count` records that are about to be sent.
     pub(super) fn room(&self, taken_count: u64) -> u32 {
         let record_count = taken_count + self.open.as_ref().map_or(0, |open| open.record_count);
         let room = |max| u64::from(max).saturating_sub(record_count) as u32;
@@ -196,7 +196,7 @@ impl Transactions {
         Some(self.ended_record_count + u64::from(self.plan.records_max?))
     }
 
-    /// Tries once to abort a transaction that is still open, because it would block the audit until its timeout.
+    /// Returns the results. First it tries once to abort a transaction that is still open, which would block the audit until it times out.
     pub(super) fn finish(mut self) -> TransactionResult {
         if self.open.is_some() {
             let _ = self.contact.init(0, self.plan.timeout);
@@ -210,7 +210,7 @@ impl Transactions {
 }
 
 impl Producer {
-    /// Sends new records while the transaction has room for them, and ends it otherwise.
+    /// Sends new records until the transaction is full, and then ends the transaction.
     pub(super) fn send_in_transaction(&mut self, now_ns: u64) -> Next {
         let transactions = self
             .transactions
@@ -322,7 +322,7 @@ impl Producer {
             }
         }
         self.outcomes.settle(fate, &self.live);
-        // After a failure the sequences may have gaps, which only a new epoch repairs.
+        // If the transaction could not be ended, get a new producer epoch: the sequences may have gaps, which only a new epoch resolves.
         match ended.or_else(|_| {
             transactions
                 .contact

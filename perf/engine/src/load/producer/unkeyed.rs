@@ -8,12 +8,12 @@ use crate::load::schedule::Due;
 enum Readiness {
     /// A batch has been due since `since_ns` and can go to this broker.
     Now { broker: usize, since_ns: u64 },
-    /// Nothing yet.
+    /// Nothing can be sent now. `Next` says when to try again.
     Not(Next),
 }
 
 impl Producer {
-    /// Starts one request if a batch is due and a connection has room. The caller reads responses between two calls.
+    /// Starts one request if a batch is due and a connection can take another request. The caller reads responses between two calls.
     pub(super) fn send_due(&mut self, now_ns: u64) -> Next {
         if self.live.is_stopped() {
             return Next::NothingToSend;
@@ -43,7 +43,7 @@ impl Producer {
         }
     }
 
-    /// `taken_count` records are already in the request that is being made.
+    /// Returns whether the next batch is due, and its record count. `taken_count` records are already in the request that is being built.
     fn due(&self, taken_count: u64, now_ns: u64) -> Due {
         let transactions = self.transactions.as_ref();
         let room = transactions.map_or(u32::MAX, |transactions| transactions.room(taken_count));
@@ -51,7 +51,7 @@ impl Producer {
             return Due::At(now_ns);
         }
         let (schedule, first, linger) = (&self.plan.schedule, self.next_record, self.plan.linger);
-        // No batch takes a record that is due only after its linger. One more record shows that the batch is not full before then.
+        // Look only at the records that are due before `linger.ms` expires, plus one. If that one fits too, the batch will not fill up in time.
         let due_count_max = || {
             let lingered_ns = schedule.intended_ns(first, now_ns) + linger.as_nanos() as u64;
             let due_count = schedule.record_count_before(lingered_ns.max(now_ns) + 1);

@@ -1,4 +1,4 @@
-//! The instructions for a thread group.
+//! The instructions for a thread group: the producer and consumer threads that one process runs for one load step.
 
 use std::time::Duration;
 
@@ -33,7 +33,8 @@ pub struct LoadOrder {
     pub replays: Vec<PassesPlan>,
     pub scan: ScanPlan,
     pub window: Window,
-    /// If true, the window ends a fixed time after the backlog is drained, and the end in `window` is only an upper bound.
+    /// Whether the step builds a consumer backlog. If so, the measured window ends a fixed time after the backlog is drained, and the end in
+    /// `window` is only an upper bound.
     pub has_backlog: bool,
     /// The deadline for outstanding responses.
     pub drain_until_ns: u64,
@@ -43,7 +44,7 @@ pub struct LoadOrder {
     pub linger: Duration,
     /// The limit of requests in flight from one producer to one broker.
     pub in_flight_max: usize,
-    /// With a `size_mix`, its mean.
+    /// The size of a record's value. With a `size_mix`, this is the mean size.
     pub message_bytes: usize,
     pub size_mix: Option<SizeMix>,
     pub batch_bytes_max: usize,
@@ -84,7 +85,7 @@ impl LoadOrder {
 pub struct ProducerOrder {
     pub number: ProducerNumber,
     pub identity: ProducerIdentity,
-    /// The index into the order's topics.
+    /// The index into `LoadOrder::topics`.
     pub topic: usize,
     pub schedule: Schedule,
 }

@@ -1,4 +1,4 @@
-//! The results of a thread group.
+//! The results of a thread group: the producer and consumer threads that one process runs for one load step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +24,7 @@ pub struct LoadResult {
     pub end_to_end: LatencyHistogram,
     pub errors: BTreeMap<String, u64>,
     pub consumer_errors: BTreeMap<String, u64>,
-    /// Offsets that were deleted before a consumer reached them.
+    /// The number of offsets that the broker deleted before a consumer reached them.
     pub missed_records: u64,
     /// The results of the consumer groups, by group name.
     pub groups: BTreeMap<String, GroupResult>,
@@ -33,10 +33,10 @@ pub struct LoadResult {
     pub resent: BTreeMap<String, u64>,
     pub unsent_records: u64,
     pub transactions: TransactionResult,
-    /// Too large for one frame, so a worker sends the ledgers separately, in parts.
+    /// Each producer's account of its sent and acked records. They are too large for one message, so a worker sends them separately, in parts.
     #[serde(skip)]
     pub ledgers: Vec<TopicLedger>,
-    /// Sent one by one, like the ledgers.
+    /// What readers verified during the load, per partition. A worker sends these separately too, one per message.
     #[serde(skip)]
     pub scans: Vec<Scan>,
 }
@@ -53,7 +53,7 @@ pub struct Edges {
 /// The results of one consumer group's members within a thread group.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupResult {
-    /// The index into the order's topics.
+    /// The index into `LoadOrder::topics`.
     pub topic: usize,
     #[serde(rename = "handed")]
     pub received_offsets: ReceivedOffsets,
@@ -70,13 +70,13 @@ pub struct GroupResult {
 /// The ledger of one producer.
 #[derive(Debug)]
 pub struct TopicLedger {
-    /// The index into the order's topics.
+    /// The index into `LoadOrder::topics`.
     pub topic: usize,
     pub ledger: Ledger,
 }
 
 impl LoadResult {
-    /// `topics` holds each producer's topic index.
+    /// Merges the results of all producers and consumers. `topics` holds each producer's topic index.
     pub fn of(
         measured: Edges,
         topics: &[usize],

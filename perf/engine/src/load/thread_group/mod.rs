@@ -42,11 +42,11 @@ pub enum LoadEvent {
     /// The measured window begins and ends.
     WindowOpens,
     WindowCloses,
-    /// The sample for one second. The end of the load or a stage change ends a second early.
+    /// The sample for one second. It covers less than a second if the load ends or changes its `LoadStage`.
     Second(Box<Sample>),
-    /// The counters, between the seconds while a backlog grows or shrinks.
+    /// The current counters. Sent every `COUNT_TICK` while the consumer backlog is being built or drained.
     Count(Totals),
-    /// The producers have finished. The consumers continue until they are released.
+    /// The producers have finished. The consumers continue until `ThreadGroupControl::release` is called.
     CatchingUp(Totals),
 }
 
@@ -289,7 +289,7 @@ fn watch(
         let sample = Sample::take(start_ns, elapsed_ns(), live);
         on_event(LoadEvent::Second(Box::new(Sample { stage, ..sample })));
     }
-    // The producers may finish before the window opens or closes.
+    // If the producers finished before the measured window opened or closed, open or close it now.
     let mut at_end = |news| {
         on_event(news);
         (elapsed_ns(), live.totals())

@@ -9,14 +9,14 @@ use crate::probe::histogram::LatencyHistogram;
 /// The counters at an instant, and the latencies since the previous sample.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sample {
-    /// Since the load's start.
+    /// The time of the sample, since the load's start.
     pub elapsed_ns: u64,
     /// The stage during the whole time since the previous sample.
     pub stage: LoadStage,
     pub totals: Totals,
     pub latency: LatencyHistogram,
     pub failures: Failures,
-    /// Since the load's start; None if no ack came.
+    /// The times of the first and last ack in this sample, since the load's start. None if no ack arrived.
     pub first_ack_ns: Option<u64>,
     pub last_ack_ns: Option<u64>,
 }

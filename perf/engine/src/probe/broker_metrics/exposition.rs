@@ -1,6 +1,6 @@
 //! Parses plain samples in Prometheus' text format: `name{label="value",...} number`, one per line.
 
-/// One line.
+/// One sample line of a Prometheus metrics page.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample<'a> {
     pub name: &'a str,
@@ -43,7 +43,7 @@ fn sample(line: &str) -> Option<Sample<'_>> {
         }
         None => ("", rest),
     };
-    // A timestamp may follow.
+    // Take only the first word: the value may be followed by a timestamp.
     let value = rest.split_ascii_whitespace().next()?.parse().ok()?;
     (!name.is_empty()).then_some(Sample {
         name,

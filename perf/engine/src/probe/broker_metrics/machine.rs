@@ -8,10 +8,10 @@ use super::exposition::samples;
 pub struct BrokerMachine {
     pub node_id: i32,
     pub rack: Option<String>,
-    /// Within the process's CPU affinity and cgroup quota.
+    /// The cores that the node may use, given its CPU affinity and cgroup quota.
     pub cores: usize,
     pub shards: usize,
-    /// Of the machine, or the cgroup limit if that is lower.
+    /// The machine's memory, or the cgroup's memory limit if that is lower.
     pub memory_bytes: u64,
     /// Size of the log directories' file systems.
     pub disk_bytes: u64,
@@ -22,14 +22,15 @@ pub struct BrokerMachine {
 }
 
 impl BrokerMachine {
-    /// None for the page of another product, or of a Corelog version without `corelog_node_info`.
+    /// Parses a metrics page. None for the page of another product, or of a Corelog version without `corelog_node_info`.
     pub(super) fn read(page: &str) -> Option<Self> {
         let samples: Vec<_> = samples(page).collect();
         let named = |name: &str| samples.iter().find(|sample| sample.name == name);
         let value = |name: &str| named(name).map(|sample| sample.value as u64);
         let info = named("corelog_node_info")?;
         let node = info.label("node")?;
-        // The series without a label describe only the fullest directory. Releases up to 0.2.0 have no others.
+        // Sum the per-`log_dir` series, counting a shared file system once. Fall back to the unlabelled series, which describe only the fullest
+        // directory, because releases up to 0.2.0 export no others.
         let total = |kind: &str| {
             let name = format!("corelog_log_dir_{kind}_bytes");
             let parts = samples.iter().filter(|sample| sample.name == name);

@@ -18,10 +18,10 @@ use ureq::http::StatusCode;
 
 use self::exposition::{Sample, samples};
 
-/// A slower scrape would not reflect the time at which it was requested.
+/// The timeout of a scrape. It is short, because the values of a slower scrape would not reflect the time at which it was requested.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A broker with thousands of partitions has a page of some megabytes.
+/// The size limit of a metrics page. A broker with thousands of partitions has a page of some megabytes.
 const PAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The alternative names of each metric, in order: Corelog's, then Kafka's in the JMX exporter (with and without its usual rules, and with
@@ -102,13 +102,13 @@ pub struct MetricsSnapshot {
     pub rss_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
     pub disk_read_bytes: Option<u64>,
-    /// The durations of all disk writes together.
+    /// The sum of the durations of all disk writes.
     pub disk_write_wait_s: Option<f64>,
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
     /// The part of `network_received_bytes` that is Produce requests.
     pub produce_received_bytes: Option<u64>,
-    /// Between brokers; not part of the network bytes above.
+    /// Replication traffic between brokers. It is not included in `network_received_bytes` and `network_sent_bytes`.
     pub replication_received_bytes: Option<u64>,
     pub replication_sent_bytes: Option<u64>,
 }
@@ -125,7 +125,7 @@ impl MetricsUrl {
         })
     }
 
-    /// None if the page does not describe its machine.
+    /// Scrapes the metrics page for the broker's hardware. None if the page does not describe it.
     pub fn machine(&self, security: &Security) -> Result<Option<BrokerMachine>, MetricsError> {
         Ok(BrokerMachine::read(&self.page(security)?))
     }
@@ -137,7 +137,7 @@ impl MetricsUrl {
         })
     }
 
-    /// Credentials go only to a server that asks for them, and never unencrypted over a network.
+    /// Fetches the page. Credentials are sent only if the server asks for them, and never unencrypted over a network.
     fn get(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
         let agent = security.http_agent(SCRAPE_TIMEOUT);
         let mut response = agent.get(&self.0).call()?;
@@ -195,10 +195,10 @@ impl Name {
     }
 }
 
-/// Returns None if the page has no CPU time.
+/// Extracts the values from a metrics page. Returns None if the page has no CPU time.
 fn read(page: &str) -> Option<MetricsSnapshot> {
     let samples: Vec<_> = samples(page).filter(|it| it.value.is_finite()).collect();
-    // Use the first name that the page has, and sum its samples over shards and APIs.
+    // Of a metric's alternative names, use the first that the page has. Sum its samples over all shards and APIs.
     let value = |names: &[Name]| {
         names.iter().find_map(|name| {
             let mut values = samples

@@ -1,4 +1,4 @@
-//! The limits that its control groups put on a process of this machine: a CPU quota, and the throttle of a block device.
+//! Reads the cgroup limits of a local process: its CPU quota and its write throttle on a block device.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Pid;
 
-/// Version 2 is mounted here, and version 1 has a directory for each controller.
+/// cgroup v2 is mounted here. With cgroup v1, this has one subdirectory for each controller.
 const MOUNT_POINT: &str = "/sys/fs/cgroup";
 
-/// None is unlimited.
+/// A cgroup's write limits for one block device. None means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteThrottle {
     pub write_bytes_per_s_max: Option<u64>,
@@ -31,7 +31,7 @@ impl ControlGroups {
         }
     }
 
-    /// The lowest quota of the group and its ancestors.
+    /// The lowest CPU quota, in cores, of the process's cgroup and its ancestors.
     pub(super) fn cpu_quota_cores(&self) -> Option<f64> {
         let cores = |quota_us: &str, period_us: &str| {
             Some(number(quota_us)? as f64 / number(period_us)? as f64)
@@ -48,7 +48,7 @@ impl ControlGroups {
         v1.chain(v2).reduce(f64::min)
     }
 
-    /// `device` is `MAJOR:MINOR`. In version 1, a group does not inherit the throttles of its ancestors.
+    /// The lowest write limits for `device`, given as `MAJOR:MINOR`. Ancestors count only with cgroup v2, because v1 does not inherit throttles.
     pub(super) fn write_throttle(&self, device: &str) -> WriteThrottle {
         let line = |group: &Path, file: &str| {
             let text = read(group, file);
@@ -75,7 +75,7 @@ impl ControlGroups {
         }
     }
 
-    /// The group's directory, then those of its ancestors; a container sees only some of them. The empty controller is version 2.
+    /// The directories of the process's cgroup and then of its ancestors. A container sees only some. An empty `controller` selects cgroup v2.
     fn directories(&self, controller: &str) -> Vec<PathBuf> {
         let path = self.membership.lines().find_map(|line| {
             let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
@@ -95,7 +95,7 @@ fn read(group: &Path, file: &str) -> String {
     fs::read_to_string(group.join(file)).unwrap_or_default()
 }
 
-/// None for `max`, -1 and 0, which all mean unlimited.
+/// Parses a cgroup limit. Returns None for `max`, -1 and 0, which all mean unlimited.
 fn number(text: &str) -> Option<u64> {
     text.trim().parse().ok().filter(|number| *number > 0)
 }

@@ -11,13 +11,14 @@ const LOOPBACK: &str = "lo";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface(String);
 
-/// Includes headers, retransmissions and other programs' traffic. On loopback, every byte counts as both sent and received.
+/// A network interface's byte counters. They include headers, retransmissions and other programs' traffic. On loopback, every byte counts
+/// as both sent and received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InterfaceBytes {
     pub name: String,
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// Absent for loopback and for most virtual interfaces.
+    /// The link speed. None for loopback and for most virtual interfaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub speed_mbit_per_s: Option<u64>,
 }
@@ -55,8 +56,8 @@ impl InterfaceBytes {
     }
 }
 
-/// Parses lines of `Iface Destination Gateway Flags RefCnt Use Metric Mask ...`, with hexadecimal addresses in native byte order. The longest
-/// matching prefix wins.
+/// Finds the interface for `remote` in /proc/net/route, by the longest matching prefix. The lines are `Iface Destination Gateway Flags RefCnt
+/// Use Metric Mask ...`, with hexadecimal addresses in native byte order.
 fn route_to(remote: Ipv4Addr, table: &str) -> Option<String> {
     let remote = u32::from_ne_bytes(remote.octets());
     let route = |line: &str| {
@@ -69,7 +70,7 @@ fn route_to(remote: Ipv4Addr, table: &str) -> Option<String> {
     routes.max_by_key(|(ones, _)| *ones).map(|(_, name)| name)
 }
 
-/// Lines: `name: received-bytes packets errs drop fifo frame compressed multicast sent-bytes ...`.
+/// Reads an interface's counters from /proc/net/dev: `name: received-bytes packets errs drop fifo frame compressed multicast sent-bytes ...`.
 fn bytes_of(name: &str, table: &str) -> Option<InterfaceBytes> {
     let line = table
         .lines()

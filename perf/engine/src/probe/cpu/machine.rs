@@ -27,10 +27,10 @@ impl MachineCpu {
         parse(&fs::read_to_string("/proc/stat").unwrap_or_default())
     }
 
-    /// `measured_s` is the CPU time that the broker and the client used in the interval.
+    /// Returns the machine's CPU use since `earlier`. `measured_s` is the CPU time that the broker and this tool used in that interval.
     pub fn since(&self, earlier: &Self, measured_s: f64) -> MachineShare {
         let (busy, idle, steal) = (
-            // The kernel's counters can decrease.
+            // Saturate, because the kernel's counters can decrease.
             self.busy.saturating_sub(earlier.busy),
             self.idle.saturating_sub(earlier.idle),
             self.steal.saturating_sub(earlier.steal),
@@ -45,7 +45,7 @@ impl MachineCpu {
     }
 }
 
-/// The first line: `cpu user nice system idle iowait irq softirq steal guest guest_nice`; guest time is part of
+/// Parses the first line of /proc/stat: `cpu user nice system idle iowait irq softirq steal guest guest_nice`. Guest time is included in
 /// user time.
 fn parse(stat: &str) -> MachineCpu {
     let line = stat.lines().next().unwrap_or_default();

@@ -65,7 +65,7 @@ struct ThreadCpu {
 #[derive(Clone, Debug)]
 pub struct CpuSnapshot {
     pid: Pid,
-    /// Includes threads that have ended.
+    /// The CPU time of the whole process, including threads that have exited.
     process: CpuTime,
     threads: BTreeMap<u32, ThreadCpu>,
     /// The start time in clock ticks since boot. It distinguishes the process from a later process with the same pid.
@@ -98,7 +98,7 @@ impl CpuSnapshot {
         let mut threads = BTreeMap::new();
         for task in fs::read_dir(format!("{directory}/task"))? {
             let task = task?;
-            // A thread may exit during this scan.
+            // Skip a thread whose `stat` cannot be read: it may have exited during this scan.
             let (Some(tid), Ok(stat)) = (
                 task.file_name().to_str().and_then(|tid| tid.parse().ok()),
                 fs::read_to_string(task.path().join("stat")),
@@ -115,7 +115,7 @@ impl CpuSnapshot {
             threads.insert(tid, thread);
         }
         let status = fs::read_to_string(format!("{directory}/status"))?;
-        // Only root or the owner may read it.
+        // This may fail, because only root or the process's owner may read /proc/PID/io.
         let disk = fs::read_to_string(format!("{directory}/io")).map(|io| DiskBytes {
             written: number_after(&io, "write_bytes:"),
             read: number_after(&io, "read_bytes:"),
@@ -217,10 +217,10 @@ pub struct CpuUse {
     pub rss_peak_bytes: Option<u64>,
     pub disk_written_bytes: Option<u64>,
     pub disk_read_bytes: Option<u64>,
-    /// The durations of all disk writes together, from a Corelog broker's metrics page. Absent in a sum, like the next two.
+    /// The sum of the durations of all disk writes, from a Corelog broker's metrics page. `CpuUse::sum` clears it and the next two fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_write_wait_s: Option<f64>,
-    /// The cgroup's limit.
+    /// The CPU quota of the process's cgroup, in cores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_quota_cores: Option<f64>,
     /// The devices under a local broker's log directories.
@@ -229,7 +229,7 @@ pub struct CpuUse {
     /// Network bytes, from the broker's metrics.
     pub network_received_bytes: Option<u64>,
     pub network_sent_bytes: Option<u64>,
-    /// Between brokers, from a Corelog broker's metrics page.
+    /// Replication traffic between brokers, from a Corelog broker's metrics page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication_received_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -286,7 +286,7 @@ pub struct ThreadUse {
     pub name: String,
     pub user_s: f64,
     pub system_s: f64,
-    /// Time that it waited for a core. None if the kernel has no scheduler statistics.
+    /// The time that the thread was runnable but waited for a core. None if the kernel has no scheduler statistics.
     pub runnable_s: Option<f64>,
     pub voluntary_switches: u64,
     pub involuntary_switches: u64,
@@ -306,7 +306,7 @@ struct Stat {
     is_zombie: bool,
 }
 
-/// The process name is in parentheses and may contain any character, so the fields are counted from the last parenthesis.
+/// Parses /proc/PID/stat. The process name is in parentheses and may contain any character, so fields are counted from the last `)`.
 fn parse_stat(stat: &str) -> io::Result<Stat> {
     let malformed = || {
         io::Error::new(

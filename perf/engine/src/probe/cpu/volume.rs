@@ -1,4 +1,4 @@
-//! The block devices under the log directories of a broker on this machine, and what they did.
+//! Finds the block devices that hold the log directories of a local broker, and reads their write statistics.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,7 +14,8 @@ use super::control_group::{ControlGroups, WriteThrottle};
 /// Corelog and Kafka keep this file open in each log directory.
 const LOCK_FILE: &str = ".lock";
 
-/// A broker locks its directories before it opens segments and connections, so the locks have low descriptors.
+/// How many of the broker's file descriptors to search for `LOCK_FILE`. A broker locks its directories before it opens segments and
+/// connections, so the lock files have low descriptors.
 const DESCRIPTORS_MAX: usize = 1024;
 
 /// The unit of `/sys/dev/block/*/stat`, whatever the device's own sector size.
@@ -25,7 +26,7 @@ const SECTOR_BYTES: u64 = 512;
 pub struct VolumeUse {
     pub device: String,
     pub written_bytes: u64,
-    /// Before the kernel merged any, as a throttle counts them.
+    /// The number of write requests before the kernel merged any, which is how a cgroup throttle counts them.
     pub writes: u64,
     /// Time with at least one request in progress.
     pub busy_s: f64,
@@ -34,7 +35,8 @@ pub struct VolumeUse {
 }
 
 impl VolumeUse {
-    /// Since the machine started. A file system without a block device of its own, such as tmpfs or ZFS, is left out.
+    /// The counters, since boot, of each device that holds one of the broker's log directories. A file system without a block device of its
+    /// own, such as tmpfs or ZFS, is left out.
     pub(super) fn all_of(pid: Pid, groups: &ControlGroups) -> Vec<Self> {
         let descriptors = fs::read_dir(format!("/proc/{}/fd", pid.0));
         let descriptors = descriptors.into_iter().flatten().flatten();
@@ -60,7 +62,7 @@ impl VolumeUse {
         Some(Self {
             written_bytes: self.written_bytes.checked_sub(earlier.written_bytes)?,
             writes: self.writes.checked_sub(earlier.writes)?,
-            // The kernel's counter has 32 bits and wraps after 49 days.
+            // Clamp at 0, because the kernel's busy-time counter has 32 bits and wraps after 49 days.
             busy_s: (self.busy_s - earlier.busy_s).max(0.0),
             ..self.clone()
         })
@@ -75,7 +77,7 @@ pub fn device_name(path: &Path) -> Option<String> {
     Some(name.unwrap_or_else(|| format!("{}:{}", major(number), minor(number))))
 }
 
-/// The directory in sysfs; for a partition, that of its disk.
+/// The sysfs directory of the block device with this number. For a disk partition, it is that of the whole disk.
 fn whole_device(number: u64) -> Option<PathBuf> {
     let link = format!("/sys/dev/block/{}:{}", major(number), minor(number));
     let mut directory = fs::canonicalize(link).ok()?;
@@ -85,7 +87,7 @@ fn whole_device(number: u64) -> Option<PathBuf> {
     Some(directory)
 }
 
-/// The fields: reads, merged, sectors, ms; writes, merged, sectors, ms; in progress; busy ms; and more.
+/// Parses a block device's `stat` file. Its fields: reads, merged, sectors, ms; writes, merged, sectors, ms; in progress; busy ms; and more.
 fn parse(stat: &str) -> Option<VolumeUse> {
     let field = |index| {
         stat.split_ascii_whitespace()

@@ -22,7 +22,7 @@ struct StoredReport {
 }
 
 impl Earlier {
-    /// From the directory of a report, or from its `report.json`.
+    /// Reads the earlier results. `path` is a report's directory or its `report.json`.
     pub fn read(path: &Path) -> Result<Self, ReproduceError> {
         Self::load(path).map_err(|reason| ReproduceError::FullLoadFrom {
             path: path.to_owned(),
@@ -59,7 +59,7 @@ impl Earlier {
         })
     }
 
-    /// Copies the runs' reports, so that the new directory is complete.
+    /// Copies the earlier runs' reports into the new report's directory, so that it is self-contained.
     pub fn copy_to(self, directory: &Path) -> Result<FullLoad, WriteError> {
         for (name, text) in &self.run_reports {
             write_text(text, &directory.join(name))?;

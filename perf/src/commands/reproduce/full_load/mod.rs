@@ -1,4 +1,4 @@
-//! The full-load runs: each broker gets the load that one of six has at 1 GB/s. Three brokers are enough for that, at 500 MB/s.
+//! The full-load runs: each broker gets the load that it would have in a six-broker cluster at 1 GB/s. On three brokers, that is 500 MB/s.
 
 pub mod earlier;
 pub mod plan;

@@ -1,4 +1,4 @@
-//! The load that gives each broker of a cluster what one of six has at 1 GB/s.
+//! Plans the full load: the rate at which each broker has the load that it would have in a six-broker cluster at 1 GB/s.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use super::super::plan::{
 use crate::kafka::client::cluster::Cluster;
 use crate::setup::run_flags::RunArgs;
 
-/// Of a partition. At the full rate it lasts 3 s, which is how far the consumer may fall behind.
+/// The topic's `retention.bytes`. At the full rate, a partition retains 3 s of data, which is how far the consumer may lag.
 pub const RETENTION_BYTES: u64 = 128 << 20;
 pub const SEGMENT_BYTES: u64 = 32 << 20;
 
-/// Long enough for retention to begin deleting at the full rate.
+/// The warm-up time. It is long enough for retention to begin deleting segments at the full rate.
 const WARMUP_S: f64 = 5.0;
 const DISK_BASELINE_S: f64 = 2.0;
 
-/// From a retention check until the space is free.
+/// The assumed time from a retention check until the deleted segments' disk space is free.
 const DELETION_S: f64 = 1.0;
 
 pub const RETENTION_CHECK: TimeConfig = TimeConfig {
@@ -28,7 +28,7 @@ pub const RETENTION_CHECK: TimeConfig = TimeConfig {
     default: Duration::from_secs(300),
 };
 
-/// For a deleted topic, this applies instead of the topic's `file.delete.delay.ms`.
+/// The broker config that delays freeing a deleted topic's files. The topic's own `file.delete.delay.ms` does not apply to that.
 pub const DELETE_DELAY: TimeConfig = TimeConfig {
     name: "log.segment.delete.delay.ms",
     default: Duration::from_secs(60),
@@ -41,9 +41,9 @@ pub struct TimeConfig {
 }
 
 impl TimeConfig {
-    /// Of all brokers. A broker that does not describe its configs has the default.
+    /// The highest value of this config over all brokers. A broker that does not report its configs is assumed to have the default.
     pub fn longest(&self, cluster: &Cluster) -> Duration {
-        // A broker describes only its own configs.
+        // Ask each broker directly, because a broker describes only its own configs.
         let of_broker = |node, address: &str| {
             let broker = Cluster::connect(address).ok()?;
             let ms = broker.broker_settings(node).ok()?.remove(self.name)??;
@@ -66,7 +66,7 @@ pub enum Batches {
 impl Batches {
     pub const ALL: [Self; 2] = [Self::Large, Self::Java];
 
-    /// Of the topic, without `--topic-prefix`, and of the run's report.
+    /// The name of this batch size's topic (without `--topic-prefix`) and of its run's report.
     pub fn label(self) -> &'static str {
         match self {
             Self::Large => "full-load-large",
@@ -114,7 +114,7 @@ impl FullLoadPlan {
         LEADERS_PER_BROKER * self.brokers as u32
     }
 
-    /// With `min.insync.replicas`, no follower can fall out of the ISR and so lighten the load.
+    /// The topic's configs. `min.insync.replicas` equals the replication factor, so that no follower can leave the ISR and lighten the load.
     pub fn topic_settings() -> Vec<(String, String)> {
         let settings = [
             ("retention.bytes", RETENTION_BYTES),
@@ -126,18 +126,19 @@ impl FullLoadPlan {
         settings.map(as_text).into()
     }
 
-    /// The most that all replicas hold at once, if the brokers apply retention at this interval.
+    /// The peak disk space of all replicas together, if the brokers check retention at the interval `retention_check`.
     pub fn disk_bytes(&self, retention_check: Duration) -> f64 {
         let replication_factor = f64::from(REPLICATION_FACTOR);
         let bytes_per_s = DISK_BYTES_PER_BYTE * replication_factor * full_bytes_per_s(self.brokers);
         let replicas = replication_factor * f64::from(self.partitions());
-        // Retention deletes whole segments, and the active one is preallocated.
+        // Add two segments per replica: retention deletes only whole segments, and the active segment is preallocated.
         let retained = replicas * (RETENTION_BYTES + 2 * SEGMENT_BYTES) as f64;
         let overdue = bytes_per_s * (retention_check.as_secs_f64() + DELETION_S);
         (retained + overdue).min(bytes_per_s * (WARMUP_S + self.seconds))
     }
 
-    /// The disk's own rate is measured only where the brokers share one, which is then this machine's.
+    /// Builds the `corelog-perf run` arguments for one batch size. The disk baseline runs only if all brokers share a disk, which is then
+    /// assumed to be this machine's.
     pub fn arguments(
         &self,
         flags: &ReproduceArgs,

@@ -8,16 +8,16 @@ use crate::kafka::client::failure::Failure;
 use crate::probe::cpu::CpuUse;
 use crate::results::report::{AuditOutcome, Limit, Report, StepReport};
 
-/// Of the offered rate. The rest allows for the records that are in flight at the ends of the measurement.
+/// The full load counts as carried at this fraction of the offered rate. The margin is for records in flight at the measurement's edges.
 const CARRIED_SHARE_MIN: f64 = 0.99;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FullLoad {
     pub brokers: usize,
-    /// Offered to the cluster.
+    /// The produce rate that was offered to the whole cluster.
     pub bytes_per_s: f64,
     pub shares_disk: bool,
-    /// Of the machine, if it ran all brokers and the load generator.
+    /// The machine's core count, if one machine ran all brokers and the load generator.
     pub shared_cores: Option<usize>,
     pub runs: Vec<FullLoadRun>,
 }
@@ -28,7 +28,7 @@ pub struct FullLoadRun {
     pub seconds: f64,
     pub acked_bytes_per_s: f64,
     pub consumed_bytes_per_s: f64,
-    /// Of the offered rate, both acknowledged and consumed. At most 1.
+    /// The fraction of the offered rate that was both acknowledged and consumed. At most 1.
     pub share: f64,
     pub request_bytes: f64,
     pub ack_p99_ms: Option<f64>,
@@ -36,7 +36,7 @@ pub struct FullLoadRun {
     pub audit: Audit,
     pub limit: Option<Limit>,
     pub broker: BrokerUse,
-    /// By `size`, for 1 GB/s with this run's write factor on disks of 500 MB/s.
+    /// The broker counts that `corelog-perf size` gives for 1 GB/s, with this run's write factor and disks of 500 MB/s.
     pub sized: Option<BrokerCounts>,
     pub argv: Vec<String>,
 }
@@ -46,17 +46,17 @@ pub struct Audit {
     pub outcome: AuditOutcome,
     pub records_acked: u64,
     pub records_verified: u64,
-    /// By retention, verified or not.
+    /// The records that retention deleted, whether or not they were verified first.
     pub records_deleted: u64,
 }
 
-/// Of each resource, the most that one broker used. Rates are in bytes per second.
+/// For each resource, the highest use by any one broker. Rates are in bytes per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BrokerUse {
     pub disk_writes: f64,
     pub network_in: f64,
     pub network_out: f64,
-    /// In cores.
+    /// The CPU use in cores.
     pub cpu: f64,
 }
 
@@ -67,10 +67,11 @@ pub struct BrokerCounts {
 }
 
 impl FullLoadRun {
-    /// None if the run ended before its load.
+    /// Extracts the results from a run's report. None if the run ended before its load began.
     pub fn of(batches: Batches, report: &Report) -> Option<Self> {
         let step = report.steps.first()?;
-        // A local broker is listed twice: only its page has the network bytes, and only its process has the page cache's writes.
+        // Take the maximum per counter, because a local broker is listed twice: only its metrics page has the network bytes, and only its
+        // /proc counters include the writes through the page cache.
         let highest = |read: fn(&CpuUse) -> f64| {
             let brokers = step.cpu.brokers.iter().flat_map(|broker| &broker.used);
             brokers.map(read).fold(0.0, f64::max) / step.seconds
@@ -144,7 +145,8 @@ impl BrokerUse {
     }
 }
 
-/// A producer that is behind sends until the run ends. The requests that are in flight then say nothing about the brokers.
+/// The number of failed records. If the producers were behind schedule, they were still sending when the run ended, so the requests left
+/// unanswered then are not counted: they say nothing about the brokers.
 fn failed_records(step: &StepReport) -> u64 {
     let cut_off = (step.unsent_records > 0).then(|| Failure::NeverAnswered.to_string());
     let errors = step.errors.iter();

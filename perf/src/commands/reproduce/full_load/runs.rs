@@ -18,7 +18,7 @@ use crate::input::interrupt::Interrupt;
 use crate::kafka::client::connection::security;
 use crate::results::report::{Report, write_json};
 
-/// A deleted topic counts as freed once the disks have not gained `FREED_BYTES_MIN` for `FREEING_PAUSE`.
+/// A deleted topic's space counts as freed once the available disk space has grown by less than `FREED_BYTES_MIN` within `FREEING_PAUSE`.
 const FREED_BYTES_MIN: u64 = 50_000_000;
 const FREEING_PAUSE: Duration = Duration::from_secs(2);
 const FREEING_TIMEOUT: Duration = Duration::from_secs(120);
@@ -33,7 +33,7 @@ pub struct Runs<'a> {
 }
 
 impl Runs<'_> {
-    /// Each result goes into the report at once, so that a run that stops early keeps it.
+    /// Runs the full load once per batch size. Each result is added to `report` at once, so that it is kept if a later run stops early.
     pub fn run(&self, report: &mut ReproduceReport) -> Result<(), StepError> {
         let (brokers, shares_disk) = (self.plan.brokers, self.survey.shares_disk);
         let bytes_per_s = full_bytes_per_s(brokers);
@@ -102,7 +102,7 @@ impl Runs<'_> {
         Ok(finished.map_err(|error| failed(error.to_string()))?.report)
     }
 
-    /// Brokers free a deleted topic's space in the background, which would slow what runs next.
+    /// Waits until the brokers have freed the deleted topic's space. They do that in the background, which would slow the next run.
     fn await_free_space(&self) {
         let delay = DELETE_DELAY
             .longest(&self.survey.cluster)

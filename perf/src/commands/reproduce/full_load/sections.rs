@@ -35,7 +35,7 @@ fn runs(full_load: &FullLoad) -> Section<'static> {
     row("acknowledged", |run| rate(run.acked_bytes_per_s));
     row("consumed", |run| rate(run.consumed_bytes_per_s));
     row("share of the full load", |run| percent(run.share));
-    // Below the offered rate, the latency only shows how long the backlog grew.
+    // Omit the latency if the run did not reach the offered rate: it would only show how long the backlog had been growing.
     row("ack p99 at the full load", |run| {
         let p99_ms = run.ack_p99_ms.filter(|_| run.has_reached_rate());
         p99_ms.map_or_else(|| "-".to_owned(), |ms| format!("{} ms", amount(ms)))

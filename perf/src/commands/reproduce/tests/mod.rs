@@ -52,7 +52,7 @@ fn costs() -> UnitCosts {
     }
 }
 
-/// The partitions of all topics take turns over six brokers.
+/// A prediction in which the partitions of all topics are assigned round-robin to six brokers.
 fn prediction(plan: &Plan) -> Prediction<'_> {
     let mut assignments = (0..).map(|first: i32| {
         (first..first + 3)
@@ -74,7 +74,7 @@ fn prediction(plan: &Plan) -> Prediction<'_> {
     }
 }
 
-/// Of a run that measured exactly what was predicted.
+/// The report of a run that measured exactly what was predicted.
 fn perfect_report() -> ReproduceReport {
     let plan = full_plan();
     let prediction = prediction(&plan);
@@ -107,7 +107,7 @@ fn perfect_report() -> ReproduceReport {
     report
 }
 
-/// Node ids count from 1. An empty rack is none.
+/// One machine per entry of `racks`, with node ids from 1. An empty string means that the machine has no rack.
 fn machines(racks: &[&str], voters: &[i32]) -> Vec<BrokerMachine> {
     let machine = |(node_id, rack): (i32, &&str)| BrokerMachine {
         node_id,
@@ -165,7 +165,7 @@ fn the_predicted_loads_add_up_to_the_reference_estimate() {
     assert_eq!(prediction.spare_disk_bytes_per_s(2, false), 1e9);
 }
 
-/// The run of results/2026-12-29-reproduce, whose prediction was twice the measurement.
+/// Uses the numbers of the run in results/2026-12-29-reproduce, where a prediction without yielding was twice the measured rate.
 #[test]
 fn the_predicted_catch_up_allows_for_yielding_to_clients() {
     let plan = Plan::new(30e6, 6, 60.0, "", 0);

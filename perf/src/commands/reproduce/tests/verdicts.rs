@@ -12,7 +12,7 @@ use super::{parse, perfect_report};
 use crate::output::columns::Columns;
 use crate::results::report::{AuditOutcome, sample, write_json};
 
-/// A broker writes 4 % more than the payload, and needs one core for the full load.
+/// A sample run that reached `share` of the full load. Each broker writes 4 % more than the payload, and needs one core at the full load.
 fn run(batches: Batches, brokers: usize, share: f64) -> FullLoadRun {
     let bytes_per_s = share * 1e9 * brokers as f64 / 6.0;
     let kind = if share < 1.0 { "shared_disk" } else { "offer" };
@@ -45,7 +45,7 @@ fn run(batches: Batches, brokers: usize, share: f64) -> FullLoadRun {
     }
 }
 
-/// Of `--full-load only`, with the shares that large batches and those of Java reached.
+/// A sample report of `--full-load only`. `large` and `java` are the fractions of the full load reached with each batch size.
 fn full_load(brokers: usize, [large, java]: [f64; 2]) -> ReproduceReport {
     let mut report = ReproduceReport::new(Vec::new(), Plan::new(1e9, brokers, 180.0, "", 0));
     report.checks_prediction = false;
@@ -62,7 +62,7 @@ fn full_load(brokers: usize, [large, java]: [f64; 2]) -> ReproduceReport {
     report
 }
 
-/// Of a prediction check that kept up.
+/// A sample report of a prediction check in which the cluster kept up.
 fn prediction_check(brokers: usize, bytes_per_s: f64) -> ReproduceReport {
     let mut report = perfect_report();
     report.plan = Plan::new(bytes_per_s, brokers, 180.0, "", 0);

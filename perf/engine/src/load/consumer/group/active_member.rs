@@ -24,7 +24,7 @@ const DESCRIBE_INTERVAL: Duration = Duration::from_millis(500);
 pub enum End {
     /// The group is rebalancing.
     Rebalance,
-    /// The member must leave for a while, to force a rebalance.
+    /// The member must leave its group temporarily, because the benchmark forces a rebalance.
     Away,
     Done,
 }
@@ -145,7 +145,7 @@ impl ActiveMember<'_> {
             .collect()
     }
 
-    /// Commits the positions that have advanced.
+    /// Commits the offsets of the partitions whose position has advanced since the last commit.
     pub fn commit(&mut self, coordinator: &mut Coordinator) -> Result<(), ClientError> {
         let moved = self.uncommitted();
         if moved.is_empty() {

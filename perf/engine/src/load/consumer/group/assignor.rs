@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Share {
     pub partitions: Vec<usize>,
-    /// How many members the generation has. The leader sends it as the assignment's user data. 0 with the consumer protocol.
+    /// The number of members in the generation. The group leader sends it in the assignment's user data. 0 with the KIP-848 protocol.
     pub members: u32,
 }
 
@@ -35,7 +35,7 @@ pub enum Assignor {
     Range,
     /// The partitions go to the members one at a time, in rotation.
     RoundRobin,
-    /// Equal shares with the fewest moves. Only a broker runs it.
+    /// Equal numbers of partitions, with the fewest reassignments. This is a server-side assignor (KIP-848).
     Uniform,
 }
 
@@ -49,7 +49,7 @@ impl Assignor {
         }
     }
 
-    /// Every member reads `topic`. The members are taken in the order of their ids.
+    /// Assigns the partitions of `topic`, to which all members subscribe. The members are sorted by member id first.
     pub fn assign(
         self,
         mut members: Vec<String>,

@@ -52,7 +52,7 @@ pub struct Member {
     complete: Arc<AtomicBool>,
     member: Membership,
     paused_at: Option<Instant>,
-    /// Only with forced rebalances.
+    /// When this member leaves the group to force a rebalance. None unless `rebalance_every` is set.
     rotation: Option<Rotation>,
     read: TailResult,
     streak: RetryStreak,
@@ -134,7 +134,7 @@ impl Member {
         self.shared.done.load(Relaxed)
     }
 
-    /// Asks the other brokers if the bootstrap broker is down.
+    /// Connects to the group's coordinator. Finds it through the bootstrap broker or, if that fails, through the other brokers.
     fn open_coordinator(&self) -> Result<Coordinator, ClientError> {
         let plan = &self.plan;
         let open = |broker: &BrokerAddress| Coordinator::open(&broker.0, &plan.group);

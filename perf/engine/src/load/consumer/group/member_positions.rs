@@ -9,7 +9,7 @@ use super::{ReceivedOffsets, Seen};
 use crate::load::consumer::tail::OffsetTracker;
 
 pub struct MemberPositions {
-    /// The group's highest positions over all members in this process.
+    /// For each partition, the highest position that any member of the group in this process has reached.
     seen: Arc<Seen>,
     /// This member's next offset in each partition.
     next: Vec<AtomicI64>,

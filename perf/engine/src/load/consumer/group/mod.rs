@@ -1,8 +1,8 @@
-//! Consumers that share a topic as members of a group: each subscription is a group.
+//! Consumer group members. In this mode, each subscription of the workload (a set of consumers that reads a topic once) is one group.
 //!
-//! This module owns the members of one thread group and the offsets that they received. It learns about members in other processes only
-//! through the group coordinator, and does not know how the records are used. Each member has one thread that joins, commits and sends
-//! heartbeats, and one reader thread per leader of its partitions.
+//! This module owns the members of one thread group (the load threads of one process) and the offsets that they received. It learns about
+//! members in other processes only through the group coordinator, and does not know how the records are used. Each member has one thread
+//! that joins, commits and sends heartbeats, and one reader thread per leader of its partitions.
 
 mod active_member;
 mod assignor;
@@ -44,12 +44,12 @@ pub struct GroupSettings {
     #[serde(default)]
     pub protocol: GroupProtocol,
     pub assignor: Assignor,
-    /// With the consumer protocol, the broker sets this and the heartbeat interval.
+    /// Applies only to the classic protocol. With the consumer protocol (KIP-848), the broker sets the session timeout and heartbeat interval.
     pub session_timeout: Duration,
     pub heartbeat_interval: Duration,
     /// How long the coordinator waits for a member to rejoin.
     pub rebalance_timeout: Duration,
-    /// Zero commits after each fetch, as soon as the previous commit has its response.
+    /// The time between offset commits. Zero means a commit after each fetch, as soon as the previous commit has its response.
     pub commit_interval: Duration,
     /// At this interval, one member of each group leaves and rejoins.
     pub rebalance_every: Option<Duration>,
@@ -70,11 +70,11 @@ pub struct MemberPlan {
     pub bootstrap: BrokerAddress,
     pub limits: FetchLimits,
     pub settings: GroupSettings,
-    /// The member verifies the records for the audit, if the topic is verified during the load.
+    /// Whether the member also checks its records for the audit. This applies only if the topic is verified during the load.
     pub is_scanned: bool,
 }
 
-/// The state that the members of one thread group share.
+/// The state that all consumer group members in one thread group share.
 struct Shared {
     /// Tells all members to leave.
     done: AtomicBool,
@@ -85,7 +85,7 @@ struct Shared {
 /// A group's position in each partition: the offset after the last record that a member in this process received.
 struct Seen(Vec<AtomicI64>);
 
-/// The members of one thread group, from before the load until they leave.
+/// The consumer group members that one thread group runs, from before the load until they leave their groups.
 pub struct Members {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<MemberResult>>,
@@ -154,7 +154,7 @@ impl Members {
             .expect("a load begins only once");
     }
 
-    /// Returns when all have committed and left.
+    /// Stops all members. Returns their results once all have committed their offsets and left their groups.
     pub fn leave(mut self) -> Vec<MemberResult> {
         self.shared.done.store(true, Relaxed);
         std::mem::take(&mut self.threads)

@@ -93,7 +93,7 @@ impl Membership {
         }
     }
 
-    /// Returns whether the member has a new assignment. A classic member gets REBALANCE_IN_PROGRESS instead.
+    /// Sends a heartbeat and returns whether the member has a new assignment. A classic member gets REBALANCE_IN_PROGRESS instead.
     pub fn heartbeat(&mut self, coordinator: &mut Coordinator) -> Result<bool, ClientError> {
         match self {
             Self::Classic(member) => member.heartbeat(coordinator.connection()).map(|()| false),
@@ -108,7 +108,8 @@ impl Membership {
         }
     }
 
-    /// `None` during a rebalance, and for a classic member, which has the number in its [`Share`].
+    /// Asks the coordinator how many members the group has. `None` during a rebalance, and with the classic protocol, where the member count
+    /// comes with the assignment ([`Share`]).
     pub fn stable_member_count(
         &self,
         coordinator: &mut Coordinator,

@@ -10,12 +10,12 @@ use crate::load::range_set::RangeSet;
 /// The number of skipped ranges that the report describes. All of them are counted.
 const SKIPPED_SHOWN_MAX: usize = 10;
 
-/// The offsets that members got past, by partition.
+/// The offsets that group members received or missed because of deletion, by partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReceivedOffsets {
-    /// In the order in which the members received them.
+    /// The received offset ranges `(start, end)`, in the order of their arrival.
     received: BTreeMap<usize, Vec<(i64, i64)>>,
-    /// Below the log start when a member asked for them.
+    /// The offsets that were already below the log start offset when a member fetched them.
     deleted: BTreeMap<usize, RangeSet<i64>>,
 }
 
@@ -28,7 +28,7 @@ pub struct Consumption {
     pub repeated: u64,
     /// Records after the last received offset: the consumers ran out of time.
     pub unread: u64,
-    /// Deleted by the broker before any member reached them.
+    /// Records that the broker deleted before any member reached them.
     pub deleted: u64,
     /// Records that no member received, although a later record was received. This is an error.
     pub skipped: u64,
@@ -37,7 +37,7 @@ pub struct Consumption {
 }
 
 impl ReceivedOffsets {
-    /// Extends the previous range if `offsets` directly follows it.
+    /// Records that `offsets` were received. Extends the previous range if `offsets` directly follows it.
     pub fn add(&mut self, partition: usize, offsets: Range<i64>) {
         let offset_ranges = self.received.entry(partition).or_default();
         match offset_ranges.last_mut() {

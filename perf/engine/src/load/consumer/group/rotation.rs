@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-/// The members take turns, one per interval. All times count from the start of the load.
+/// One member's schedule for leaving the group. The members leave in round-robin order, one per interval. Times count from the load's start.
 ///
-/// An absence and its rebalance can last longer than a whole round. So a member skips the turns that pass before it has an assignment again,
-/// and keeps each assignment for half an interval. Otherwise every member would leave as soon as it had joined, and none would consume.
+/// Leaving and rejoining can take longer than a whole round. So a member skips any departures that fall due before it has an assignment again,
+/// and keeps each assignment for at least half an interval. Otherwise every member would leave right after joining, and none would consume.
 pub struct Rotation {
     interval: Duration,
     member_count: u32,
-    /// Counts the intervals.
+    /// The member's next departure is due after this many intervals.
     turn: u32,
     has_left: bool,
     assigned_at: Duration,
@@ -54,7 +54,7 @@ impl Rotation {
 mod tests {
     use super::*;
 
-    /// The seconds in the first 30 at which the first of two members leaves, if it needs `absence_s` to get an assignment again.
+    /// Simulates 30 s and returns the times in seconds at which the first of two members leaves. Each rejoin takes `absence_s`.
     fn departures_s(interval_s: u64, absence_s: u64) -> Vec<u64> {
         let mut rotation = Rotation::new(Duration::from_secs(interval_s), 0, 2);
         let (mut departures, mut now_s) = (Vec::new(), 0);

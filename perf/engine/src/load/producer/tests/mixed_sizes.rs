@@ -8,7 +8,7 @@ use crate::load::record::Stamp;
 use crate::load::size_mix::tests::mix;
 
 const BATCH_BYTES: usize = 4096;
-/// The largest size needs a batch of its own.
+/// Record sizes in bytes, each with its percentage of the records. The largest size needs a batch of its own.
 const SHARES: [(usize, u32); 3] = [(40, 70), (700, 28), (9000, 2)];
 
 fn mixed(plan: &mut ProducerPlan, is_keyed: bool, compression: Compression) {
@@ -46,7 +46,7 @@ fn mixed_sizes_have_their_shares_fill_batches_and_are_counted_in_bytes() {
                 sizes.push(value.len());
             }
         }
-        // Before compression, because the size estimate needs more batches to settle.
+        // Check how full the batches are by their uncompressed size: the compression estimate needs more batches than this to converge.
         assert!(fullest_bytes > BATCH_BYTES * 3 / 4, "{fullest_bytes}");
         assert_eq!(sizes.len() as u64, RECORDS);
         for (bytes, percent) in SHARES {

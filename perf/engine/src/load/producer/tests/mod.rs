@@ -244,7 +244,7 @@ fn an_idempotent_producer_retries_failed_batches_in_order() {
     const NOT_LEADER_OR_FOLLOWER: i16 = 6;
     let broker = FakeBroker::start(|number| match number {
         2 => Reaction::Refuse(NOT_LEADER_OR_FOLLOWER),
-        // On a starved machine, the whole run has only a few requests.
+        // Fail early requests, because on an overloaded machine the whole run has only a few.
         4 => Reaction::HangUp { append: false },
         _ => Reaction::Append,
     });
@@ -269,7 +269,7 @@ fn an_idempotent_producer_continues_after_a_refused_batch() {
     let keys = Keys::new(KeyDistributor::Uniform, 50, 1.0).map(Arc::new);
     for (in_flight_max, keys) in [(1, None), (5, None), (5, keys)] {
         let broker = FakeBroker::start(|number| match number {
-            // Later requests pile up after the slow one.
+            // Delay the rejection, so that later requests are already in flight when it arrives.
             1 | 3 => {
                 std::thread::sleep(Duration::from_millis(100));
                 Reaction::Refuse(10)

@@ -69,7 +69,7 @@ impl Session {
         );
     }
 
-    /// Bit n of `visible` says whether a consumer sees the n-th batch that was sent.
+    /// Audits a log in which the n-th sent batch is visible to consumers if bit n of `visible` is set.
     fn audit(&self, visible: u32) -> AuditFindings {
         let (plan, clock) = (&self.plan, Clock::start());
         let template = BatchTemplate::new(

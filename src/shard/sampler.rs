@@ -71,7 +71,7 @@ fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<
 mod tests {
     use super::*;
     use crate::test_shard::{TestShard, batch, sequenced};
-    use corelog_base::metrics::Traffic;
+    use corelog_base::metrics::{Counter, Traffic};
     use corelog_base::model::Offset;
 
     async fn traffic(shard: &TestShard) -> Vec<Traffic> {
@@ -114,6 +114,7 @@ mod tests {
                 shard.append(&partition, sequenced(0, 10)).await.unwrap();
             }
             assert_eq!(traffic(&shard).await[0].records_in, 1);
+            assert_eq!(shard.metrics.counter(Counter::RecordsAppended), 1);
         });
     }
 }

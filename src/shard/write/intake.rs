@@ -388,15 +388,15 @@ impl Intake {
                 log_append_time,
                 confirm_at,
             } => {
-                let metrics = self.context.metrics();
-                metrics.count(Counter::BatchesAppended, 1);
-                metrics.count(Counter::RecordsAppended, batch.header().record_count as u64);
-                // Leave a duplicate batch out of the topic's traffic. It has the offset of its original.
+                // A duplicate batch has the offset of its original, and is not appended or counted again.
                 if base_offset >= end_before {
                     let header = batch.header();
                     self.continuing
                         .on_appended(partition.id(), header.producer_id);
                     let record_count = header.record_count as u64;
+                    let metrics = self.context.metrics();
+                    metrics.count(Counter::BatchesAppended, 1);
+                    metrics.count(Counter::RecordsAppended, record_count);
                     partition
                         .traffic()
                         .count_append(header.size_bytes(), record_count);

@@ -22,11 +22,11 @@ mod metadata_publisher;
 pub mod node;
 mod node_lifecycle;
 mod recovery;
+mod released_names;
 mod shard_executor;
 mod shard_limit;
 mod shard_queues;
 mod tls_stores;
-mod released_names;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

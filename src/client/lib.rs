@@ -42,6 +42,7 @@ pub mod produce;
 pub mod quotas;
 pub mod range_assignor;
 pub mod reassignments;
+mod released_names;
 pub mod response_shapes;
 pub mod security;
 #[doc(hidden)]
@@ -55,4 +56,3 @@ pub mod topics;
 pub mod transactions;
 pub mod users;
 pub mod wait;
-mod released_names;

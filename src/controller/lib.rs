@@ -29,11 +29,11 @@ mod membership;
 mod plan;
 mod proposals;
 mod quorum;
+mod released_names;
 mod requests;
 mod state;
 mod view;
 mod witnesses;
-mod released_names;
 
 pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};

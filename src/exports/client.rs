@@ -47,8 +47,8 @@ pub mod configs {
 /// A connection to one broker. It negotiates API versions once, then sends and receives size-prefixed frames.
 pub mod connection {
     pub use corelog_client::connection::{
-        ClientOptions, Connection, NonblockingConnection, Sent,
-        SupportedVersions, SupportedVersions as ServedVersions, Traffic, frame_size,
+        ClientOptions, Connection, NonblockingConnection, Sent, SupportedVersions,
+        SupportedVersions as ServedVersions, Traffic, frame_size,
     };
 }
 
@@ -183,7 +183,8 @@ pub mod reassignments {
 /// Lists the APIs that the client supports, with the version range and response schema of each.
 pub mod response_shapes {
     pub use corelog_client::response_shapes::{
-        SUPPORTED_APIS, SUPPORTED_APIS as SPOKEN, SupportedApi, SupportedApi as SpokenApi, supported_api, supported_api as spoken,
+        SUPPORTED_APIS, SUPPORTED_APIS as SPOKEN, SupportedApi, SupportedApi as SpokenApi,
+        supported_api, supported_api as spoken,
     };
 }
 

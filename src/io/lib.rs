@@ -26,6 +26,7 @@ pub mod mesh;
 pub mod net;
 pub mod os_error;
 pub mod random;
+mod released_names;
 mod ring;
 #[cfg(feature = "simulation")]
 pub mod simulation;
@@ -33,7 +34,6 @@ mod sync;
 mod test_hooks;
 mod threads;
 pub mod tls;
-mod released_names;
 
 pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
 pub use machine::{boot, cpu_quota, descriptors, memory_limit, page_cache, pod, terminal};

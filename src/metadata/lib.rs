@@ -31,6 +31,7 @@ pub mod quota;
 mod reassignment;
 mod record;
 mod registration;
+mod released_names;
 mod remote;
 mod replica_counts;
 mod scram_credentials;
@@ -41,7 +42,6 @@ mod topic;
 mod topic_table;
 mod update;
 mod verification;
-mod released_names;
 
 pub use acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
 pub use acls::{Acls, PatternAcls};

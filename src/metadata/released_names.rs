@@ -1,11 +1,11 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_base::model::NodeId;
-use corelog_base::model::TopicPartition;
 use crate::delta::TopicChange;
 use crate::partition::LogEnd;
 use crate::partition::Partition;
 use crate::topic::Topic;
+use corelog_base::model::NodeId;
+use corelog_base::model::TopicPartition;
 use std::sync::Arc;
 
 impl TopicChange {

@@ -1,17 +1,17 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_base::model::LogMark;
-use corelog_base::model::NodeId;
-use corelog_base::model::Offset;
-use corelog_base::model::TimestampMs;
-use corelog_io::clock::Monotonic;
-use corelog_storage::replicated_run::ReplicatedRun;
 use crate::durable_end::DurableEnd;
 use crate::fetch_waiters::WaitsForBytes;
 use crate::followers::Followers;
 use crate::leader::Leader;
 use crate::leader::LeadershipTransfer;
 use crate::replica::Replica;
+use corelog_base::model::LogMark;
+use corelog_base::model::NodeId;
+use corelog_base::model::Offset;
+use corelog_base::model::TimestampMs;
+use corelog_io::clock::Monotonic;
+use corelog_storage::replicated_run::ReplicatedRun;
 
 impl DurableEnd {
     #[doc(hidden)]

@@ -10,18 +10,20 @@ use crate::high_watermark::HighWatermark;
 use crate::leader::{Acks, Leader, Leadership, Progress, UNKNOWN_END};
 use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::{
-    CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
+    IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
 };
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
 use corelog_storage::log::{Admission, Ahead, Extent, Log};
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use corelog_storage::replicated_run::ReplicatedRun;
-use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
 mod invariants;
 mod known_commits;
+mod producer_refusal;
 mod transactions;
+
+pub use producer_refusal::ProducerRefusal;
 
 /// How long a new leader waits for its followers to report their log ends. After that time, the controller has fenced any silent follower.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
@@ -86,51 +88,6 @@ pub enum Outcome {
         why: ProducerRefusal,
         confirm_at: Offset,
     },
-}
-
-/// Why an idempotent producer's batch is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProducerRefusal {
-    /// DUPLICATE_SEQUENCE_NUMBER
-    #[error("sequence {0} is a duplicate that is too old for its offset to be known")]
-    DuplicateForgotten(corelog_base::model::Sequence),
-    /// OUT_OF_ORDER_SEQUENCE_NUMBER
-    #[error("out-of-order sequence {given}, expected {expected}")]
-    OutOfOrder {
-        given: corelog_base::model::Sequence,
-        expected: corelog_base::model::Sequence,
-    },
-    /// NOT_ENOUGH_REPLICAS, after which every client retries
-    #[error(
-        "sequence {0} cannot begin an empty log unless it continues a deleted topic; retry in order"
-    )]
-    MustRepeat(corelog_base::model::Sequence),
-    /// INVALID_PRODUCER_EPOCH
-    #[error("producer epoch {given} is fenced by epoch {current}")]
-    Fenced {
-        given: corelog_base::model::ProducerEpoch,
-        current: corelog_base::model::ProducerEpoch,
-    },
-    /// TRANSACTION_COORDINATOR_FENCED
-    #[error("coordinator epoch {given} is fenced by epoch {current}")]
-    CoordinatorFenced {
-        given: CoordinatorEpoch,
-        current: CoordinatorEpoch,
-    },
-    /// INVALID_TXN_STATE
-    #[error("the batch is not a part of the producer's ongoing transaction")]
-    NotInTransaction,
-    /// INVALID_TXN_STATE
-    #[error("the producer has an open transaction, but the batch is not transactional")]
-    PlainInTransaction,
-    /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    #[error("the batch is transactional, but the request has no transactional id")]
-    NoTransactionalId,
-    /// POLICY_VIOLATION
-    #[error(
-        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit, or its memory for transactional producers or aborted transactions is full"
-    )]
-    TooManyTransactions,
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {

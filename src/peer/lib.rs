@@ -19,6 +19,7 @@ mod local;
 mod message;
 mod network;
 mod refusal;
+mod released_names;
 pub mod replication_message;
 pub mod shard_call;
 mod shard_stream;
@@ -26,7 +27,6 @@ mod stream;
 mod tagged_fields;
 pub mod transaction_message;
 mod transport;
-mod released_names;
 
 pub use disk_report::DiskReport;
 pub use disk_trouble::DiskTrouble;

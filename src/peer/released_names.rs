@@ -1,7 +1,7 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_metadata::Registration;
 use crate::hello::Identity;
+use corelog_metadata::Registration;
 
 impl Identity {
     #[doc(hidden)]

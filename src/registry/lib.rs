@@ -12,10 +12,10 @@ mod log;
 mod metrics;
 mod reader;
 mod registry;
+mod released_names;
 mod rest;
 mod rules;
 mod state;
-mod released_names;
 
 pub use backup::{
     BackupError, Conflicts, Renaming, RestoreTarget, RestoredSchemas, SchemaBackup, StoredSchemas,

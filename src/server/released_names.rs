@@ -1,7 +1,7 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_io::clock::Clock;
 use crate::roster::ConnectionActivity;
+use corelog_io::clock::Clock;
 use std::future::Future;
 
 impl ConnectionActivity {

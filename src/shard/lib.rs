@@ -32,6 +32,7 @@ mod partition_queue;
 mod parts;
 mod pinned_buffers;
 mod read;
+mod released_names;
 mod remote;
 mod replication;
 mod reply_group;
@@ -57,7 +58,6 @@ mod unanswered_batches;
 pub mod upkeep;
 pub mod verification;
 mod write;
-mod released_names;
 
 pub use corelog_base::model::placement;
 pub use corelog_writer::{disk_guard, log_dir, open_ring, shared_high_watermarks};

@@ -1,17 +1,17 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_base::model::FilePosition;
-use corelog_base::model::LogMark;
-use corelog_base::model::TimestampMs;
-use corelog_base::record::header::RecordBatchHeader;
-use corelog_io::disk::DiskError;
-use corelog_io::disk::OpenMode;
 use crate::log::Log;
 use crate::reading::byte_run::ByteRun;
 use crate::reading::open_files::OpenFiles;
 use crate::reading::open_files::SegmentFile;
 use crate::reading::read_steps::ReadSteps;
 use crate::replicated_run::ReplicatedRun;
+use corelog_base::model::FilePosition;
+use corelog_base::model::LogMark;
+use corelog_base::model::TimestampMs;
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::disk::DiskError;
+use corelog_io::disk::OpenMode;
 use std::path::Path;
 
 impl Log {

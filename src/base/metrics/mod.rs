@@ -13,10 +13,10 @@ mod directory;
 mod histogram;
 mod log_lines;
 mod registry;
+mod released_names;
 mod sample;
 mod shard;
 mod single_writer;
-mod released_names;
 
 pub use api::ApiMetrics;
 pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage};

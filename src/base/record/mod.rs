@@ -21,11 +21,11 @@ mod metered;
 pub mod recompress;
 mod record_checks;
 pub mod records;
+mod released_names;
 mod snappy;
 pub mod validate;
 pub mod varint;
 mod zstd_context;
-mod released_names;
 
 pub use compression::{Codec, Compression};
 pub use decompression_limits::DecompressionLimits;

@@ -31,6 +31,7 @@ mod open_transactions;
 mod pending_writes;
 mod protocol;
 mod record;
+mod released_names;
 mod request;
 mod rules;
 mod share;
@@ -42,7 +43,6 @@ mod tests;
 mod timers;
 mod topic_regex;
 mod write;
-mod released_names;
 
 pub use answer::{
     Committed, DescribedGroup, DescribedMember, FetchedOffset, GroupAnswer, GroupError,

@@ -1,10 +1,10 @@
 //! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
 
-use corelog_base::model::TimestampMs;
-use corelog_io::clock::Monotonic;
 use crate::group::coordinator::Coordinator;
 use crate::group::write::Effects;
 use crate::group::write::GroupWriteId;
+use corelog_base::model::TimestampMs;
+use corelog_io::clock::Monotonic;
 
 impl<T> Coordinator<T> {
     #[doc(hidden)]

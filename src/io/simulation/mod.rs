@@ -24,7 +24,9 @@ mod files;
 mod mapping;
 mod network;
 mod node;
+mod panics;
 mod queue;
+mod released_names;
 mod schedule;
 mod socket;
 mod task;
@@ -32,7 +34,6 @@ mod task;
 mod tests;
 mod trace;
 mod world;
-mod released_names;
 
 pub(crate) use blocking::{on_blocking_thread, pause, run_parallel};
 pub(crate) use context::here;

@@ -1,6 +1,5 @@
 //! The interface through which a test drives the simulation.
 
-use std::any::Any;
 use std::backtrace::Backtrace;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +7,7 @@ use std::fmt;
 use std::future::Future;
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -22,6 +21,7 @@ use super::disks::{DiskId, Disks};
 use super::faults::{DiskFaults, NetworkFaults};
 use super::network::Network;
 use super::node::{Node, NodeId, ProcessState};
+use super::panics::{PANIC, catch_panics_of_worlds, message_of};
 use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
 use crate::clock::Clock;
@@ -579,30 +579,4 @@ impl Shared {
             self.close_sockets(node, incarnation);
         }
     }
-}
-
-fn message_of(payload: &(dyn Any + Send)) -> &str {
-    let text = payload.downcast_ref::<&str>().copied();
-    text.or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no message")
-}
-
-thread_local! {
-    /// The message and backtrace of the last panic inside this thread's world.
-    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
-}
-
-fn catch_panics_of_worlds() {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        let print = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            if context::here().is_some() {
-                let trace = Backtrace::force_capture();
-                PANIC.set(Some(format!("{info}\n{trace}")));
-            } else {
-                print(info);
-            }
-        }));
-    });
 }

@@ -9,7 +9,8 @@ use corelog_io::chunk::OpenChunk;
 /// One or more consecutive, complete batches with valid checksums. They come from one segment of the leader, and go into one segment.
 pub struct ReplicatedRun {
     pub headers: Vec<RecordBatchHeader>,
-    /// The first bytes, which the append copies: all bytes if there are few, and otherwise those that fill up the log's last page.
+    /// The first bytes of the batches, which the append copies into the log: all bytes if there are few, and otherwise just enough to fill up the
+    /// log's last 4 KiB page.
     pub head: Bytes,
     /// The remaining bytes, in the aligned buffers (chunks) into which they were received. The log takes these over, usually without a copy.
     pub chunks: Vec<OpenChunk>,

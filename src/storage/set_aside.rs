@@ -38,8 +38,8 @@ pub struct SetAside {
 }
 
 impl SetAside {
-    /// The set-aside directory for a partition's files. If `partition_dir` is not named like a partition directory, its parent is not taken for
-    /// a log directory, and the files are kept inside `partition_dir`.
+    /// The set-aside directory for a partition's files, normally under the parent of `partition_dir`. If `partition_dir` is not named like a
+    /// partition directory, its parent may not be a log directory, so the files are kept inside `partition_dir` instead.
     pub fn of_partition(partition_dir: &Path) -> Self {
         let name = partition_dir.file_name().and_then(|name| name.to_str());
         let name = name.filter(|name| PartitionDirName::parse(name).is_some());
@@ -132,7 +132,7 @@ impl SetAside {
         Ok(true)
     }
 
-    /// Creates the directory, and returns an unused path in it.
+    /// Creates the set-aside directory if needed, and returns an unused path in it for the file `original`.
     fn free_path(&self, original: &Path, part: &str) -> Result<PathBuf, FileError> {
         dir::create_dir_all(&self.directory)?;
         let name = original.file_name().unwrap_or_default().to_string_lossy();

@@ -24,7 +24,7 @@ use corelog_io::file_error::FileError;
 pub struct Verification {
     pub segment_count: u64,
     pub batch_count: u64,
-    /// How many of the batches in `batch_count` are only in the journal.
+    /// How many of the batches in `batch_count` are only in the journal (the write-ahead log), and not yet in a segment file.
     pub journal_batch_count: u64,
     pub record_count: u64,
     pub bytes: u64,
@@ -106,7 +106,8 @@ pub fn verify_partition(
     let mut verifier = Verifier::new(dir, overlay, records)?;
     let bases: Vec<Offset> = verifier.files.segments.keys().copied().collect();
     let (files, expected) = (&verifier.files, verifier.local_start);
-    // Report missing first segments of a tiered log, but only with a checkpoint: without its log start offset, retention may explain them.
+    // Report it if the first local segments of a tiered log are missing. That needs a checkpoint: without the log start offset stored there,
+    // the segments may just have been deleted by retention.
     let is_tiered = files.has_local_start || !files.roll_snapshots.is_empty();
     if let Some(&first) = bases.first()
         && first > expected
@@ -314,7 +315,7 @@ impl<'a> Verifier<'a> {
             .epochs
             .as_ref()
             .map(|epochs| epochs.epoch_of(header.base_offset));
-        // A new epoch is stored with the next checkpoint, so a running or killed broker may not have stored it.
+        // Accept a leader epoch that `leader-epoch-checkpoint` lacks if it began after the recovery point: only the next checkpoint stores it.
         let latest = self.epochs.as_ref().and_then(LeaderEpochs::latest);
         let is_not_stored_yet = latest.is_none_or(|latest| latest.epoch < found)
             && self
@@ -385,7 +386,7 @@ impl<'a> Verifier<'a> {
     ) {
         let fault = match max_timestamp(batch) {
             Err(error) => error.into(),
-            // Compaction has removed all records of the batch and left its timestamp unchanged.
+            // Skip the timestamp check: compaction has removed all records of this batch, and left its max timestamp unchanged.
             Ok(_) if header.record_count == 0 => return,
             Ok(records)
                 if header.attributes.timestamp_type() == TimestampType::CreateTime

@@ -2,7 +2,7 @@
 //! acknowledged once they are copied into it, and reach the disk later, in large writes.
 //!
 //! ```text
-//! | free | tail: being written to the journal or to segments | gathering: the newest half of the ring | head | free |
+//! | free | older blocks, from the tail: being written to the journal or to segments | newest blocks, up to half the ring: waiting | head | free |
 //! ```
 //!
 //! The file's header is updated after each block, and before freed space is reused. So after a process kill it covers all acknowledged blocks.
@@ -29,13 +29,13 @@ use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, Ring, RingPlac
 use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::Reach;
 
-/// How many bytes ahead are made writable again in one step, after the kernel's writeback has write-protected the buffer's pages. Acks wait
-/// for that step.
+/// How many bytes beyond the next block are pre-faulted for writing in one step. That is needed again whenever the kernel's writeback has
+/// write-protected the buffer's mapped pages. Acks wait for that step.
 const PREPARED_AHEAD_BYTES: u64 = 512 * 1024;
 
 const HEADER: Range<u64> = 0..HEADER_BYTES;
 
-/// The partitions that have an entry in one ack buffer block, each with the log position at which its entry ends.
+/// The partitions that have an entry in one ack buffer block, each with the byte position in its log at which that entry ends.
 pub type BlockEnds = Vec<(Rc<OpenPartition>, Reach)>;
 
 struct Entry {
@@ -49,7 +49,7 @@ pub struct AckBuffer {
     queue: Rc<WriteQueue>,
     flush: Rc<BufferFlush>,
     file: MappedFile,
-    /// The space allocation in the buffer file. Its tail is the one last stored in the file's header.
+    /// Tracks which part of the circular buffer file is in use. Its tail (the oldest block in use) is the one last stored in the file's header.
     ring: RefCell<Ring>,
     summaries: RefCell<RecentSummaries>,
     /// The buffered entries, starting with the oldest whose bytes are not yet in the journal or a segment. The buffer's size limits their number.
@@ -58,7 +58,7 @@ pub struct AckBuffer {
     requested_count: Cell<usize>,
     /// A truncation or a shutdown is waiting for all blocks below this sequence number to be freed.
     awaited_below: Cell<BlockSequence>,
-    /// The tail in the last synced header. After a power loss, replay starts at this block or later.
+    /// The tail (the oldest block in use) that the last synced header records. After a power loss, replay starts at this block or later.
     synced_tail: Cell<BlockSequence>,
     syncs: FifoLock,
     is_preparing: Cell<bool>,
@@ -110,7 +110,7 @@ impl AckBuffer {
             .map_or_else(|| self.ring.borrow().head(), |entry| entry.block)
     }
 
-    /// The maximum size of the next block, leaving space for the summary of the previous block, which `store` adds.
+    /// The maximum size of the next block. It leaves space for what `store` adds: a summary that lists the previous block's batches.
     pub fn block_bytes_max(&self) -> usize {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
         self.ring
@@ -119,7 +119,7 @@ impl AckBuffer {
             .saturating_sub(reserved_bytes)
     }
 
-    /// Whether the ack buffer can take a block of the maximum size. If not, the flusher is woken when that may have changed.
+    /// Whether the ack buffer can take a block of the maximum size. If not, the flush task is woken later, when space may be free.
     pub fn has_room(self: &Rc<Self>) -> bool {
         let needs_header =
             !self.ring.borrow().has_room() && self.ring.borrow().tail() != self.oldest_needed();
@@ -172,7 +172,8 @@ impl AckBuffer {
         is_stored
     }
 
-    /// Frees the entries whose bytes are in the journal or a segment, and requests the disk writes of those in the older half of the buffer.
+    /// Frees the entries whose bytes have reached the journal or a segment. Then requests disk writes for the remaining entries that are followed
+    /// by more than half a buffer of newer blocks, or that a truncation or a shutdown waits for.
     pub fn advance(&self) {
         let (mut entries, ring) = (self.entries.borrow_mut(), self.ring.borrow());
         let count_before = entries.len();
@@ -213,7 +214,8 @@ impl AckBuffer {
             return Ok(());
         }
         self.until(|| self.is_ready(HEADER)).await?;
-        // Store the header twice, so that both of its slots have the new tail. A power loss may tear the newer slot.
+        // The file keeps two copies of its header, which are written alternately. Update both with the new tail, because recovery falls back
+        // to the older copy if a power loss tears the newer one.
         self.store_header()?;
         self.store_header()?;
         let tail = self.tail();
@@ -255,7 +257,7 @@ impl AckBuffer {
         self.changes.notify();
     }
 
-    /// Whether the header and `positions` can be written without a page fault. If not, a background task makes their pages writable.
+    /// Whether the mapped pages of the header and of `positions` can be written without a page fault. If not, starts a task that pre-faults them.
     fn is_ready(self: &Rc<Self>, positions: Range<u64>) -> bool {
         if self.is_preparing.get() || self.context.check_online().is_err() {
             return false;

@@ -39,7 +39,8 @@ pub struct Activity {
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
     active: Schedule,
-    /// How far the shard was below `UNCHECKPOINTED_BYTES_PER_SHARD_MAX` at the last count. `written_bytes` has the bytes written since then.
+    /// How far the shard was below `UNCHECKPOINTED_BYTES_PER_SHARD_MAX` when `bound_recovery` last summed the partitions' bytes. `written_bytes`
+    /// counts the bytes written since then.
     headroom_bytes: Cell<u64>,
     written_bytes: Cell<u64>,
 }
@@ -170,8 +171,8 @@ impl Activity {
         };
         self.set_inactive(partition);
         partition.assert_invariants();
-        // Start both futures before any await. Their first steps stop new appends from relying on the `write.caching` file and on the
-        // preallocated space.
+        // Start both futures before any await. Their first steps, which run at once, mark the `write.caching` file and the preallocated space
+        // as gone, so that a new append does not rely on either while it is being removed.
         let released = self.release_space(partition, end, &lock);
         future::zip(caching::remove_mark(partition, &lock), released).await;
         drop(lock);
@@ -191,7 +192,7 @@ impl Activity {
             let mut replica = partition.replica_mut();
             let log = replica.log_mut();
             assert!(kept >= log.active().size(), "only unused space is released");
-            // From here on, a batch that needs more space waits for the directory lock.
+            // After `give_back`, a batch that needs the released space must preallocate it again, and so waits for the directory lock that we hold.
             let has_excess = log.space().give_back(kept);
             has_excess.then(|| (log.active_key(), log.active().path().to_owned()))
         };

@@ -23,15 +23,15 @@ pub struct AppendMemory {
     write_back: Rc<WriteBack>,
     limit_bytes: usize,
     reserve_bytes: usize,
-    /// The memory that appends have allocated since the flusher last counted the logs' memory.
+    /// The memory that appends have allocated since the flush task last updated the write-back memory count, and which that count therefore lacks.
     uncounted_bytes: Cell<usize>,
     freed: Event,
     waiters: FifoLock,
 }
 
 impl AppendMemory {
-    /// `write_back_bytes` is the memory for acknowledged bytes. Normal appends may use half of `unacknowledged_bytes` on top of that, and the other
-    /// half is the reserve for `AppendPriority::Reserve`.
+    /// Sets the limits. `write_back_bytes` is the memory for bytes that are acknowledged but not in their segments yet. Normal appends may use that
+    /// plus half of `unacknowledged_bytes`. The other half is the reserve for `AppendPriority::Reserve`.
     pub fn new(
         write_back: &Rc<WriteBack>,
         write_back_bytes: usize,
@@ -65,7 +65,7 @@ impl AppendMemory {
         self.uncounted_bytes.update(|before| before + bytes);
     }
 
-    /// Called when the flusher has recounted the memory of every log that was appended to or written. Wakes a waiter if memory is free.
+    /// Called when the flush task has updated the write-back memory count for every changed log. Wakes a waiting append if memory is free.
     pub fn on_counted(&self) {
         self.uncounted_bytes.set(0);
         if self.has_room(AppendPriority::Normal) {

@@ -1,9 +1,9 @@
 //! Makes sure that bytes acknowledged from the ack buffer (a file in the page cache) are written to disk and synced within `flush.ms`.
 //!
 //! ```text
-//! a partition's first buffered byte
-//!   -> flush.ms - 200 ms: write its bytes, to the segment or, if they are few, to the journal
-//!     -> the next tick after that write: sync, in one round with the other partitions
+//! a partition's first byte enters the ack buffer
+//!   -> 200 ms before flush.ms expires: write its bytes to the segment or, if they are few, to the journal (the write-ahead log)
+//!     -> at the next 100 ms tick after that write: sync, together with the other partitions that are due
 //! ```
 
 use std::rc::Rc;
@@ -53,7 +53,7 @@ impl BufferFlush {
         }
     }
 
-    /// Flushes the partitions whose `flush.ms` timer is due. Partitions whose wait is half over join them, so that all share one round of syncs.
+    /// Flushes the partitions whose `flush.ms` timer is due. Also flushes those whose timer is half expired, so that all share one round of syncs.
     pub fn flush_due_partitions(&self) {
         let now = self.context.clock().monotonic();
         if self.due.first().is_none_or(|(due, _)| due > now) {
@@ -78,7 +78,7 @@ impl BufferFlush {
             (marks.buffered_bytes(), marks.plan_sync().segments.is_some())
         };
         if syncs_segment {
-            // The segment needs a sync anyway, so a few more bytes cost less there than in the journal.
+            // Write even a few bytes to the segment, and not to the journal: the segment needs a sync anyway, so that is cheaper.
             self.write_with_threshold(partition, end_bytes, 0);
         } else {
             self.write(partition, end_bytes);
@@ -90,7 +90,7 @@ impl BufferFlush {
         self.syncer.follow_flush(partition, now);
     }
 
-    /// Requests the disk write of the partition's bytes in the ack buffer, up to log position `end_bytes`.
+    /// Requests the disk write of the partition's bytes that are in the ack buffer, up to byte position `end_bytes` of its log.
     pub fn write(&self, partition: &Rc<OpenPartition>, end_bytes: u64) {
         let threshold_bytes = self.context.config().journal_bypass_bytes;
         self.write_with_threshold(partition, end_bytes, threshold_bytes);
@@ -116,8 +116,8 @@ impl BufferFlush {
     }
 }
 
-/// Whether the partition has unwritten bytes in the ack buffer that are older than `flush.ms`. Its acks must then wait, because more of them
-/// would increase what a power loss can lose.
+/// Whether the partition has bytes in the ack buffer that are older than `flush.ms` and still not on disk. New acks for the partition must then
+/// wait, so that a power loss cannot lose even more acknowledged records.
 pub fn is_late(partition: &OpenPartition, now: impl FnOnce() -> Monotonic) -> bool {
     partition.flush().is_some_and(|flush| flush.late_at < now())
 }

@@ -1,8 +1,9 @@
-//! Decides which new bytes are acknowledged from the ack buffer (a file in the page cache), and fills its blocks. By a partition's new bytes:
+//! Acknowledges appends by copying them into the ack buffer (a file in the page cache), in blocks. The route depends on how many new bytes a
+//! partition has:
 //!
 //! ```text
-//! up to half a block (256 KiB)   one block for all partitions of this event-loop iteration
-//! more                           the ack waits for the segment write of the whole pages; only the rest goes to the buffer, afterwards
+//! up to half a block (256 KiB)   copied into one block that all partitions of this event-loop iteration share
+//! more                           the whole 4 KiB pages are written to the segment, then the rest is copied, and then the ack is sent
 //! ```
 
 use std::rc::Rc;
@@ -26,7 +27,7 @@ pub struct Buffering {
     flush: Rc<BufferFlush>,
     write_back: Rc<WriteBack>,
     syncer: Rc<Syncer>,
-    /// Partitions whose newest bytes wait for space in the ack buffer or for write-back memory, oldest first.
+    /// Partitions whose newest bytes wait to be acknowledged, oldest first. The ack buffer is full, or too much acknowledged data is unwritten.
     waiting: PartitionList,
     entry_bytes_max: u64,
 }
@@ -58,7 +59,7 @@ impl Buffering {
             || config.write_caching
             || u128::from(config.flush_ms) <= FLUSH_ALLOWANCE.as_millis()
             || is_internal(partition.topic().as_str())
-            // Paced catch-up is acknowledged only after its writes, so that the leader sends no faster than the disk scheduler admits them.
+            // A rate-limited catch-up is acknowledged only after its disk writes, so that the leader sends no faster than this follower may write.
             || partition.is_paced()
             || replica.syncs_next_ack()
             || replica.has_unwritten_transactions()
@@ -108,12 +109,13 @@ impl Buffering {
         }
     }
 
-    /// Builds the next ack buffer block from the waiting partitions. It is empty if the previous block's summary leaves no space for the first entry.
+    /// Builds the next ack buffer block from the waiting partitions' new bytes. Each block also carries a summary of the previous block's batches.
+    /// If that summary leaves no space for the first partition's entry, the result has no entries.
     fn next_block(&self) -> (BlockBuilder, BlockEnds) {
         let (mut block, mut ends) = (BlockBuilder::default(), BlockEnds::new());
         let block_bytes_max = self.buffer.block_bytes_max();
         while let Some(partition) = self.waiting.first() {
-            // Skip a partition whose flush has missed `flush.ms`. It is queued again when that write completes.
+            // Skip a partition whose earlier buffered bytes are not on disk within `flush.ms`. It is queued again when their write completes.
             let is_wanted = partition.check_usable().is_ok()
                 && !partition.replica().log().is_all_durable()
                 && !is_late(&partition, || self.context.clock().monotonic());

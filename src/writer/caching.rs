@@ -37,15 +37,16 @@ impl Caching {
     /// Whether the partition's new bytes may be acknowledged from memory. False until the caching mark exists: the `write.caching` file that
     /// tells the next start that records may be lost. This starts creating the file if needed.
     pub fn applies_to(&self, partition: &Rc<OpenPartition>) -> bool {
-        // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
+        // A rate-limited catch-up is acknowledged only after its disk writes, so that the leader sends no faster than this follower may write.
         if !is_enabled(partition) || partition.is_paced() {
             return false;
         }
-        // A transaction is atomic only if none of its partitions can lose its records or its marker.
+        // Never acknowledge transactional batches from memory: a transaction is atomic only if no partition can lose its records or its marker.
         if partition.replica().has_unwritten_transactions() {
             return false;
         }
-        // Wait until the partition's bytes in the ack buffer are written. Cached bytes count as written, so the buffer would free those too early.
+        // Do not cache while earlier bytes are only in the ack buffer (a file in the page cache). Caching counts the whole log as written, so
+        // the ack buffer would free those bytes before they are on disk.
         if partition.replica().log().marks().has_buffered_writes() {
             return false;
         }

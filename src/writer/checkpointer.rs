@@ -50,14 +50,15 @@ impl Checkpointer {
         let _in_flight = checkpoints.begin();
         partition.until(OpenPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
-        // Read the time and the log size now, so that they match the checkpoint. It does not cover appends during the fdatasync.
+        // Read the time and the log size before the fdatasync, because the checkpoint does not cover the appends that arrive during it.
         let at = self.context.clock().monotonic();
         let size_bytes = partition.replica().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
             self.await_sync(partition, snapshot.offset()).await?;
         }
         if Planted::ProducerSnapshotAhead.is_here() {
-            // Injected bug for tests: let appends continue, as they do when another task holds the directory lock, and then retake the producers.
+            // Injected bug for tests: let appends continue, as they do when another task holds the directory lock, and then capture the
+            // producer state again.
             executor::sleep(Duration::from_millis(500)).await;
             snapshot.take_producers_again(partition.replica().producers());
         }

@@ -1,4 +1,5 @@
-//! The operations on a partition that is closed for writes: truncating its files, and revoking its journal entries.
+//! The operations on a partition that is closed for writes: truncating its files, and revoking (invalidating) its entries in the journal,
+//! the shard's write-ahead log, so that a restart does not replay them.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -22,7 +23,7 @@ pub struct ClosedPartition {
     lock: DirectoryLock,
 }
 
-/// The partition's entries in the journal and the ack buffer, which a restart could still replay.
+/// Locates the partition's data in the journal and in the ack buffer (a file in the page cache), which a restart could still replay.
 #[derive(Clone)]
 struct Entries {
     id: TopicPartition,

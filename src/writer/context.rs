@@ -1,4 +1,4 @@
-//! What all parts of a writer share: the log directory, its scheduler, the config, and the shard's buffers.
+//! What all parts of a writer share: the log directory, its disk scheduler, the config, and the shard's buffers.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
@@ -26,7 +26,7 @@ pub struct WriterSetup {
     pub metrics: ShardMetrics,
     pub buffers: Buffers,
     pub load: Rc<ShardLoad>,
-    /// Lets the watchdog see a disk that hangs.
+    /// Tracks the disk operations in flight, so that the watchdog can detect a disk that hangs.
     pub disk_activity: DiskActivity,
     /// How many shards write to this directory.
     pub shard_count: u16,

@@ -1,14 +1,12 @@
 //! The disk guard: decides which appends a log directory still accepts as its file system fills up.
 //!
 //! ```text
-//!   used   0 ......... high watermark ......... reserve watermark ......... 1
-//!   room   | Free      | Reserve: internal      | Full: nothing is appended
-//!          |           | topics only            |
-//!   back   <---- below the mark by HYSTERESIS --|
+//!   disk usage  0 ......... log.dirs.high.watermark ......... log.dirs.reserve.watermark ......... 1
+//!   `Room`      | Free      | Reserve: internal topics only   | Full: nothing is appended
 //! ```
 //!
-//! Reads, deletions, retention and metadata changes continue at every level, so that space can be freed. The metadata log has its own
-//! reserve, see `METADATA_RESERVE_BYTES`.
+//! Refused appends resume when the usage is `DISK_GUARD_HYSTERESIS_RATIO` below the watermark. Reads, deletions, retention and metadata
+//! changes continue at every level, so that space can be freed. The metadata log has its own reserve, see `METADATA_RESERVE_BYTES`.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64};
@@ -22,8 +20,8 @@ use corelog_io::disk::FileSystemSpace;
 const BUDGET_DIVISOR: u64 = 8;
 const BUDGET_BYTES_MIN: u64 = 256 * 1024;
 
-/// How long a new disk guard level must last before leadership moves because of it. Brokers that share a disk all notice the change within
-/// this time, and preallocated space is released within it.
+/// How long a change of the disk guard level (`Room`) must last before partition leadership moves because of it. Within this time, all brokers
+/// that share the disk notice the change, and unused preallocated space is released.
 const ROOM_SETTLES_IN: Duration = Duration::from_secs(1);
 
 /// How long the disk counts as full in leadership decisions after an allocation failed despite reported free space, as under a quota.
@@ -41,7 +39,7 @@ pub enum Room {
     Full,
 }
 
-/// `log.dirs.high.watermark` and `log.dirs.reserve.watermark`: shares of the file system in use.
+/// `log.dirs.high.watermark` and `log.dirs.reserve.watermark`: disk usage thresholds, as fractions of the file system's size.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskMarks {
     pub high: f64,
@@ -88,7 +86,8 @@ impl Room {
         }
     }
 
-    /// Whether a batch may be appended at this level. `is_own` says that the broker itself wrote the batch, and not a producer.
+    /// Whether a batch may be appended at this disk guard level. `is_own` says that the batch comes from the broker itself, as coordinator
+    /// records and transaction markers do, and not from a producer.
     pub fn takes(self, is_own: bool) -> bool {
         match self {
             Self::Free => true,
@@ -188,13 +187,13 @@ impl DiskGuard {
         }
     }
 
-    /// The disk guard level that decides whether this broker gives up leadership. A worse level counts only after `ROOM_SETTLES_IN`.
+    /// The disk guard level that decides whether this broker gives up leadership. A change to a fuller disk counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_keep_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.min(room)
     }
 
-    /// The disk guard level that decides whether this broker is offered leadership. A better level counts only after `ROOM_SETTLES_IN`.
+    /// The disk guard level that decides whether this broker is offered leadership. A change to an emptier disk counts only after `ROOM_SETTLES_IN`.
     pub fn room_to_begin_leading(&self, now: Monotonic) -> Room {
         let [before, room] = self.recent_rooms(now);
         before.max(room)

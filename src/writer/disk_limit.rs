@@ -1,11 +1,12 @@
 //! Detects that the disk stalls writes because it is at its throughput or IOPS limit, and then slows the background work that causes the stalls.
 //!
-//! A throttled cloud volume grants its bytes and operations in short periods. Once a period's grant is used up, journal writes wait for the next.
+//! A throttled cloud volume grants its bytes and operations in short periods. Once a period's grant is used up, even the writes to the journal
+//! (the write-ahead log) wait for the next period. Write-back means the background segment writes of bytes that are already acknowledged.
 //!
 //! ```text
-//! work         on other disks                on a limited disk                            because
-//! write-back   starts when a chunk is full   follows the journal's rate                   equally busy partitions fill their chunks together
-//! syncs        each shard has its own times  all shards sync at the same full seconds     each file system commit writes every changed inode
+//! work         on other disks                 on a limited disk                          what would stall a limited disk
+//! write-back   starts when a buffer is full   is paced by the journal's write rate       equally busy partitions fill their buffers at once
+//! syncs        each shard has its own times   all shards sync at the same full seconds   each file system commit writes every changed inode
 //! ```
 //!
 //! The shards share no state for this: they see the same stalls and read the same clock.
@@ -19,7 +20,8 @@ const STALLED_WRITE: Duration = Duration::from_millis(25);
 /// The disk counts as limited after two separate stalls within this time. One stall may be a hiccup.
 const SECOND_STALL_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long after the last stall the disk still counts as limited. Slowing the background work prevents stalls, and so hides the limit.
+/// How long after the last stall the disk still counts as limited. It is long because slowing the background work stops the stalls, although
+/// the disk's limit is still there.
 const LIMITED_FOR: Duration = Duration::from_secs(60);
 
 /// On a limited disk, all shards align their sync deadlines to multiples of this period, or of the requested wait if that is shorter.
@@ -34,7 +36,8 @@ const WRITE_BACK_BASE_BYTES_PER_SECOND: f64 = 16e6;
 /// The upper bound on `credit_bytes`, the token bucket for write-back, in both directions.
 const CREDIT_BYTES_MAX: i64 = 1024 * 1024;
 
-/// Delayed write-back checks its credit again after this time. It is also the longest time for which one check adds credit at the base rate.
+/// Delayed write-back checks its token bucket again after this time. One check adds at most this much time's worth of
+/// `WRITE_BACK_BASE_BYTES_PER_SECOND` to the bucket.
 pub const CREDIT_RECHECK: Duration = Duration::from_millis(10);
 
 pub struct DiskLimit {
@@ -89,7 +92,7 @@ impl DiskLimit {
         self.add_credit(-(cost_bytes as i64));
     }
 
-    /// Drops any saved credit when no write-back is waiting, so that the next backlog does not start with a burst.
+    /// Drops the saved tokens from the token bucket when no write-back is waiting, so that the next backlog does not start with a burst.
     pub fn on_write_back_drained(&mut self, now: Monotonic) {
         self.earn_base_rate(now);
         self.credit_bytes = self.credit_bytes.min(0);

@@ -5,10 +5,10 @@
 //! write-back    1 MiB                 none, unless the disk is at its limit (see `disk_limit`)
 //! catch-up      2 writes              replica.catchup.busy.bytes.per.second
 //! throttled     flow-control window   leader.replication.throttled.rate and follower.replication.throttled.rate
-//! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
+//! compaction    1 operation           log.cleaner.io.max.bytes.per.second; under client load also log.cleaner.io.busy.bytes.per.second
 //! scrubbing     1 read                replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second
-//! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second; beside appends see `tiering::upload_pace`
+//! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second; while producers append, see `tiering::upload_pace`
 //! move          1 operation per move  replica.alter.log.dirs.io.max.bytes.per.second
 //! download      no disk access        remote.log.manager.fetch.max.bytes.per.second
 //! ```
@@ -34,7 +34,7 @@ use corelog_io::semaphore::{Permit, Semaphore};
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
 const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
 
-/// The most catch-up writes that one shard has in flight, while catch-up yields to clients.
+/// The most writes that one shard has in flight for lagging followers that catch up, while that catch-up is rate-limited in favour of clients.
 const CATCH_UP_WRITES_MAX: usize = 2;
 
 /// A shard counts as busy for this long after a client's request.
@@ -43,19 +43,20 @@ const BUSY_FOR: Duration = Duration::from_millis(250);
 /// The extra compaction I/O allowed for each byte appended to a compacted topic. Compaction reads a new byte twice and writes it at most once.
 const COMPACTION_BYTES_PER_APPENDED_BYTE: u64 = 3;
 
-/// The upper bound on the extra compaction or deletion bytes that appends can accumulate, so that this work does not start with a burst.
+/// Each append lets compaction and deletion do some extra I/O beyond their rates. This caps the saved-up allowance, to avoid a burst.
 const EARNED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// The shortest sleep for rate limiting. A shorter delay is carried over to the next one.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 
-/// The longest wait that one piece of work can cause, so that a raised rate or a shutdown takes effect soon.
+/// The longest rate-limit delay that one background operation can cause, so that a raised rate or a shutdown takes effect soon.
 const COST_SECONDS_MAX: f64 = 60.0;
 
 /// How often a task that waits for a throttle reads the configured rate again.
 const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
 
-/// A claim on a throttle for some bytes, which may proceed once the debt is paid. Debts are paid in the order in which all shards made them.
+/// Bytes that were charged to a replication or move throttle. They may be transferred once the throttle's rate has covered ("paid") them.
+/// Charges are paid first come, first served, across all shards.
 #[derive(Clone, Copy, Debug)]
 pub struct ThrottleDebt {
     throttle: Throttle,
@@ -70,7 +71,7 @@ pub struct ShardLoad {
     earned_compaction_bytes: Cell<u64>,
     earned_deletion_bytes: Cell<u64>,
     served_count: Cell<u64>,
-    /// The last `served_count` that `is_busy` saw, and when it first saw it.
+    /// The value of `served_count` at the last call to `is_busy`, and the time at which `is_busy` first saw that value.
     last_served: Cell<Option<(u64, Monotonic)>>,
 }
 
@@ -172,7 +173,7 @@ impl DiskScheduler {
         self.limit.borrow().is_limited(self.clock.monotonic())
     }
 
-    /// The time until a sync that is due after `wait`. On a limited disk it is shorter, so that the shards sync together.
+    /// The time to wait for a sync that is due after `wait`. On a disk at its throughput limit it is shortened, so that all shards sync together.
     pub fn shared_wait(&self, wait: Duration, now: Monotonic) -> Duration {
         self.limit.borrow().shared_wait(wait, now)
     }
@@ -211,7 +212,7 @@ impl DiskScheduler {
             .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
     }
 
-    /// Completes when a catch-up write that yields to clients may start. Keep the returned permit until the write completes.
+    /// Completes when a rate-limited write of a follower's catch-up may start. Keep the returned permit until the write completes.
     pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Permit {
         let slot = self.catch_up_writes.acquire(1).await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
@@ -259,7 +260,7 @@ impl DiskScheduler {
         }
     }
 
-    /// How long to wait before checking `debt` again. `None` if it is paid.
+    /// How long to wait before checking `debt` again. `None` if the throttle now lets its bytes proceed.
     pub fn throttle_wait(&self, debt: ThrottleDebt) -> Option<Duration> {
         let (rate, now) = (self.rate_of(debt.throttle), self.clock.monotonic());
         let paid_bytes = self
@@ -271,7 +272,7 @@ impl DiskScheduler {
             .then(|| Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS)))
     }
 
-    /// Counts `size_bytes` of `work`, and completes when that work may continue.
+    /// Charges `size_bytes` to the rate limit of `work`, and sleeps as long as that limit requires.
     pub async fn pace(&self, work: Background, size_bytes: u64) {
         let wait = self.charge(work, size_bytes);
         if wait >= WAIT_MIN {
@@ -282,7 +283,7 @@ impl DiskScheduler {
         }
     }
 
-    /// Counts `size_bytes` of `work`, and returns how long that work must wait.
+    /// Charges `size_bytes` to the rate limit of `work`, and returns how long that work must wait.
     fn charge(&self, work: Background, size_bytes: u64) -> Duration {
         let (rates, now) = (self.rates.get(), self.clock.monotonic());
         let seconds = |bytes: u64, bytes_per_second: f64| bytes as f64 / bytes_per_second.max(1.0);

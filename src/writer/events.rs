@@ -1,4 +1,5 @@
-//! The calls from the writer to a partition's owner. They are direct calls, because a queue would cost each ack a wake-up.
+//! The callbacks from the writer to a partition's owner, the code that appends to it. They are direct calls, because a queue would cost each
+//! ack a task wake-up.
 
 use crate::error::WriteError;
 use corelog_base::model::TimestampMs;
@@ -23,7 +24,7 @@ pub enum SyncNeed {
     Now,
 }
 
-/// The owner's queue of batches that wait for preallocated space, a new segment or memory.
+/// The batches that the partition's owner has queued because they wait for preallocated space, a new segment or memory.
 pub trait WaitingAppends {
     fn first(&self) -> Option<WaitingAppend>;
 
@@ -39,6 +40,6 @@ pub struct WaitingAppend {
     pub extent: Extent,
     /// The time against which `segment.ms` is checked.
     pub append_time: TimestampMs,
-    /// Whether the batch must wait while append memory is at its limit. False if it may use the reserve (`AppendPriority::Reserve`).
+    /// Whether the batch must wait while the memory for unwritten batches is at its limit. False if it has `AppendPriority::Reserve`.
     pub needs_memory: bool,
 }

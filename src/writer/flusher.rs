@@ -3,7 +3,7 @@
 //! ```text
 //! by default                     the ack buffer (see `buffering`); the journal or the segment is written later
 //! otherwise, few bytes           one journal block for all partitions; the segment is written later, in large writes
-//! log.journal.bypass.bytes       whole pages go to the segment, and only the partial last page goes to the journal
+//! >= log.journal.bypass.bytes    whole pages go to the segment, and only the partial last page goes to the journal
 //! write.caching=true             they count as durable in memory; the segment is written later
 //! no journal, or stopping        everything goes to the segment now
 //! ```
@@ -49,13 +49,13 @@ pub struct Flusher {
     syncer: Rc<Syncer>,
     activity: Rc<Activity>,
     memory: Rc<AppendMemory>,
-    /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
+    /// Partitions whose newest bytes wait to enter the journal, oldest first. The journal is busy or full, or the write-back memory is used up.
     unjournaled: PartitionList,
-    /// Partitions with `write.caching` whose newest bytes wait for write-back memory or for a shorter backlog of disk writes, oldest first.
+    /// Partitions with `write.caching` whose newest bytes wait to be acknowledged until more of the earlier bytes are on disk, oldest first.
     uncached: PartitionList,
-    /// The upper bound on the journal bypass threshold, so that every journal entry fits into a block.
+    /// Caps the size from which new bytes skip the journal (`log.journal.bypass.bytes`), so that every journal entry fits into a block.
     entry_bytes_max: u64,
-    /// A timer will wake the flusher for delayed write-back.
+    /// Whether a timer is running that will wake the flush task to retry the delayed background segment writes.
     has_recheck: Cell<bool>,
 }
 
@@ -150,7 +150,7 @@ impl Flusher {
             partition.replica_mut().log_mut().on_journaled(*range);
             let size_bytes = range.end.bytes - range.start_bytes;
             self.syncer.on_written(partition, size_bytes as usize, now);
-            // Queue the partition again: newer bytes may have waited for this journal write before they can enter the ack buffer.
+            // Queue the partition again: its newer bytes may have had to wait for this journal write, and can now be copied into the ack buffer.
             if self.buffering_of(partition).is_some() && !partition.replica().log().is_all_durable()
             {
                 self.queue.add(partition);
@@ -179,13 +179,13 @@ impl Flusher {
             }
             partition.report_writing();
         } else if !partition.replica().log().is_all_durable() {
-            // A checkpoint or a roll has already taken the new bytes for a segment write, but the followers still need them.
+            // A checkpoint or a roll has already requested the segment write of the new bytes. Report them anyway, so that followers get them.
             partition.report_writing();
         }
         self.start_awaited_writes(partition);
     }
 
-    /// The ack buffer stage, if the partition's new bytes are to be acknowledged from the ack buffer.
+    /// The component that copies appends into the ack buffer (a file in the page cache). `None` if this partition may not use that buffer now.
     fn buffering_of(&self, partition: &OpenPartition) -> Option<&Buffering> {
         self.buffering
             .as_ref()
@@ -225,7 +225,7 @@ impl Flusher {
         true
     }
 
-    /// Acknowledges the bytes of the waiting `write.caching` partitions from memory, as far as the write-back memory and its backlog allow.
+    /// Acknowledges the bytes of the waiting `write.caching` partitions from memory, until a limit on unwritten bytes is reached (`may_cache`).
     fn cache_waiting(self: &Rc<Self>) {
         while let Some(partition) = self.uncached.first() {
             if partition.check_usable().is_ok() && uncovered_bytes(&partition) > 0 {
@@ -285,7 +285,7 @@ impl Flusher {
         }
     }
 
-    /// Starts the segment writes that acks wait for, and queues the partition if a background write follows.
+    /// Starts the partition's segment writes that acks wait for. If its next write is a background one, puts it into the write-back queue.
     fn start_awaited_writes(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         loop {
             match next_urgency(partition) {
@@ -323,8 +323,8 @@ impl Flusher {
         }
     }
 
-    /// Whether write-back must wait because the disk is at its limit. If so, the flusher runs again within `CREDIT_RECHECK`. Write-back is never
-    /// delayed if acks could soon wait for it.
+    /// Whether background segment writes must wait because the disk is at its throughput limit. If so, the flush task runs again within
+    /// `CREDIT_RECHECK`. They are never delayed if acks could soon block on the memory or the journal space that these writes free.
     fn delays_write_back(self: &Rc<Self>) -> bool {
         let has_space = |journal: &Rc<Journal>| !is_nearly_full(&journal.ring());
         let delays = self.write_back.has_backlog()

@@ -31,7 +31,7 @@ use corelog_storage::marks::JournalRange;
 /// `log.journal.bypass.bytes` and skip the journal.
 const BLOCKS_IN_FLIGHT_MAX: usize = 2;
 
-/// Whether the journal is so full that the syncs that free its space must not be delayed. Freeing starts at the latest when it is half full.
+/// Whether the journal is so full that the syncs that free its space must not be delayed. The reclaimer starts freeing at half full, or earlier.
 pub fn is_short_of_space(ring: &Ring) -> bool {
     ring.used_bytes() > ring.size_bytes() / 3 * 2 || !ring.has_room()
 }
@@ -42,7 +42,7 @@ pub fn is_nearly_full(ring: &Ring) -> bool {
     ring.used_bytes() > ring.size_bytes() / 5 * 4 || !ring.has_room()
 }
 
-/// The log ranges that one journal block makes durable.
+/// For one journal block: each partition that has an entry in it, with the byte range of the partition's log that the entry holds.
 pub type BlockRanges = Vec<(Rc<OpenPartition>, JournalRange)>;
 
 struct InFlight {
@@ -61,7 +61,7 @@ pub struct Journal {
     in_use: Cell<Option<JournalInUse>>,
     /// The submitted blocks in order, starting with the oldest one that is not written yet.
     in_flight: RefCell<VecDeque<InFlight>>,
-    /// The ranges of the written blocks, until the flusher takes them.
+    /// The partitions and log byte ranges whose journal writes have completed. The flush task takes them, and acknowledges their batches.
     written: RefCell<BlockRanges>,
     syncs: FifoLock,
     /// Fires when a block is written, space is freed, or the log directory goes offline.
@@ -100,7 +100,7 @@ impl Journal {
             && self.ring.borrow().has_room()
     }
 
-    /// The maximum size of the next journal block, leaving space for the summary of the previous block, which `submit` adds.
+    /// The maximum size of the next journal block. It leaves space for what `submit` adds: a summary that lists the previous block's batches.
     pub fn block_bytes_max(&self) -> usize {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
         self.ring
@@ -109,7 +109,8 @@ impl Journal {
             .saturating_sub(reserved_bytes)
     }
 
-    /// Writes an empty block that carries the newest block's summary, if that summary is too large for the journal's header.
+    /// Makes sure that the newest block's summary (the list of its batches) gets a second copy, which survives damage to that block. The journal's
+    /// header normally holds that copy. If the summary is too large for the header, this writes a block that has only summaries.
     pub fn repeat_large_summary(self: &Rc<Self>) {
         if self.summaries.borrow().needs_block() && self.is_ready() {
             self.submit(BlockBuilder::default(), Vec::new(), false);
@@ -159,7 +160,8 @@ impl Journal {
         self.changes.notify();
     }
 
-    /// Sets the number of ack buffer blocks that the journal's next header records. Recovery uses it to detect a stale ack buffer.
+    /// Notes how many blocks were stored so far in the ack buffer (a file in the page cache). The journal's next header records that number, so
+    /// that recovery can detect an ack buffer file that has lost its newest blocks.
     pub fn report_buffered(&self, below: BlockSequence) {
         if self.ring.borrow().buffered_below() != below {
             self.ring.borrow_mut().set_buffered_below(below);
@@ -167,7 +169,7 @@ impl Journal {
         }
     }
 
-    /// The ranges of the blocks that were written since the last call, in order.
+    /// Returns the partitions and log byte ranges whose journal writes have completed since the last call, in order.
     pub fn take_written(&self) -> BlockRanges {
         self.written.take()
     }
@@ -205,8 +207,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes and syncs a revoke entry for a closed partition, so that none of its journal entries can be replayed any more. Its log must be in
-    /// synced segments, unless it is being deleted.
+    /// Writes and syncs a revoke entry, which makes recovery skip all earlier journal entries of the closed partition `id`. The partition's log
+    /// must already be in synced segments, unless the partition is being deleted.
     pub async fn revoke(
         self: &Rc<Self>,
         id: TopicPartition,
@@ -242,7 +244,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Closes the journal. The ring must be empty, and must get no more entries.
+    /// Closes the journal. All its blocks must have been freed, and it must get no more entries.
     pub async fn close(&self) -> Result<(), WriteError> {
         let Some(in_use) = self.in_use.take() else {
             return Ok(());

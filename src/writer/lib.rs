@@ -7,14 +7,14 @@
 //! sync      PartitionWriter::sync         syncs now, instead of when flush.ms or flush.messages requires it
 //!           ::checkpoint, ::roll_if       advances the recovery point; starts a new segment
 //! close     PartitionWriter::close        ends all writes, and returns a ClosedPartition
-//! truncate  ClosedPartition::truncate     revokes the journal's entries, and then changes the files
+//! truncate  ClosedPartition::truncate     invalidates the partition's journal entries, and then changes its files
 //! events    WriteEvents                   on_writing, on_durable, on_failed
 //!
 //! Writer::start, ::tick and ::maintain drive the background work. ::begin_stop and ::close_journal end it.
 //! ```
 //!
-//! Owns: every write to the end of a log and its timing, the ack buffer, the journal, preallocation, checkpoints and the disk scheduler. `writer.rs`
-//! lists the parts in reading order.
+//! Owns: every write to the end of a log and its timing, the ack buffer (a page-cache file of acknowledged, unwritten bytes), the journal (the
+//! shard's write-ahead log), preallocation, checkpoints and the disk scheduler. `writer.rs` lists the parts in reading order.
 //! Must never know: the shard, requests, roles, readers, retention or the cluster's metadata.
 //! Runs on: the shard's core. The writers of one directory share only its `LogDir`.
 //! After a crash: every durable batch remains, except with `write.caching`. After a power loss, every synced batch remains.

@@ -30,7 +30,7 @@ impl PartitionList {
         is_new
     }
 
-    /// Empties the list, and returns its members in FIFO order.
+    /// Empties the list, and returns its partitions in FIFO order.
     pub fn take(&self) -> Vec<Rc<OpenPartition>> {
         let members = Vec::from(self.members.take());
         for member in &members {
@@ -39,7 +39,7 @@ impl PartitionList {
         members
     }
 
-    /// Removes the member that came first.
+    /// Removes and returns the partition that was added first.
     pub fn pop(&self) -> Option<Rc<OpenPartition>> {
         let first = self.members.borrow_mut().pop_front()?;
         first.places().leave(self.kind);

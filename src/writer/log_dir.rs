@@ -83,7 +83,7 @@ impl LogDir {
         self.inner.failure.get().cloned()
     }
 
-    /// The disk guard level, which says which appends are accepted.
+    /// How full the disk is, as the disk guard level that decides which appends are accepted: all, only internal ones, or none.
     pub fn room(&self) -> Room {
         self.inner.guard.room()
     }

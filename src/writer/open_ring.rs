@@ -1,4 +1,4 @@
-//! A shard's journal (its write-ahead log) with its open ring file. Startup opens it and passes it to the writer.
+//! A shard's journal (its write-ahead log) with its open ring file, the circular file that stores it. Startup opens it and passes it to the writer.
 
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};
@@ -28,7 +28,8 @@ impl OpenRing {
             }),
             Err(error) => {
                 tracing::warn!(target: "corelog_shard::open_ring", %error, "a shard runs without its journal until the next start, so small batches are slower");
-                // Ignore a failure to remove the journal manifest: the next start then just reads an empty journal.
+                // Declare this shard's journal empty. The last shard to do so removes the manifest, the file that tells the next start to replay
+                // the journal. Ignore a failure: the next start then just reads an empty journal.
                 let _stays = blocking::run(move || prepared.in_use.end()).await;
                 None
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use corelog_base::config::ThrottleSide;
 use corelog_io::clock::Monotonic;
 
-/// The most idle time that rate-limited work may catch up on, such as the delay of a late timer.
+/// The most unused time that a rate limiter credits to later work. It makes up for timers that fire late.
 const UNUSED_MAX: Duration = Duration::from_millis(5);
 
 /// A throttle saves up at most this many seconds of its rate. That makes up for the disk reads and round trips between two transfers.
@@ -17,7 +17,7 @@ const THROTTLE_CREDIT_SECONDS_MAX: f64 = 0.1;
 pub enum Background {
     CatchUp,
     Compaction,
-    /// Compaction that no longer slows down for clients.
+    /// Compaction whose current round has run for so long that it no longer slows down for clients.
     OverdueCompaction,
     Scrubbing,
     Deletion,
@@ -25,7 +25,8 @@ pub enum Background {
     RemoteFetch,
 }
 
-/// For each kind of background work, the time by which everything done so far fits within its rate. Further work waits until then.
+/// The rate limiters, one for each kind of background work. Each is the time at which the work done so far would end if it ran at exactly
+/// its configured rate. Further work waits until then.
 #[derive(Debug, Default)]
 pub struct PaidUntil(Mutex<[Monotonic; 6]>);
 

@@ -61,7 +61,8 @@ impl PartitionWriter {
         self.writer.memory.has_room(priority)
     }
 
-    /// Writes the log's new bytes at the end of this event-loop iteration. Call this before the task that has added them awaits.
+    /// Schedules the write of the log's new bytes for the end of this event-loop iteration. Call this right after adding the batches to the log,
+    /// with no await in between.
     pub fn append(&self, appended: Appended) {
         let Self { writer, partition } = self;
         writer.memory.on_allocated(appended.allocated_bytes);
@@ -79,13 +80,13 @@ impl PartitionWriter {
         self.writer.preparer.make_room(&self.partition, waiting);
     }
 
-    /// Sets whether the appends are catch-up data, whose writes yield to clients.
+    /// Sets whether the appends come from this follower's catch-up, whose disk writes are rate-limited in favour of clients.
     #[inline]
     pub fn set_paced(&self, is_paced: bool) {
         self.partition.set_paced(is_paced);
     }
 
-    /// Starts a sync of everything that is written or in the ack buffer.
+    /// Starts a sync of all written bytes. Bytes that are only in the ack buffer (a file in the page cache) are written and synced too.
     pub fn sync(&self) {
         if self.partition.replica().log().marks().has_buffered_writes() {
             self.writer.buffer_flush.flush(&self.partition);
@@ -112,7 +113,7 @@ impl PartitionWriter {
         }
     }
 
-    /// Records that `size_bytes` of segments below the recovery point were deleted, evicted or compacted away.
+    /// Records that the log has shrunk by `size_bytes` below the recovery point, through deletion, local retention or compaction.
     pub fn on_removed(&self, size_bytes: u64) {
         self.partition.checkpoints().on_removed(size_bytes);
     }

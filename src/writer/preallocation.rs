@@ -22,7 +22,7 @@ use corelog_io::fifo_lock::FifoLock;
 /// What an active partition may preallocate on top of a quarter of its log.
 pub const BASE_BYTES: u64 = 256 * 1024;
 
-/// How often the active partitions are compared with their limits.
+/// How often each active partition's preallocated space is compared with its limit, and the excess is released.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub struct Preallocation {
@@ -49,8 +49,8 @@ impl Preallocation {
         of_log_bytes.min(self.context.log_dir().guard().headroom_bytes() / 2 / active_count)
     }
 
-    /// Measures the free disk space again, unless the disk guard's last measurement still covers an allocation of `bytes`. The preallocation
-    /// limits may have changed when this completes.
+    /// Measures the free disk space again, unless the last measurement leaves a wide enough margin for an allocation of `bytes`. The preallocation
+    /// limits depend on the free space, so they may have changed when this completes.
     pub async fn refresh_guard(&self, bytes: u64) {
         let guard = self.context.log_dir().guard();
         if guard.budget_covers(bytes) {

@@ -113,7 +113,7 @@ impl Preparer {
         }
     }
 
-    /// Waits until there is append memory for the first waiting batch, or the partition has become unusable.
+    /// Waits until the memory limit for unwritten batches admits the first waiting batch, or the partition is closed or offline.
     async fn await_memory(
         &self,
         partition: &OpenPartition,
@@ -205,7 +205,7 @@ impl Preparer {
         self.roll(partition, FilePosition::ZERO);
         let path = partition.replica().log().active().path().to_owned();
         let created = lock.change(move |directory| {
-            // The empty file preserves the log end offset if the checkpoint is lost.
+            // Create the empty segment file now, because its name preserves the log end offset if the checkpoint is lost.
             fs::File::create(&path).map_err(FileError::of("create", &path))?;
             dir::sync_dir(directory)
         });
@@ -355,7 +355,8 @@ impl Preparer {
         {
             Ok(prepared) => prepared,
             Err(error) => {
-                // Take the log directory offline before the clean-up, during which another sync of the directory could wrongly report success.
+                // Take the log directory offline before removing the file. Otherwise, if the error came from a sync, a second sync of the
+                // directory could falsely report success meanwhile.
                 if error.shortage().is_none() && !partition.is_closed() {
                     self.context.log_dir().fail(&error);
                 }
@@ -463,8 +464,8 @@ impl Preparer {
     }
 }
 
-/// Syncs the partition's directory if it has new entries. Call this before giving a new segment its name: if a power loss kept that name and
-/// lost the previous segment's, the log would lose its start.
+/// Syncs the partition's directory if it has new entries. Call this before renaming a file to a new segment. Otherwise a power loss could keep
+/// the new segment's directory entry and lose the previous segment's, and the log would lack its first records.
 async fn sync_names(partition: &OpenPartition, lock: &DirectoryLock) -> Result<(), FileError> {
     if partition.new_names().needs_sync() {
         let names = partition.new_names().mark();

@@ -37,7 +37,7 @@ impl WriteQueue {
         }
     }
 
-    /// Wakes the flusher without adding a partition, for example because the journal can accept more blocks.
+    /// Wakes the flush task without adding a partition, for example because the journal (the write-ahead log) can accept more writes.
     pub fn wake(&self) {
         self.has_work.raise();
     }

@@ -1,11 +1,11 @@
-//! Frees space in the journal (the shard's write-ahead log, in a ring file). Once enough of it is used, a reclaim round moves all its bytes
+//! Frees space in the journal (the shard's write-ahead log, in a circular file). Once enough of it is used, a reclaim round moves all its bytes
 //! into synced segments, while new blocks fill the remaining space.
 //!
 //! ```text
-//! note the ring's head
-//!   -> write back the partitions with entries, a group at a time
-//!     -> sync their segments: one fdatasync each, or one syncfs if there are many
-//!       -> write and sync a ring header whose tail is that head
+//! note where the journal currently ends (its head)
+//!   -> write the partitions that have journal entries to their segments, a group at a time
+//!     -> sync those segments: one fdatasync each, or one syncfs if there are many
+//!       -> write and sync a journal header that starts the journal (its tail) at the noted position
 //! ```
 
 use std::pin::pin;
@@ -38,7 +38,8 @@ const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 /// The most partitions whose segment writes a reclaim round requests at a time. Its other partitions continue to accumulate bytes meanwhile.
 const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
-/// What a journal header records: how far the journal's blocks are written and synced, and how many blocks the ack buffer has had.
+/// What a journal header records: how far the journal's blocks are written and synced, and how many blocks were stored so far in the ack buffer
+/// (a page-cache file of acknowledged, unwritten bytes).
 type Reported = (RingProgress, BlockSequence);
 
 fn to_report(ring: &Ring) -> Reported {
@@ -126,7 +127,7 @@ impl Reclaimer {
         };
         let written = self.with_headers(moved).await?;
         if self.context.disk().is_limited() && !self.context.is_stopping() {
-            // On a disk at its limit, wait for the moment at which all shards sync together, unless the journal runs short of space first.
+            // On a disk at its throughput limit, delay the syncs until all shards sync together, unless the journal runs short of space first.
             let is_urgent = self.journal.until(is_short_of_space);
             let _elapsed = executor::timeout(self.header_wait(), is_urgent).await;
         }
@@ -148,7 +149,8 @@ impl Reclaimer {
                 return Ok(result);
             }
             let ring = self.journal.ring();
-            // Write the header only if there are new blocks. Otherwise its writes would hide from the watchdog that segment writes hang.
+            // Write the header only if there are new blocks. The watchdog takes any completed write for progress, so needless header writes
+            // would hide that the segment writes hang.
             let written_below = Some(ring.progress().written_below);
             if std::mem::replace(&mut reported_below, written_below) != written_below {
                 self.journal.store_header(ring.tail()).await?;

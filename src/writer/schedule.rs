@@ -23,7 +23,7 @@ impl Schedule {
         }
     }
 
-    /// Sets the partition's deadline to `due`, replacing any earlier one. A closed partition is only removed.
+    /// Sets the partition's deadline to `due`, replacing its previous one. A closed partition is removed from the schedule instead.
     pub fn set(&self, partition: &Rc<OpenPartition>, due: Monotonic) {
         self.remove(partition);
         if !partition.is_closed() {

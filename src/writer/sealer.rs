@@ -64,7 +64,7 @@ impl Sealer {
             if partition.check_usable().is_err() {
                 return;
             }
-            // Retry after the lack of resources. Until then the file is longer than its batches, which recovery would also fix.
+            // Retry, because file descriptors or memory ran out. Until then the file stays longer than its batches, which recovery can fix.
             self.context.metrics().count(Counter::ShortageRetries, 1);
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
@@ -87,8 +87,8 @@ impl Sealer {
         });
         let stored = match stored.await {
             Ok(stored) => stored,
-            // The partial indexes could not be removed, so fail. Once the recovery point had passed the segment, a restart would take the
-            // segment's largest timestamp from an incomplete index.
+            // The partial index files could not be removed, so take the log directory offline. Otherwise the recovery point could pass this
+            // segment, and a restart would then read the segment's largest timestamp from an incomplete index.
             Err(error) => return partition.fail(&error),
         };
         let shown = segment.path.display();

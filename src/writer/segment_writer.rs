@@ -43,8 +43,8 @@ impl SegmentWriter {
     /// Completes when the chunk is written and the log has recorded that, or when the write has failed.
     pub async fn perform(&self, partition: &Rc<OpenPartition>, write: TailWrite, urgency: Urgency) {
         let size_bytes = write.chunk.padded_len();
-        // Rate-limit only the catch-up writes that an ack waits for. Write-back is exempt, because all partitions wait for the memory that it
-        // frees. So is a single page, which two consecutive runs of batches share, because it delays no other write.
+        // During a follower's catch-up, rate-limit only the writes that an ack waits for. Background writes are exempt, because all partitions
+        // wait for the memory that they free. A write of one page, which two consecutive appends share, is exempt because it delays no other write.
         let is_paced =
             partition.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
         let slot = if is_paced {

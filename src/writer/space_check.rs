@@ -1,4 +1,4 @@
-//! Measures the log directory's file system and updates the disk guard. Any shard may do so.
+//! Measures how full the log directory's file system is, and updates the disk guard, which refuses appends on a full disk. Any shard may do so.
 
 use crate::context::WriterContext;
 use crate::disk_guard::{DiskMarks, Room};

@@ -2,10 +2,10 @@
 //! `flush.ms` requires one, so that the device's write cache stays small and each flush of it is short.
 //!
 //! ```text
-//! observed in one window                the disk                                     the interval
-//! syncs take more than their fixed cost flushes a cache, and may stall writes        halves, so that each flush is short
-//! syncs take about their fixed cost     has little to flush                          doubles, which saves IOPS
-//! writes are stalled most of the time   is at its limit, and syncs use up its IOPS   is the longest for a while
+//! observed in one 400 ms window          conclusion about the disk                      the interval
+//! syncs take more than their fixed cost  it flushes a cache, and may stall writes       halves, so that each flush is short
+//! syncs take about their fixed cost      it has little to flush                         doubles, which saves IOPS
+//! writes are stalled most of the time    it is throttled, and syncs use up its IOPS     is set to its maximum for a while
 //! ```
 //!
 //! At the shortest interval, a long flush and a high fixed cost look alike. Only a trial of a doubled interval distinguishes them. A failed
@@ -24,13 +24,14 @@ const INTERVAL_BYTES_MAX: u64 = 32 << 20;
 
 const WINDOW: Duration = Duration::from_millis(400);
 
-/// A sync's fixed cost is at least the time of this many writes, which commit the file system's own journal, and at least the time of the
-/// fastest syncs so far. The rest of a sync's time counts as the flush of the device's cache.
+/// Estimates a sync's fixed cost, the time that it takes with nothing to flush. That is the larger of the fastest syncs so far and the time of
+/// this many writes, for the file system's own journal commit. The rest of a sync's time counts as the flush of the device's cache.
 const WRITES_PER_SYNC: u32 = 4;
 const SHORT_FLUSH: Duration = Duration::from_millis(1);
 const LONG_FLUSH: Duration = Duration::from_millis(3);
 
-/// After this many measurement windows at the shortest interval, their fastest syncs become the new fixed cost, which may have risen.
+/// After this many measurement windows at the shortest interval, a sync's fixed cost is estimated again from the fastest syncs in those windows,
+/// because that cost may have risen.
 const SHORTEST_WINDOWS_UNTIL_RELEARNING: u32 = 25;
 
 /// How many measurement windows pass between a failed trial of a longer interval and the next trial. The pause doubles with each failure in a row.
@@ -39,7 +40,7 @@ const TRIAL_PAUSE_WINDOWS_MAX: u32 = 512;
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
-/// After this many stalled measurement windows in a row, the longest interval is held. One stalled window may be a single hiccup.
+/// After this many measurement windows in a row with mostly stalled writes, the sync interval is held at its maximum. One may be a hiccup.
 const STALLED_WINDOWS_UNTIL_HOLD: u32 = 2;
 const HOLD_MIN: Duration = Duration::from_secs(16);
 const HOLD_MAX: Duration = Duration::from_secs(128);
@@ -65,7 +66,7 @@ pub struct SyncInterval {
     fastest_syncs: Duration,
     /// The latest consecutive windows at the shortest interval: how many there are, and their lowest mean sync time.
     at_shortest: (u32, Duration),
-    /// Whether a trial is running: the interval has just doubled from the shortest.
+    /// Whether the sync interval has just doubled from its minimum, as a trial of whether syncs stay fast.
     is_on_trial: bool,
     windows_until_trial: u32,
     next_trial_pause_windows: u32,

@@ -82,7 +82,7 @@ pub struct Syncer {
     last_ahead: Cell<Option<Monotonic>>,
     /// `log.flush.ahead.bytes`, if it is set.
     configured_ahead_bytes: Option<u64>,
-    /// Whether the next round is an early sync after a full `ahead_bytes` of writes. Its duration is used to tune that interval.
+    /// Whether the next round of syncs was triggered by `ahead_bytes` of writes, and not by a deadline. Its duration then tunes `ahead_bytes`.
     is_early_round: Cell<bool>,
     is_running: Cell<bool>,
 }
@@ -119,7 +119,7 @@ impl Syncer {
         }
     }
 
-    /// Acknowledges what has become durable, and requests the sync that `flush.messages` requires for the rest.
+    /// Acknowledges what has become durable. If other acks wait for an fdatasync (`flush.messages` or a transaction), requests that sync.
     pub fn advance(self: &Rc<Self>, partition: &Rc<OpenPartition>) {
         if partition.report_durable() == SyncNeed::Now {
             self.write_cached(partition);
@@ -143,7 +143,7 @@ impl Syncer {
         self.advance(partition);
     }
 
-    /// If a flush of the partition's bytes from the ack buffer has just been written, schedules its sync for the next tick.
+    /// If a flush has just finished writing the partition's bytes from the ack buffer to disk, schedules their sync for the next 100 ms tick.
     pub fn follow_flush(&self, partition: &Rc<OpenPartition>, now: Monotonic) {
         if partition.end_written_flush() && is_unsynced(partition) {
             self.unsynced.set(partition, now);
@@ -158,7 +158,7 @@ impl Syncer {
         }
     }
 
-    /// Writes the bytes that were acknowledged from memory or from the ack buffer.
+    /// Requests the segment write of the acknowledged bytes that are only in memory (`write.caching`) or in the page cache (the ack buffer).
     fn write_cached(&self, partition: &Rc<OpenPartition>) {
         if partition.has_acknowledged_unwritten() {
             self.queue.write_back(partition, Urgency::Awaited);
@@ -185,8 +185,8 @@ impl Syncer {
         self.unsynced.remove(partition);
     }
 
-    /// Requests a sync of every partition whose `flush.ms` has expired. Partitions whose `flush.ms` is half over join that round, because
-    /// one large round costs less than many small ones, unless a flush of the ack buffer will sync them anyway.
+    /// Requests a sync of every partition whose `flush.ms` has expired. Partitions whose `flush.ms` is half over are synced with them, because one
+    /// large round costs less than many small ones. Such a partition is left out if a pending flush of its ack buffer bytes will sync it anyway.
     pub fn sync_due_partitions(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
         if self.unsynced.first().is_none_or(|(due, _)| due > now) {
@@ -382,7 +382,7 @@ impl Syncer {
         }
     }
 
-    /// Carries out `plan`, whose journal entries lie below `journal_end`, and acknowledges the batches that waited for the sync.
+    /// Runs the partition's syncs in `plan`, and acknowledges the batches that waited for them. The journal is synced up to block `journal_end`.
     async fn sync(
         self: &Rc<Self>,
         partition: &Rc<OpenPartition>,
@@ -445,7 +445,7 @@ impl Syncer {
             partition.new_names().on_synced(names);
         }
         for (key, path) in files {
-            // A segment that retention has deleted meanwhile was synced before it left the log.
+            // Skip a segment that retention has deleted meanwhile. It was synced before it left the log.
             if self.context.files().is_retired(*key) {
                 continue;
             }
@@ -463,7 +463,7 @@ fn is_unsynced(partition: &OpenPartition) -> bool {
     marks.durable().offset > marks.durable_synced().offset
 }
 
-/// Whether a flush of the ack buffer is due or in progress. A sync of the partition follows it.
+/// Whether the partition's bytes in the ack buffer (a file in the page cache) are scheduled to be written, or being written. A sync follows that.
 fn awaits_buffer_flush(partition: &OpenPartition) -> bool {
     partition.places().due(Deadline::BufferFlush).is_some() || partition.flush().is_some()
 }

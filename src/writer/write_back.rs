@@ -8,8 +8,8 @@ use crate::partition::OpenPartition;
 use crate::partition::places::ListKind;
 use corelog_io::reached::Reached;
 
-/// The most bytes in full chunks that `write.caching` lets wait for the disk, for the whole broker. At this limit, acks slow down to the
-/// disk's speed. A segment roll or a sync waits for this backlog, which takes half a second at 125 MB/s.
+/// With `write.caching`: the most bytes in full write buffers that may wait for the disk, for the whole broker. At this limit, acks slow down to
+/// the disk's speed. A segment roll or a sync waits for this backlog, which takes half a second at 125 MB/s.
 const CACHED_BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
 const CACHED_BACKLOG_BYTES_PER_SHARD_MIN: usize = 4 * 1024 * 1024;
 
@@ -23,9 +23,10 @@ pub struct WriteBack {
     backlog: PartitionList,
     journaled: PartitionList,
     was_oldest_last: Cell<bool>,
-    /// Whether `backlog`, since it was last empty, has held a partition with acknowledged bytes that are only in memory or in the ack buffer.
+    /// Whether a partition with acknowledged bytes that are not on disk yet has entered `backlog` since it was last empty. If so, the queued
+    /// writes must not be delayed (`may_wait`).
     has_cached_in_backlog: Cell<bool>,
-    /// The lists may contain a closed partition.
+    /// Whether the lists above may still contain a closed partition, which `remove_closed` then removes.
     has_closed: Cell<bool>,
 }
 
@@ -141,7 +142,7 @@ impl WriteBack {
         self.journaled.count()
     }
 
-    /// The partitions that were journaled since the last call, oldest first.
+    /// Returns the partitions that got a journal entry since the last call, oldest first.
     pub fn take_journaled(&self) -> Vec<Rc<OpenPartition>> {
         self.journaled.take()
     }
@@ -152,7 +153,7 @@ impl WriteBack {
         self.has_closed.set(true);
     }
 
-    /// Drops the references to closed partitions. It is called periodically, so a deletion of many partitions needs few passes.
+    /// Removes closed partitions from the lists. It runs periodically, not at each close, so that deleting many partitions takes few list scans.
     pub fn remove_closed(&self) {
         if self.has_closed.take() {
             for list in [&self.gathering, &self.backlog, &self.journaled] {

@@ -8,9 +8,9 @@
 //! flusher         at the end of the event-loop iteration, sends the new bytes to the ack buffer, the journal or their segments
 //!   queue           the partitions that the flusher has to visit
 //!   buffering       decides which bytes are acknowledged from the ack buffer
-//!   ack_buffer      stores and frees the blocks of that buffer
-//!   buffer_flush    has its bytes written and synced within flush.ms
-//!   journal         writes, syncs and frees the ring
+//!   ack_buffer      stores and frees the blocks of that buffer, a page-cache file of acknowledged bytes that are not on disk yet
+//!   buffer_flush    has the ack buffer's bytes written and synced within flush.ms
+//!   journal         writes, syncs and frees the blocks of the shard's write-ahead log
 //!   segment_writer  writes a chunk to its segment
 //!   write_back      limits the memory of bytes that are acknowledged but not in their segments
 //!   caching         decides whether a partition may acknowledge from memory
@@ -183,7 +183,8 @@ impl Writer {
         self.buffer_flush.flush_due_partitions();
         self.write_back.remove_closed();
         if let Some(journal) = &self.journal {
-            // Record the ack buffer's block count only while online: after a failed copy into the buffer, its header may lack the newest block.
+            // Have the journal's header record how many blocks the ack buffer has stored, so that recovery can detect lost blocks. Skip this when
+            // offline: after a failed copy into the ack buffer, the count may include a block that the buffer's own header lacks.
             if let Some(buffer) = &self.ack_buffer
                 && self.context.check_online().is_ok()
             {
@@ -228,7 +229,7 @@ impl Writer {
         self.activity.active_count() > 0
     }
 
-    /// Measures the file system and updates the disk guard. Returns `None` if the measurement failed.
+    /// Measures how full the file system is, and updates the disk guard, which refuses appends on a full disk. `None` if the measurement failed.
     pub async fn check_space(&self) -> Option<FileSystemSpace> {
         check_space(&self.context).await
     }

@@ -91,7 +91,8 @@ pub fn recover_only_replica(
     recover_only_tiered_replica(dir, partition, rules, may_have_lost_entries, None)
 }
 
-/// Like [`recover_only_replica`]. The remote store has the records below `remote_end`, so damaged segments there are evicted, not salvaged.
+/// Like [`recover_only_replica`], with tiered storage. The remote store has the records below `remote_end`, so the local segments below that
+/// offset are removed (evicted) from a damaged log, and not rewritten.
 #[doc(hidden)]
 pub fn recover_only_tiered_replica(
     dir: &Path,
@@ -304,7 +305,8 @@ impl Recovery<'_> {
                 within,
             } = abandoned;
             info!(path = %self.path_of(base_offset).display(), "removing an empty segment left by an incomplete roll");
-            // Have the previous segment's indexes rebuilt: an earlier recovery may have taken this file for a segment, and ended them here.
+            // Remove the previous segment's indexes, so that they are rebuilt. An earlier recovery may have taken the empty file for a real
+            // segment, and then indexed the previous segment only up to `base_offset`.
             if point.is_some_and(|point| within < point.segment) {
                 partition_files::remove_indexes(self.dir, within)?;
             }
@@ -388,9 +390,9 @@ impl Recovery<'_> {
         Ok((replay, None, Some(distrust)))
     }
 
-    /// Rescans the log as if the recovery point's segment existed and were empty. Its file may be lost, or a roll may have failed to create it.
-    /// The last file is then a sealed segment, and a compaction gap in it may have stopped the first scan (`short`) early. Returns the new scan
-    /// if it reaches the empty segment.
+    /// Handles a missing file for the recovery point's segment: the file was lost, or a roll failed to create it. The first scan (`short`) then
+    /// took the last file for the active segment, and may have stopped early at an offset gap from compaction. This rescans the log as if the
+    /// missing segment existed and were empty, and returns the new scan if it reaches that segment.
     fn replay_to_empty_segment(
         &mut self,
         short: &Replay,

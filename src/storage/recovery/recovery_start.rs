@@ -21,7 +21,7 @@ pub(crate) struct RecoveryStart {
     pub scan: ScanStart,
     pub indexes: IndexBuilder,
     pub epochs: LeaderEpochs,
-    /// In a full scan, the content of `leader-epoch-checkpoint`. It is used only where the batches agree with it.
+    /// In a full scan, the content of `leader-epoch-checkpoint`. Its entries are used only where they match the epochs in the scanned batches.
     pub stored_epochs: LeaderEpochs,
     pub producers: ProducerState,
     /// How many entries of `indexes` are in the index files.
@@ -145,7 +145,7 @@ impl RecoveryStart {
         }))
     }
 
-    /// The start of the first segment, for a full scan.
+    /// Starts at the beginning of the segment at `base_offset`, for a scan of the whole log.
     pub fn at_segment(
         base_offset: Offset,
         stored_epochs: LeaderEpochs,

@@ -24,7 +24,7 @@ use corelog_io::file_error::FileError;
 pub(crate) struct Replay {
     /// The segments that were scanned to their end, and that the next segment continues.
     pub sealed: Vec<SealedSegmentInfo>,
-    /// The segment in which the log ends. `end` has the position.
+    /// The base offset of the segment in which the log ends. `end` has the file position within that segment.
     pub last_segment: Offset,
     pub end: ScanEnd,
     pub indexes: IndexBuilder,

@@ -98,8 +98,8 @@ pub enum BadBatch {
 /// `source` must be at `start.position`. `segment_end` is the next segment's base offset, if any. The scan uses no memory besides
 /// `source`'s buffer, whatever length a batch declares.
 ///
-/// A recycled file holds old, complete batches with valid CRCs after the end of the log. Only their base offsets reveal them. So a file
-/// may be recycled only within its partition, where old offsets are always lower.
+/// If a segment file were reused for a new segment, it would hold old batches with valid CRCs after the log end. Only the base offset check
+/// rejects those. So a file may be reused only within its partition, where the old offsets are always lower.
 #[cfg(test)]
 pub(crate) fn scan(
     source: &mut impl BufRead,

@@ -1,5 +1,5 @@
 //! Rebuilds a log's transaction state for a truncation below the high watermark, which may remove transaction markers. Only an unclean
-//! election or a repair truncates that far.
+//! leader election or the repair of a damaged replica truncates that far.
 
 use std::ops::Range;
 use std::path::Path;

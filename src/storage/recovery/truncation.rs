@@ -80,8 +80,8 @@ pub struct TruncationRules {
     pub index_interval_bytes: u64,
     /// `cleanup.policy` has `compact`.
     pub is_compacted: bool,
-    /// Set in a repair: the leader has checked that it can read its log from this offset on. This replica may be the last one with the earlier
-    /// records, so the truncation fails instead of removing them.
+    /// Set when a damaged replica is repaired: the leader has checked that it can read its own log from this offset on. This replica may be the
+    /// last one that has the records below this offset, so the truncation fails instead of removing any of them.
     pub verified_from: Option<Offset>,
 }
 
@@ -151,7 +151,8 @@ pub fn truncate(
     };
 
     let first_dirty = cleaner::checkpoint::read(dir)?;
-    // Only a segment below the checkpointed high watermark can be compacted: the cleaner checkpoints it first, and stays below it.
+    // Only a segment below the checkpointed high watermark can have been compacted, because the log cleaner first checkpoints the high
+    // watermark, and then compacts only below it.
     let committed_end = checkpoint.and_then(|it| {
         let next = files
             .segments
@@ -273,8 +274,8 @@ pub fn start_over(
     Ok(at)
 }
 
-/// Empties the tiered log in `dir`, which then continues at the local start offset in `start`, with its leader epochs and producers. If this
-/// is interrupted, the log is a prefix of what it was, or has been reset. Does blocking I/O.
+/// Empties the tiered log in `dir`. The log then continues from `start`, which has the local start offset and the leader epochs and producer
+/// state at that offset. If this is interrupted, the log is a prefix of what it was, or has been reset. Does blocking I/O.
 #[doc(hidden)]
 pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> {
     remove_log(dir)?;
@@ -283,8 +284,8 @@ pub fn reset(dir: &Path, start: &LocalStart) -> Result<Offset, TruncationError> 
     Ok(start.offset)
 }
 
-/// Removes all local records of a tiered log, but keeps the state of its evicted records in `local-start.checkpoint`. If that file is missing
-/// or damaged, or has nothing above `log_start`, the log starts over at offset 0. Does blocking I/O.
+/// Removes all local records of a tiered log, but keeps `local-start.checkpoint`, which describes the records that are only in the remote store.
+/// If that file is missing or damaged, or describes no record from `log_start` on, the log starts over at offset 0. Does blocking I/O.
 #[doc(hidden)]
 pub fn remove_local_records(
     dir: &Path,
@@ -405,7 +406,7 @@ fn find_end(
     })
 }
 
-/// The first batch at or after `end` of each producer in `producers`.
+/// For each producer in `producers`, finds the first batch that a truncation to `end` removes.
 fn first_lost(
     dir: &Path,
     files: &PartitionFiles,
@@ -470,8 +471,8 @@ fn lower_point(
         offset,
     } = end.mark;
     if !end.are_indexes_saved {
-        // Remove the index files instead of rewriting them. Rewritten ones would be too short for the old recovery point, yet look complete.
-        // Missing ones are rebuilt whichever recovery point a crash leaves.
+        // Remove the index files instead of rewriting them. If a crash kept the old recovery point, rewritten files would lack entries below
+        // that point, yet look complete. Missing files are rebuilt with either recovery point.
         partition_files::remove_indexes(dir, segment)?;
         dir::sync_dir(dir)?;
     }

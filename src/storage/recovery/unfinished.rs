@@ -13,8 +13,9 @@ use corelog_io::fs::File;
 /// How many bytes of supposedly unwritten space are checked for zeros.
 const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
 
-/// Whether the scan of a file of `size_bytes` may have stopped at damage. The broker writes whole pages into preallocated space. So the
-/// batch is merely unfinished if the file has only zeros from the batch's last page on. Earlier zeros may be part of a record.
+/// Whether the scan of a file of `size_bytes` may have stopped at damage, and not at a partly written batch. The broker writes whole pages into
+/// zeroed, preallocated space. So the bad batch counts as partly written if the file has only zeros from that batch's last page on. Zeros in
+/// earlier pages prove nothing, because they may be part of a record.
 pub(super) fn ends_at_damage(
     path: &Path,
     size_bytes: u64,

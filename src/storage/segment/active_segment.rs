@@ -37,7 +37,7 @@ pub struct ActiveSegment {
     /// How many index entries are in the index files.
     saved: IndexLengths,
     times: SegmentTimes,
-    /// The random number for this segment's jitter. It is drawn once, and reduced to the range that the topic's current config allows.
+    /// The random number for this segment's roll jitter. It is drawn once, and taken modulo the topic's current jitter limit at each use.
     jitter_draw: OnceCell<u64>,
     pub space: PreparedSpace,
 }
@@ -65,7 +65,7 @@ impl ActiveSegment {
         }
     }
 
-    /// Sets the times of the batches that recovery found in the segment.
+    /// Sets the times that decide the segment's age for `segment.ms`, as recovery has read them from the segment's file.
     pub fn with_times(self, times: SegmentTimes) -> Self {
         Self { times, ..self }
     }

@@ -27,7 +27,7 @@ pub struct SealedSegment {
     /// The number of index file reads in flight.
     loading_count: Cell<u32>,
     loaded: Event,
-    /// Whether another segment has taken over, or is about to take over, this segment's file names.
+    /// Whether a different segment, such as the result of a compaction, now has or is about to get the paths of this segment's files.
     is_replaced: Cell<bool>,
 }
 
@@ -166,7 +166,7 @@ impl SealedSegment {
         }
     }
 
-    /// Replaces the in-memory indexes with sparser ones, to save memory. Does nothing unless the index files have all entries.
+    /// Drops some entries from the in-memory indexes, to save memory. Does nothing unless the complete indexes are stored in the index files.
     pub(crate) fn thin_indexes(&self) {
         if self.are_indexes_stored.get()
             && let Some(indexes) = &mut *self.indexes.borrow_mut()

@@ -129,7 +129,7 @@ impl SealedSegments {
         rolled.producers = Some(snapshot);
     }
 
-    /// Returns the rolled segments that are ready to be sealed: those below `written`, the segment up to which all writes have completed.
+    /// Returns the rolled segments that are ready to be sealed: those with a base offset below `written`. All their writes have completed.
     pub fn take_to_seal(&mut self, written: Offset) -> Vec<ToSeal> {
         let done = self
             .rolled
@@ -177,8 +177,8 @@ impl SealedSegments {
         }
     }
 
-    /// Returns why each of the oldest segments is due for deletion, up to the first that is kept. The log has `log_bytes` and starts at `start`.
-    /// A segment is not due if it ends above `below` or is not sealed yet. No segment is due while compaction is replacing segments.
+    /// Returns the reason why retention deletes each of the oldest segments, and stops at the first segment that is kept. `log_bytes` is the log's
+    /// size, and `start` its start offset. A segment is kept if it ends above `below` or is not sealed yet. All are kept during a compaction swap.
     pub fn due(
         &self,
         rules: RetentionRules,

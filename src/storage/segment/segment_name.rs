@@ -11,7 +11,7 @@ pub const DELETED_SUFFIX: &str = ".deleted";
 /// The suffix of a file that is still being written. If a crash leaves such a file, it was never part of the log.
 pub use corelog_io::atomic_file::UNFINISHED_SUFFIX;
 
-/// The suffix of a file that compaction writes. The file becomes part of the log only through a swap.
+/// The suffix of a file that compaction is writing. The file is not part of the log until it is swapped in for the original segments.
 pub const CLEANED_SUFFIX: &str = ".cleaned";
 
 /// The suffix of a cleaned segment while it replaces other segments. Recovery completes an interrupted swap.

@@ -57,7 +57,7 @@ impl SegmentWalk {
         &self.batch
     }
 
-    /// Whether all or part of the batch that was found last is only in the journal.
+    /// Whether all or part of the batch that was found last is only in the journal (the write-ahead log), and not yet in the segment file.
     pub fn is_in_journal(&self) -> bool {
         let end = self.position.0;
         let file = self.source.get_ref();

@@ -40,8 +40,8 @@ impl PreparedSpace {
         end <= self.prepared
     }
 
-    /// The size to which the file should be extended now, if any. `end` is the log end once the waiting batches are appended. The size is at
-    /// most `ahead_bytes_max` beyond `end`, rounded up to the smallest step.
+    /// The size to which the file should be extended now, if any. `end` is the file position at which the log will end once the waiting batches are
+    /// appended. The size is at most `ahead_bytes_max` beyond `end`, rounded up to a multiple of `PREPARE_STEP_BYTES_MIN`.
     pub fn next_step(&self, end: FilePosition, ahead_bytes_max: u64) -> Option<FilePosition> {
         let low_bytes = self.step_bytes.min(ahead_bytes_max) / 2;
         if self.holds(end.plus(low_bytes)) {

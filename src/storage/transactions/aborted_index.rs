@@ -172,14 +172,16 @@ impl AbortedIndex {
             .partition_point(|entry| entry.marker_offset < offset)
     }
 
-    /// Records that a file exists. Unless its entries were restored from it, the next checkpoint rewrites or removes it.
+    /// Records that a `.txnindex` file exists for `base_offset`. Unless this index was loaded from that file, the next checkpoint rewrites or
+    /// removes the file.
     pub(crate) fn note_file(&mut self, base_offset: Offset) {
         self.saved
             .entry(base_offset)
             .or_insert(FileSummary::OUTDATED);
     }
 
-    /// Plans the file changes that give each segment a `.txnindex` file with its abort markers' entries. `segments` are base offsets, in order.
+    /// Plans which `.txnindex` files to write or remove, so that each segment's file lists the abort markers in that segment. `segments` are the
+    /// base offsets of the log's segments, in order.
     pub fn plan_save(&self, segments: impl Iterator<Item = Offset>) -> IndexChanges {
         let mut changes = IndexChanges::default();
         if self.entries.is_empty() && self.saved.is_empty() {

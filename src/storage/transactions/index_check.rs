@@ -23,7 +23,7 @@ pub enum TransactionFault {
 pub struct TransactionCheck {
     /// The offsets whose abort markers must be in the `.txnindex` files. Later markers are only added by the next checkpoint.
     indexed: Range<Offset>,
-    /// The entries whose markers have not been seen yet.
+    /// The `.txnindex` entries, by marker offset, whose abort markers have not been found in the log yet.
     expected: BTreeMap<Offset, ProducerId>,
     open: FxHashSet<ProducerId>,
 }
@@ -67,7 +67,8 @@ impl TransactionCheck {
         Ok(())
     }
 
-    /// The entries whose markers should have been in `offsets` but were not found. All batches in `offsets` must have been checked.
+    /// Returns a fault for each `.txnindex` entry whose abort marker should be in `offsets` but was not found. Call this after all batches in
+    /// `offsets` have been checked.
     pub fn unmatched(&self, offsets: Range<Offset>) -> Vec<(Offset, TransactionFault)> {
         let entries = self.expected.range(offsets.start..);
         entries

@@ -48,13 +48,15 @@ impl IndexChanges {
         self.result.clone()
     }
 
-    /// Writes and syncs the changed files. Call this before writing the producer snapshot that counts their entries. Does blocking I/O.
+    /// Writes and syncs the changed `.txnindex` files. Call this before writing the producer snapshot, which holds their entry count and checksum.
+    /// Does blocking I/O.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         let mut written = self.written.iter();
         written.try_for_each(|(base, bytes)| atomic_file::replace(&path_of(dir, *base), bytes))
     }
 
-    /// Removes the obsolete files. Call this after writing the checkpoint, because the previous one may count their entries. Does blocking I/O.
+    /// Removes the obsolete `.txnindex` files. Call this only after writing the new checkpoint, because a recovery from the previous checkpoint
+    /// may need their entries. Does blocking I/O.
     pub fn remove_unwanted(&self, dir: &Path) -> Result<(), FileError> {
         let mut removed = self.removed.iter();
         removed.try_for_each(|base_offset| atomic_file::remove(&path_of(dir, *base_offset)))

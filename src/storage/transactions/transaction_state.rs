@@ -15,8 +15,9 @@ use corelog_base::record::RecordBatchHeader;
 /// At this many open transactions, a leader refuses the first batch of another one.
 pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
 
-/// The most entries in the undo log, which lets a truncation revert changes above the high watermark. At this limit, the oldest change is
-/// treated as below the high watermark. That is safe for readers, because a coordinator decides the outcome before it sends a marker.
+/// The most entries in the undo log, which lets a truncation revert state changes above the high watermark. At this limit, the oldest change is
+/// treated as if the high watermark had passed it, so its transaction may become stable early. That is safe for consumers, because a
+/// transaction coordinator has already decided the outcome when it sends a marker.
 pub(super) const UNCOMMITTED_CHANGES_MAX: usize = 16 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +36,8 @@ pub struct TransactionalProducer {
     /// The offset of the producer's last transaction marker, or `UNKNOWN` if it has none yet.
     pub marker_offset: Offset,
     pub marker_timestamp: TimestampMs,
-    /// The offset of the last marker of the classic transaction protocol (before KIP-890's version 2) that this replica has appended as the
-    /// leader, or `UNKNOWN`. It is not persisted: the log does not record the protocol, and only transaction verifications in flight need it.
+    /// The offset of the last marker that this replica, as the leader, has appended for a transaction of the classic protocol (before KIP-890's
+    /// version 2), or `UNKNOWN`. It is not persisted: the log does not record the protocol, and only transaction verifications in flight need it.
     pub classic_marker_offset: Offset,
     pub open: Option<OpenTransaction>,
 }
@@ -285,7 +286,7 @@ impl TransactionState {
         }
     }
 
-    /// Like [`Self::on_committed`], and frees the memory of the changes that recovery has replayed.
+    /// Like [`Self::on_committed`], for the end of recovery. Also frees the memory that the undo log has taken while recovery replayed the batches.
     pub fn on_recovered(&mut self, high_watermark: Offset) {
         self.on_committed(high_watermark);
         self.changes.shrink_to_fit();

@@ -19,7 +19,7 @@ pub struct Checkpoints {
     in_flight_count: Cell<usize>,
 }
 
-/// The last checkpoint.
+/// What the partition's last checkpoint covers, and when it was taken.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpointed {
     pub offset: Offset,

@@ -4,9 +4,9 @@
 //! - The journal frees an entry only when its bytes are in synced segments.
 //! - Each journal block that is not written yet is in flight.
 //! - Bytes are acknowledged from memory only while the partition's `write.caching` file exists.
-//! - The ack buffer frees an entry only when the journal or the segment has its bytes.
+//! - The ack buffer (a file in the page cache) frees an entry only when the journal or the segment has its bytes.
 //! - A partition with bytes that are not in its segments yet is tracked as active, so a checkpoint will write them.
-//! - The shard's count of write-back memory includes the partition's share.
+//! - The shard's count of the memory that unwritten bytes hold (write-back memory) includes the partition's share.
 //! - Only the partition's preallocation task (see `preparer`) rolls a segment for a waiting batch.
 //!
 //! Release builds check the first two just before a checkpoint or a journal header is written, with `assert_synced`.

@@ -63,9 +63,9 @@ pub struct OpenPartition {
     appended_at: Cell<Monotonic>,
     is_paced: Cell<bool>,
     shortage: RefCell<Option<Arc<DiskError>>>,
-    /// The block and the end offset of the newest journal entry.
+    /// This partition's newest entry in the journal (the write-ahead log): the journal block that holds it, and the log offset at which it ends.
     last_entry: Cell<Option<(BlockSequence, Offset)>>,
-    /// The ack buffer's newest block with an entry of this log.
+    /// The newest block of the ack buffer (a page-cache file of acknowledged, unwritten bytes) that holds bytes of this partition.
     last_buffer_block: Cell<Option<BlockSequence>>,
     flush: Cell<Option<Flush>>,
     held_bytes: Cell<usize>,
@@ -249,7 +249,7 @@ impl OpenPartition {
             .await
     }
 
-    /// Whether acknowledged bytes are only in memory or in the ack buffer.
+    /// Whether some acknowledged bytes are not written to disk yet: they are only in memory (`write.caching`) or in the page cache (the ack buffer).
     pub fn has_acknowledged_unwritten(&self) -> bool {
         let replica = self.replica();
         let marks = replica.log().marks();
@@ -297,12 +297,12 @@ impl OpenPartition {
         self.is_paced.set(is_paced);
     }
 
-    /// Whether the last batches were catch-up data, whose writes yield to clients.
+    /// Whether the last appended batches came from this follower's catch-up, whose disk writes are rate-limited in favour of clients.
     pub fn is_paced(&self) -> bool {
         self.is_paced.get()
     }
 
-    /// Records that a write has failed for lack of descriptors or kernel memory. Returns whether this starts a shortage.
+    /// Records that a write has failed for lack of file descriptors or kernel memory. Returns false if such a failure was already recorded.
     pub fn on_shortage(&self, error: Arc<DiskError>) -> bool {
         self.shortage.replace(Some(error)).is_none()
     }
@@ -339,7 +339,8 @@ impl OpenPartition {
         );
     }
 
-    /// Records the start of a flush from the ack buffer. If one is already in progress, extends it and keeps its earlier deadline.
+    /// Records that the partition's bytes in the ack buffer are being flushed to disk. If such a flush is already in progress, extends it to the
+    /// new end position and keeps its earlier deadline.
     pub fn begin_flush(&self, flush: Flush) {
         let late_at = self
             .flush
@@ -352,7 +353,7 @@ impl OpenPartition {
         self.flush.get()
     }
 
-    /// Ends the flush in progress if all its bytes are written now. Returns whether it did.
+    /// Ends the current flush of bytes from the ack buffer to disk, if all of them are written now. Returns whether it has ended the flush.
     pub fn end_written_flush(&self) -> bool {
         let is_written =
             |flush: &Flush| flush.end_bytes <= self.replica().log().marks().written_bytes();
@@ -363,7 +364,7 @@ impl OpenPartition {
             .is_some()
     }
 
-    /// Records the log's share of the shard's write-back memory, and returns the share that was counted before.
+    /// Records how much memory this log's unwritten bytes hold, and returns the previous value, so that the caller can adjust the shard's total.
     pub fn replace_held_bytes(&self, held_bytes: usize) -> usize {
         self.held_bytes.replace(held_bytes)
     }

@@ -9,13 +9,13 @@ use corelog_io::clock::Monotonic;
 pub enum ListKind {
     /// The partition has bytes to write.
     Dirty,
-    /// The partition's newest bytes wait for a journal block or for write-back memory.
+    /// The partition's newest bytes wait to be written to the journal (the write-ahead log).
     Unjournaled,
     /// The partition's newest bytes wait to be acknowledged from memory (`write.caching`).
     Uncached,
-    /// The partition's newest bytes wait for space in the ack buffer or for write-back memory.
+    /// The partition's newest bytes wait to be copied into the ack buffer (a file in the page cache), after which they are acknowledged.
     Unbuffered,
-    /// The partition has entries in the part of the journal that is not being freed yet.
+    /// The partition has journal entries that the reclaimer has not yet begun to free.
     Journaled,
     /// The partition holds write-back memory: it has bytes that are not in its segments yet.
     Gathering,
@@ -54,7 +54,7 @@ impl Places {
         self.due(Deadline::IdleCheck).is_some()
     }
 
-    /// Marks the partition as a member of `list`. Returns false if it already was.
+    /// Records that the partition is in `list`. Returns false if it already was.
     pub fn enter(&self, list: ListKind) -> bool {
         !self.is_listed[list as usize].replace(true)
     }

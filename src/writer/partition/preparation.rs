@@ -3,7 +3,7 @@
 //! Invariants:
 //! - At most one task prepares space for a partition.
 //! - At most one roll is in progress.
-//! - A spare file is made only while there is none.
+//! - At most one spare file (the preallocated file for the next segment) exists.
 
 use std::cell::Cell;
 
@@ -24,7 +24,7 @@ pub enum Spare {
     Absent,
     /// The spare file exists, with this size.
     Ready(FilePosition),
-    /// Creating the spare file failed. It is not retried before the next roll, because every append would briefly take all the free space.
+    /// Creating the spare file failed. It is not retried before the next roll: on a nearly full disk, each attempt would briefly take all free space.
     Failed,
 }
 
@@ -97,7 +97,8 @@ impl Preparation {
         );
     }
 
-    /// Gives the spare file to the roll in progress. The spare counts as failed until the roll succeeds and calls `forget_spare`.
+    /// Hands the spare file to the roll in progress. The state becomes `Failed`, which stops new spare files, until the roll succeeds and calls
+    /// `forget_spare`.
     pub fn use_spare(&self) -> Spare {
         assert!(self.is_rolling(), "only a roll uses the spare file");
         self.spare.replace(Spare::Failed)

@@ -8,7 +8,7 @@ pub struct UnsyncedNames {
     synced: Cell<u64>,
 }
 
-/// Stands for all directory entries that were created before some moment.
+/// A count of the directory entries created so far. It is taken before a directory sync, to record afterwards which entries that sync covered.
 #[derive(Clone, Copy, Debug)]
 pub struct NamesMark(u64);
 

@@ -45,7 +45,7 @@ pub fn recover_with_lost_entries(
 }
 
 impl Recovery<'_> {
-    /// Salvages a damaged log that has no other replica. If that has changed any file, returns the mode in which recovery must run again.
+    /// Salvages a damaged log that has no other replica. If that has changed any file, recovery must run again, with the returned `Repair` mode.
     pub(super) fn salvage(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,
@@ -132,7 +132,7 @@ impl Recovery<'_> {
     }
 
     /// Saves in `__set_aside/` what `truncate_to_log_end` is about to remove, unless it is only an interrupted write. On a full disk, recovery
-    /// continues without saving it, because the bytes were not known to be synced, or a leader restores them.
+    /// continues without saving those bytes: either they were never known to be synced, or the replica can fetch them again from its leader.
     pub(super) fn set_tail_aside(
         &self,
         replay: &Replay,

@@ -1,4 +1,4 @@
-//! The part of a recovery that concerns a log whose first records are only in the remote store.
+//! The recovery steps for a tiered log whose first segments were evicted: deleted from the local disk, and kept only in the remote store.
 
 use super::Recovery;
 use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint};
@@ -50,7 +50,8 @@ impl Recovery<'_> {
             .map_or(Offset::ZERO, |start| start.offset)
     }
 
-    /// The stored log start offset: from `partition.checkpoint`, or else from `local-start.checkpoint` if that file matches `first_segment`.
+    /// The stored log start offset. It comes from `partition.checkpoint`, or else from `local-start.checkpoint` if the local start offset in that
+    /// file is `first_segment`.
     pub(super) fn stored_start(
         &self,
         checkpoint: Option<&PartitionCheckpoint>,

@@ -39,7 +39,8 @@ impl Recovery<'_> {
                 warn!(path = %shown, %error, "no disk space for a checkpoint; keeping the previous checkpoint");
                 Ok(before.recovery_point)
             }
-            // Overwrite the checkpoint in place. Its recovery point is beyond the log end, and would be trusted once the log grew past it again.
+            // Overwrite the old checkpoint in place, which needs no new space. It must not stay: its recovery point is beyond the log end, and
+            // would wrongly be trusted once the log grew past that point again.
             Ok(_) => {
                 at_end.overwrite(self.dir)?;
                 Ok(at_end.recovery_point)

@@ -12,8 +12,8 @@
 //! appended. `walk` tells the two cases apart, and `transactions` settles the transactions whose markers may be lost.
 //!
 //! After a crash during a salvage: before the salvage has written its checkpoint, the log is unchanged. That checkpoint puts the whole log
-//! below the recovery point, so journal replay no longer writes to it, and the next start salvages what is left. That start has no producer
-//! snapshot, so it aborts each transaction whose marker is still lost.
+//! below the recovery point, so replay of the journal (the write-ahead log) no longer writes to it, and the next start salvages the remaining
+//! segments. That start has no producer snapshot, so it aborts each transaction whose marker is still lost.
 
 mod segment_bytes;
 #[cfg(test)]
@@ -44,7 +44,7 @@ use walk::{Piece, Walk};
 
 const SET_ASIDE_REASON: &str = "the segment is damaged, and was rewritten with its intact batches";
 
-/// The offsets that a log may have acknowledged in journal entries that are lost.
+/// Estimates which offsets a log has used for acknowledged batches that were lost with damaged entries of the journal (the write-ahead log).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LostEntries {
     /// The log reached at least this offset.
@@ -61,7 +61,7 @@ pub(super) struct DamagedLog<'a> {
     pub files: &'a PartitionFiles,
     pub checkpoint: Option<&'a PartitionCheckpoint>,
     pub log_start: Offset,
-    /// Set if the journal may have lost acknowledged bytes of this log. Every hole then counts as damage, and not as an interrupted write.
+    /// Set if the journal may have lost acknowledged bytes of this log. Every bad or missing batch then counts as damage, and not as a torn write.
     pub lost_entries: Option<LostEntries>,
 }
 
@@ -246,7 +246,8 @@ impl Salvage<'_> {
         for (&segment, _) in files.segments.range(unsynced_from..) {
             partition_files::sync_segment(dir, segment, FilePosition::ZERO)?;
         }
-        // Set the originals aside before the producer snapshot is removed: if this fails, the next attempt still knows how each transaction ended.
+        // Set the damaged segments aside before the producer snapshot is removed. If that step fails, the next attempt then still has the
+        // snapshot, from which it learns how each transaction ended.
         for &segment in self.segments.keys() {
             if files
                 .segments
@@ -259,7 +260,8 @@ impl Salvage<'_> {
         partition_files::create_if_missing(dir, end.next_offset)?;
         partition_files::remove_producers(dir, end.next_offset)?;
         dir::sync_dir(dir)?;
-        // The checkpoint asks for a producer snapshot that does not exist, so every recovery reads the whole log until one has finished.
+        // Force a full scan: `producer_count: 1` refers to a producer snapshot that does not exist. So every recovery distrusts this
+        // checkpoint and reads the whole log, until one of them finishes and replaces the checkpoint.
         let recovery_point = RecoveryPoint {
             producer_count: 1,
             ..RecoveryPoint::segment_start(end.next_offset, end.leader_epoch)

@@ -1,11 +1,11 @@
 //! Ends the transactions that are open where a hole (a range of lost offsets) starts. If the hole held such a transaction's marker, the
 //! transaction would stay open forever, or get the outcome of its producer's next transaction. So new markers take some of the hole's offsets:
 //!
-//! | What is known of the transaction | In the hole |
+//! | What is known of the transaction | The marker that is written into the hole |
 //! |---|---|
-//! | The hole held no marker of its producer, or it ends after the hole | Nothing |
-//! | It committed: an intact aborted-transaction index lacks it | A commit marker, unless its producer's next marker commits too |
-//! | It aborted in the hole, or nothing is known | An abort marker |
+//! | The hole held no marker of its producer, or the transaction ends after the hole | None |
+//! | It committed, because the intact aborted-transaction index does not list it | Commit, unless its producer's next marker is a commit too |
+//! | It aborted in the hole, or nothing is known | Abort |
 //!
 //! If the hole has too few offsets for its markers, the batches of the remaining transactions are dropped from the log.
 
@@ -52,8 +52,8 @@ pub struct Transactions {
     aborted: Vec<AbortedTransaction>,
     snapshot: Option<Snapshot>,
     open: BTreeMap<ProducerId, Transaction>,
-    /// Committed transactions that need a new commit marker, unless their producer's next marker is a commit too. Each is paired with the
-    /// position in `holes` of the hole that would get the marker.
+    /// Committed transactions whose marker was lost. Each needs a new commit marker, unless its producer's next marker is a commit too. Each is
+    /// paired with an index into `holes`: the range of lost offsets that would get the marker.
     committed: BTreeMap<ProducerId, Vec<(usize, Transaction)>>,
     holes: Vec<(Hole, Vec<(Transaction, TransactionOutcome)>)>,
 }
@@ -133,7 +133,7 @@ impl Transactions {
         self.holes.push((hole, markers));
     }
 
-    /// The outcome to give a transaction that is open at the start of a hole. `None` if it is known to continue after the hole.
+    /// The outcome to give a transaction that is open where a hole (a range of lost offsets) starts. `None` if it is known to end after the hole.
     fn outcome(&self, transaction: &Transaction, hole_end: Offset) -> Option<TransactionOutcome> {
         let (id, first_offset) = (transaction.producer_id, transaction.offsets.start);
         let aborted = self.aborted.iter().find(|entry| {
@@ -166,7 +166,8 @@ impl Transactions {
         }
     }
 
-    /// Returns each hole with the encoded batches that fill it, and the transactions that must be dropped because no offset is left for a marker.
+    /// Returns each hole (range of lost offsets) with the encoded batches that fill it. Also returns the transactions whose batches must be dropped
+    /// from the log, because their hole has no offset left for a marker.
     pub fn finish(mut self) -> (Vec<(Hole, Vec<u8>)>, Vec<Transaction>) {
         while let Some(&id) = self.committed.keys().next() {
             self.place_commits(id);

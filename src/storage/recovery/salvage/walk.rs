@@ -32,7 +32,7 @@ const MAGIC_AT: usize = 16;
 /// The largest batch in which a CRC mismatch is attributed to one flipped bit. In larger batches, other damage would too often look like one.
 const FLIPPED_BIT_BATCH_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
-/// How far `is_misplaced` searches for batches with lower offsets, after the first intact batch that follows a hole.
+/// How many bytes `is_misplaced` searches for batches with lower offsets, after the first intact batch that follows a damaged range.
 const LOOK_AHEAD_BYTES: u64 = 2 * 1024 * 1024;
 
 pub enum Piece {
@@ -55,7 +55,7 @@ pub struct Hole {
     pub markers: LostMarkers,
 }
 
-/// The transaction markers that may have been in a hole.
+/// The transaction markers that may have been among the lost batches of a `Hole`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum LostMarkers {
     None,
@@ -96,7 +96,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Where the walk is: the end of the last batch or hole that it has returned.
+    /// The walk's current position: the end of the last batch or damaged range that it has returned.
     pub fn place(&self) -> ScanStart {
         self.place
     }
@@ -133,7 +133,7 @@ impl<'a> Walk<'a> {
         Ok(piece)
     }
 
-    /// Ends the walk. Returns a final hole for any offsets after the log's last batch that were only in lost journal entries.
+    /// Ends the walk. If lost journal entries may have used offsets after the log's last batch, returns those offsets as a final `Hole`.
     fn lost_end(&mut self) -> Option<Piece> {
         self.is_at_end = true;
         let (lost, place) = (self.log.lost_entries?, self.place);
@@ -172,7 +172,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// The header of the log's next batch, with the fields outside its CRC restored. `None` if the batch cannot be verified or placed.
+    /// The header of the log's next batch, with the fields outside its CRC restored. `None` if the batch fails its CRC, or its offsets do not fit.
     fn restored_header(
         &mut self,
         stored: &HeaderBytes,
@@ -192,7 +192,8 @@ impl<'a> Walk<'a> {
                 base_offset: expected,
                 ..header
             };
-            // Compaction leaves gaps in sealed segments. A raised base offset, in contrast, overlaps the next batch.
+            // Tell a compaction gap from a corrupted base offset. A gap occurs only in a sealed segment. A base offset that damage has raised
+            // makes this batch's offsets overlap those of the next batch.
             let is_gap = self.segment_end.is_some()
                 && header.base_offset > expected
                 && following.is_none_or(|next| {
@@ -275,14 +276,14 @@ impl<'a> Walk<'a> {
         }))
     }
 
-    /// Whether the next batch or hole may end at `next_offset`: it must take at least one offset, and stay within the current segment.
+    /// Whether the next batch or damaged range may end at `next_offset`: it must take at least one offset, and stay within the current segment.
     fn fits_segment(&self, next_offset: Offset) -> bool {
         next_offset > self.place.next_offset
             && next_offset.since(self.place.segment) <= i64::from(i32::MAX)
             && self.segment_end.is_none_or(|end| next_offset <= end)
     }
 
-    /// Handles a batch that fails verification. Returns the hole to skip or a corrected transaction marker, or `None` if the log ends here.
+    /// Handles a batch that fails verification. Returns the damaged range to skip or a corrected transaction marker, or `None` if the log ends here.
     fn pass_damage(&mut self, stored: &HeaderBytes) -> Result<Option<Piece>, FileError> {
         let ScanStart {
             segment,
@@ -335,7 +336,7 @@ impl<'a> Walk<'a> {
         };
         let mut leader_epoch = self.place.leader_epoch;
         if !leader_epoch.is_known() {
-            // A hole at the start of the log gets the leader epoch of the batch that follows it.
+            // Lost offsets at the start of the log have no previous leader epoch, so they get the epoch of the batch that follows them.
             let next_epoch = self.following(end)?.and_then(|next| next.leader_epoch);
             leader_epoch = next_epoch.unwrap_or(leader_epoch).max(LeaderEpoch::FIRST);
         }
@@ -461,7 +462,7 @@ impl<'a> Walk<'a> {
         Ok(true)
     }
 
-    /// Finds the file position and the offset at which the log continues after a bad batch. `None` if nothing shows that offsets were used here.
+    /// Finds the file position and the offset at which the log continues after a bad batch. `None` if nothing shows that any offsets were lost here.
     fn end_of_hole(
         &mut self,
         declared: Option<RecordBatchHeader>,
@@ -522,7 +523,7 @@ impl<'a> Walk<'a> {
         )
     }
 
-    /// The base offset of the intact batch at `position`, if the log can continue with that batch after a hole.
+    /// The base offset of the intact batch at `position`, if the log can continue with that batch after a damaged range.
     fn batch_at(&mut self, position: u64) -> Result<Option<Offset>, FileError> {
         let Ok(header) = RecordBatchHeader::from_array(&self.bytes.header_at(position)?) else {
             return Ok(None);
@@ -544,7 +545,7 @@ impl<'a> Walk<'a> {
         Ok((is_delimited && !self.is_misplaced(&header, position)?).then_some(header.base_offset))
     }
 
-    /// Whether an intact batch with lower offsets follows `found`. A misdirected write has then put `found` here.
+    /// Whether the batch `found` is a stray one from a misdirected write. That is assumed if an intact batch with lower offsets follows it.
     fn is_misplaced(
         &mut self,
         found: &RecordBatchHeader,

@@ -20,14 +20,14 @@ use corelog_metadata::{
 };
 use corelog_peer::{HeartbeatAck, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
-/// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
-/// new partitions.
+/// A broker is fenced if its metadata log lags and does not grow for this long, although its heartbeats arrive. Such a broker would not
+/// learn about its new partitions.
 const STUCK_MAX: Duration = Duration::from_secs(10);
 
-/// A member that has been silent for longer than this does not count as running when the voter set changes.
+/// A Raft member (voter or learner) that has been silent for longer than this does not count as running when the voter set changes.
 const FOLLOWER_SILENCE_MAX: Duration = Duration::from_millis(500);
 
-/// A member that lags by more entries than this is not promoted to voter.
+/// A Raft learner whose metadata log lags the leader's by more entries than this is not promoted to voter.
 const LAG_ENTRIES_MAX: u64 = 16;
 
 pub(super) struct Leadership {
@@ -36,7 +36,7 @@ pub(super) struct Leadership {
     session_timeout: Duration,
     /// When this leader was elected or last resumed from a pause. Silence before this time does not count against a broker.
     listening_since: Monotonic,
-    /// For each lagging broker: the index of its last stored entry, and since when that index has not changed.
+    /// For each broker whose metadata log lags: the index of its last stored Raft entry, and since when that index has not changed.
     behind: BTreeMap<NodeId, (u64, Monotonic)>,
     proposals: Proposals,
     faults: BrokerFaults,
@@ -90,7 +90,7 @@ impl Leadership {
         self.proposals.offer(member, proposal);
     }
 
-    /// Appends the next entry if one is due. An error means that the image is invalid in a way that no correct node produces.
+    /// Appends the next Raft entry if one is due. An error means that the metadata image is invalid in a way that no correct node produces.
     pub fn advance(
         &mut self,
         quorum: &mut Quorum,
@@ -102,11 +102,12 @@ impl Leadership {
             return Ok(());
         }
         self.track_lagging_brokers(quorum, now);
-        // Record broker faults before fencing. A broker that is fenced for a hung disk stays the leader of the partitions that have no other replica.
+        // Record broker faults before fencing, because fencing depends on them: a broker that is fenced for a hung disk stays the leader of the
+        // partitions that have no other replica.
         let (nodes, delay) = (quorum.image().nodes(), basis.config.healing.delay);
         let mut duties = self.faults.changes(nodes, contacts, delay, now);
         duties.extend(self.duties(quorum, contacts, now));
-        // Do not raise the level in an entry that admits a member, because the new member's supported levels were not checked.
+        // Do not raise the cluster level (metadata version) in an entry that adds a node, because that node's supported levels were not checked.
         if !matches!(duties.last(), Some(NodeRecord::MemberSet(_))) {
             duties.extend(self.next_level(quorum.image().nodes(), contacts, now));
         }
@@ -166,7 +167,7 @@ impl Leadership {
             let highest = (next..=ClusterLevel::NEWEST.number()).rfind(is_ready);
             return highest.map(NodeRecord::FeatureLevelFinalized);
         };
-        // Log the reason only once this node has led for `PRESENCE`. Before that, it has not heard from every member yet.
+        // Log the reason only once this node has been the Raft leader for `PRESENCE` (2 s). Before that, it has not heard from every node yet.
         if now.since(self.listening_since) >= PRESENCE && reason.to_string() != self.level_held_by {
             tracing::info!("the cluster stays at level {level}: {reason}");
             self.level_held_by = reason.to_string();
@@ -238,8 +239,8 @@ impl Leadership {
         nodes: &Nodes,
         now: Monotonic,
     ) -> bool {
-        // End the session at once if the broker's process has exited. It must be the registered incarnation, because a later one that this node
-        // has never heard from may hold a lease.
+        // End the session at once if the broker's process has exited. Only the exit of the registered incarnation counts: if an earlier one exited,
+        // the registered one may still be running and hold a lease (the right to lead partitions), even if this node has never heard from it.
         if contact.is_some_and(|it| it.is_gone && it.identity.incarnation == broker.incarnation) {
             return false;
         }
@@ -258,13 +259,13 @@ impl Leadership {
         }
     }
 
-    /// Returns the member record to append for `contact`, if the image does not describe that process yet.
+    /// Returns the record that makes the process `contact` a cluster member, if the metadata image does not describe that process yet.
     fn admitted(&self, contact: &Contact, nodes: &Nodes, now: Monotonic) -> Option<Member> {
         let new = &contact.identity;
         contact
             .heartbeat
             .filter(|(_, at)| *at >= self.listening_since && contact.is_present(now))?;
-        // Before accepting a new address for a member, wait `PRESENCE`, so that a process still running at the old address can be noticed.
+        // Before accepting a new address for a cluster member, wait `PRESENCE` (2 s), so that a process still running at the old one is noticed.
         let has_waited = new.node == self.me
             || contact
                 .heard_at
@@ -277,8 +278,8 @@ impl Leadership {
     }
 }
 
-/// Returns the member that process `new` would become. A member may return with a new address or a new directory id. A process that differs
-/// in both is treated as a misconfiguration and refused, even while the member is down.
+/// Returns the cluster member that process `new` would become. A known node may return with a new address or a new directory id. A process
+/// that differs in both is treated as a misconfiguration and refused, even while the known node is down.
 pub(super) fn member_for(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
     if !new.levels.includes(nodes.level().number()) {
         return Err(refusal_of(new, nodes.level()));

@@ -26,7 +26,7 @@ pub struct Grant {
 
 #[derive(Default)]
 pub(super) struct Lease {
-    /// The latest answer from each member: the member's term, and the lease expiry that the answer allows.
+    /// The latest heartbeat response from each node: that node's Raft term, and the lease expiry that the response allows.
     answers: BTreeMap<NodeId, (u64, Monotonic)>,
     of_leader: (u64, Grant),
     grant: Grant,

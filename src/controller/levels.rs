@@ -12,14 +12,15 @@ use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterLevel, LevelSupport, MetadataRecord, NodeRecord, Nodes};
 use corelog_peer::{Identity, Refusal};
 
-/// The supported levels that the running members have announced. Empty at the newest level, which cannot rise.
+/// The cluster levels (metadata versions) that each running node says it supports. Empty if the cluster is at the newest level, which cannot rise.
 #[derive(Clone, Debug, Default)]
 pub struct Announcements(BTreeMap<NodeId, Announcement>);
 
 #[derive(Clone, Copy, Debug)]
 struct Announcement {
     levels: LevelSupport,
-    /// The node is not a broker, or has opened its logs. Until then the new release may still fail and need a rollback.
+    /// The node is not a broker, or has opened its logs. Until then, an upgraded node may still fail to start and need a rollback to the old
+    /// release, so the cluster level does not rise automatically.
     has_started: bool,
 }
 
@@ -43,7 +44,7 @@ impl Announcements {
         Self(running.collect())
     }
 
-    /// Checks that the level may rise to `level` without a request from the operator.
+    /// Checks that the cluster level (metadata version) may rise to `level` without a request from the operator.
     pub(super) fn check_automatic(&self, nodes: &Nodes, level: u16) -> Result<(), LevelError> {
         self.check_supported(nodes, level)?;
         for (&node, announcement) in &self.0 {
@@ -92,8 +93,8 @@ impl Announcements {
     }
 }
 
-/// Builds the refusal for a node that does not support the cluster's `level`. It uses `Refusal::NoPlace`, because even the old release e9d3564
-/// decodes that variant and exits with its text.
+/// Builds the refusal for a node that does not support the cluster's `level` (metadata version). It uses `Refusal::NoPlace`, because even an
+/// early release (commit e9d3564) can decode that variant, and exits with its text as the error.
 pub(super) fn refusal_of(process: &Identity, level: ClusterLevel) -> Refusal {
     Refusal::NoPlace(format!(
         "the cluster is at level {level}, but node {} supports only {}; run a release that supports level {level}",

@@ -28,7 +28,7 @@ use corelog_peer::{
     RaftMessage, Refusal,
 };
 
-/// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
+/// After two or more consecutive failed writes to the metadata log, Raft is suspended for this long, as if the node were down.
 const SUSPEND_AFTER_FAILURE: Duration = Duration::from_millis(500);
 
 /// A gap this long between two timer ticks means that this process was paused. The gap then does not count as silence of the other nodes.
@@ -36,7 +36,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(400);
 
 pub(super) struct Membership {
     quorum: Quorum,
-    /// The latest image whose events have been handled, and the broker config that results from that image.
+    /// The latest metadata image that Raft has applied and this node has acted on, and the broker config that results from that image.
     basis: Basis,
     requests: Requests,
     leadership: Option<Leadership>,
@@ -57,8 +57,8 @@ impl Membership {
         now: Monotonic,
     ) -> Result<Self, ControllerError> {
         let quorum = Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms);
-        // Suspend Raft briefly on a sole voter, which would otherwise elect itself at once. Its data directory may be outdated, so it first
-        // listens for other nodes that show that the cluster has grown since.
+        // Suspend Raft briefly on a sole voter, which would otherwise elect itself at once. Its data directory may be an old backup from when the
+        // cluster had one voter. Heartbeats that arrive from other nodes during the pause reveal that.
         let listens = quorum.is_only_voter() && !config.cluster.is_single;
         Ok(Self {
             quorum,
@@ -134,7 +134,7 @@ impl Membership {
         }
     }
 
-    /// Ends this broker's lease now. Returns the time at which it would have expired.
+    /// Ends this broker's lease (its time-limited right to lead partitions) now. Returns the time at which it would have expired.
     pub fn give_up_lease(&mut self, now: Monotonic) -> Monotonic {
         self.lease.give_up(now)
     }
@@ -241,7 +241,8 @@ impl Membership {
         }
     }
 
-    /// Assigns a new directory id because the data directory is an outdated copy. The node must not vote under its former identity.
+    /// Assigns a new directory id because the data directory is an outdated copy, such as a restored backup. The directory id is the node's Raft
+    /// identity, and the node must not vote under the old one, whose later votes it has forgotten.
     pub fn give_up_directory_id(&mut self) -> Result<(), ControllerError> {
         if self.quorum.is_only_voter() {
             return Err(ControllerError::OlderCopyOfOnlyVoter);
@@ -303,8 +304,8 @@ impl Membership {
         }
     }
 
-    /// Handles Raft's events and advances the queued commands and the leader's work, as far as possible without waiting. Adds the effects to
-    /// `actions`.
+    /// Handles Raft's events, then advances the queued metadata commands and, on the Raft leader, the active controller's work, as far as possible
+    /// without waiting. Adds the effects to `actions`.
     pub fn advance(
         &mut self,
         me: &Identity,
@@ -432,7 +433,8 @@ impl Membership {
     }
 }
 
-/// Logs each change of the cluster level, the active controller, a member or a broker. A single-node cluster logs only the cluster level.
+/// Logs each change of the cluster level (metadata version), the active controller, a Raft member or a broker registration. A single-node
+/// cluster logs only the cluster level.
 fn log_changes(before: &Nodes, after: &Nodes) {
     if before.level() != after.level() {
         tracing::info!("the cluster is now at level {}", after.level());

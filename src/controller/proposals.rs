@@ -18,7 +18,7 @@ const TURNS_MS: [u64; 3] = [250, 1_000, 3_000];
 
 #[derive(Default)]
 pub(super) struct Proposals {
-    /// The latest proposal of each member, in the order in which the members joined the queue.
+    /// The latest proposed metadata change of each node, in FIFO order. A node that replaces its proposal keeps its position.
     queue: VecDeque<(NodeId, Proposal)>,
     turn_ends_at: Option<Monotonic>,
     past: BTreeMap<NodeId, PastTurns>,
@@ -46,12 +46,14 @@ impl Proposals {
         }
     }
 
-    /// Restarts the wait for the first node in the queue. The leader is appending an entry of its own, so that node must plan again.
+    /// Restarts the deadline for the first node in the queue to resend its proposal. The Raft leader is appending an entry of its own, which makes
+    /// that proposal stale.
     pub fn restart_turn(&mut self) {
         self.turn_ends_at = None;
     }
 
-    /// Drops the stale proposals of the nodes that cannot plan again, so that they do not hold up the queue.
+    /// Drops the proposals that are based on an image other than `version` and whose node cannot send a new one, as when its disk hangs. They would
+    /// hold up the queue.
     pub fn drop_stale(&mut self, version: ImageVersion, cannot_replan: impl Fn(NodeId) -> bool) {
         let is_dropped = |(node, proposal): &(NodeId, Proposal)| {
             proposal.based_on != version && cannot_replan(*node)

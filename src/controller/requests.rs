@@ -28,7 +28,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 const RESEND_AFTER: Duration = Duration::from_millis(250);
 
-/// At this limit, further commands wait in the queue from the shards.
+/// The maximum number of queued metadata commands. Further commands stay in the channel that carries them from the shards to the controller.
 const QUEUED_MAX: usize = 1024;
 
 /// Tiered storage requests are merged into one metadata change until it has this many. Further requests start another command.
@@ -40,7 +40,8 @@ pub(super) struct Requests {
     queue: VecDeque<(ControllerCommand, Monotonic)>,
     /// The progress of the first command in `queue`.
     step: Step,
-    /// Another change was appended ahead of this node's proposal. The Raft leader now waits for this node to replace or withdraw the stale proposal.
+    /// Another metadata change was appended before this node's proposed change, which made the proposal stale. The Raft leader keeps this node's
+    /// place in its queue until the node sends a new proposal, or an empty one to give up the place.
     was_overtaken: bool,
     send_at: Monotonic,
     progressed_at: Monotonic,
@@ -86,8 +87,8 @@ impl Requests {
         }
     }
 
-    /// Queues partition changes ahead of all commands that have not started, because producers wait for them. The requests of all shards
-    /// are merged into one change.
+    /// Queues AlterPartition requests ahead of all commands that have not started, because producers wait for them. The requests of all shards
+    /// are merged into one metadata change.
     fn push_partition_requests(
         &mut self,
         mut more: Vec<PartitionRequest>,
@@ -171,8 +172,8 @@ impl Requests {
                 Step::New if self.planner.needs_no_controller(command) => {
                     self.conclude(basis, Ok(basis.image.clone()), now)
                 }
-                // Skip the ReadIndex step for partition and tiered storage changes. They are derived from this image or an older one, so
-                // catching up is not needed.
+                // Skip the ReadIndex step for AlterPartition and tiered storage requests. The shards derived them from this node's current metadata
+                // image or an older one, so the node need not catch up with the Raft leader first.
                 Step::New
                     if matches!(
                         command,
@@ -209,8 +210,9 @@ impl Requests {
         }
     }
 
-    /// Resolves the pending proposal once a new image is applied. `change` is the id of the applied change: this node's own means success, and
-    /// another means planning again. `None` means a snapshot, which leaves the outcome unknown.
+    /// Resolves this node's proposed metadata change once a new image is applied. `change` is the id of the change that produced the image. If that
+    /// is the proposal's id, the command has succeeded. With another id, the command is planned again. `None` means that the image came from a
+    /// snapshot, so the command fails with an unknown outcome.
     pub fn on_applied(&mut self, image: &Arc<MetadataImage>, change: Option<u64>, now: Monotonic) {
         let Step::Proposed { id, basis, .. } = &self.step else {
             return;

@@ -45,7 +45,7 @@ pub struct Controller {
     disk: DiskMonitor,
     heartbeat: Heartbeat,
     heartbeat_at: Monotonic,
-    /// The leader's address as reported by another node. The leader may not be among the voters that this node knows.
+    /// The Raft leader's address as reported by another node. It is needed because the leader may not be among the voters that this node knows.
     leader_hint: Option<HostPort>,
     /// True until the node is ready. During startup the node exits on errors that it would tolerate later.
     is_starting: bool,
@@ -119,7 +119,7 @@ impl Controller {
         Some(self.membership()?.view(&self.me, &self.contacts, now))
     }
 
-    /// Whether the image lists this node as a member with its current identity, and the node knows a leader.
+    /// Whether the metadata image lists this node as a cluster member with its current identity, and the node knows the Raft leader.
     pub fn has_joined(&self, now: Monotonic) -> bool {
         self.membership().is_some_and(|it| {
             let is_member = it
@@ -319,7 +319,8 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), Refusal> {
         let image = self.quorum().map(|it| it.image().clone());
-        // Refuse a node whose release is too old for the cluster level. Only the leader refuses one that is too new, because this image may be stale.
+        // Refuse a node whose release is too old for the cluster level (metadata version). A node that is too new is refused only by the Raft
+        // leader, because the level may have risen since this node's metadata image.
         if let Some(image) = &image
             && from.levels.newest < image.level().number()
         {
@@ -408,7 +409,7 @@ impl Controller {
                 if quorum.leads() {
                     member_for(from, nodes)?;
                 }
-                // The leader sends a joining node its first metadata image. While no leader is known, as before the first election, any member does.
+                // The Raft leader sends a new node its first metadata image. If no leader is known, as before the first election, any node sends it.
                 let welcomes =
                     from.cluster.is_none() && (quorum.leads() || quorum.leader().is_none());
                 if welcomes
@@ -433,7 +434,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Whether this node is the sole voter and another node has applied entries beyond the end of this node's log.
+    /// Whether this node's data directory is outdated: it lists this node as the sole voter, but node `by` has applied entries beyond its Raft log.
     fn is_left_behind(&self, by: &Identity, heartbeat: Heartbeat) -> bool {
         by.cluster.is_some()
             && by.node != self.me.node
@@ -477,7 +478,7 @@ impl Controller {
         self.admission.on_refused(by, refusal, standing, now)
     }
 
-    /// Adopts `snapshot` as the first image of this empty node, if the image lists this node with its directory id.
+    /// Adopts `snapshot` as the first metadata image of a node that is not in a cluster yet, if the image lists this node with its directory id.
     fn enter(&mut self, snapshot: Snapshot) -> Result<(), Refusal> {
         let Stage::Empty(state) = self.stage else {
             return Ok(());
@@ -495,8 +496,8 @@ impl Controller {
         Ok(())
     }
 
-    /// Sends a heartbeat to all voters, so that the next leader knows immediately which nodes are gone. While the cluster level can rise,
-    /// all members get one, so that any broker knows every member's levels when it plans an UpdateFeatures request.
+    /// Sends a heartbeat to all voters, so that the next Raft leader knows immediately which nodes are gone. While the cluster level (metadata
+    /// version) can rise, all nodes get one, so that any broker can check an UpdateFeatures request against every node's supported levels.
     fn send_heartbeats(&mut self, now: Monotonic) {
         self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         self.heartbeat.version = self
@@ -549,7 +550,7 @@ impl Controller {
     }
 
     fn log_startup_wait(&mut self, now: Monotonic) {
-        // Log no wait while the broker is registered but not serving yet: it is recovering its logs, and recovery reports its own progress.
+        // Do not log "waiting" while the broker is registered but not serving yet: it is recovering its logs, and recovery logs its own progress.
         if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
             self.waiting_logged_at = now;
         }

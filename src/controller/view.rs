@@ -25,7 +25,7 @@ pub struct ClusterView {
     pub image: Arc<MetadataImage>,
     /// The time since `image` was last known to be up to date with the leader.
     pub image_age: Duration,
-    /// The Raft leader's latest status report, with each member's replication progress.
+    /// The Raft leader's latest status report, with each node's progress in replicating the metadata log.
     pub report: LeaderReport,
     /// The longest gap between two consecutive heartbeats of a broker that was serving throughout.
     pub heartbeat_gap_max: Duration,

@@ -25,7 +25,8 @@ impl Witnesses {
             .or_insert_with(|| (now, silences_ms.iter().copied().take(MEMBERS_MAX).collect()));
     }
 
-    /// Returns a lower bound on the time since the last heartbeat of `broker` for which an earlier Raft leader may have granted it a lease.
+    /// Returns how long `broker` has at least been silent, according to a majority of the voters. Any lease (right to lead partitions) that an
+    /// earlier Raft leader granted to the broker started at least this long ago.
     pub fn silence_of(&self, broker: NodeId, nodes: &Nodes, now: Monotonic) -> Duration {
         let known_to = |voter| {
             let (at, silences_ms) = self.reports.get(&voter)?;

@@ -86,8 +86,8 @@ impl Change {
         Ok(())
     }
 
-    /// Whether the change adds, modifies or removes a cluster member. Fails if it affects several: an entry may change at most one member, so
-    /// that any majority before the entry and any majority after it share a voter (Ongaro's thesis, 4.1).
+    /// Whether the change adds, modifies or removes a Raft member (voter or learner). Fails if it affects several: an entry may change at most one,
+    /// so that any majority before the entry and any majority after it share a voter (Ongaro's thesis, 4.1).
     pub fn changes_members(&self) -> Result<bool, BadChange> {
         let is_of_member = |record: &&MetadataRecord| match record {
             MetadataRecord::Node(it) => {
@@ -124,7 +124,7 @@ pub fn image_of(snapshot: &Snapshot) -> Result<MetadataImage, BadChange> {
     Ok(image.at_version(ImageVersion(snapshot.index)))
 }
 
-/// Builds the first snapshot of a cluster from `image` and `voters`.
+/// Builds the first Raft snapshot of a new cluster: the metadata `image`, plus the cluster `level` and the initial `voters`.
 pub fn founded(
     image: &MetadataImage,
     level: ClusterLevel,

@@ -110,8 +110,8 @@ fn is_partition_name(name: &str) -> bool {
     })
 }
 
-/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Preserves the file's downgrade guard line, which
-/// stops old releases from opening a directory that has a journal.
+/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Preserves the file's downgrade guard, a line that
+/// stops old releases from opening a directory that has a journal (a shard's write-ahead log).
 pub fn write_meta_properties(
     data: &Path,
     cluster: ClusterId,
@@ -158,8 +158,8 @@ pub fn check_identity(
     let text = String::from_utf8(bytes).map_err(|_| refused("is not text".into()))?;
     let entries = parse_properties(&text).map_err(|error| refused(error.to_string()))?;
     let value = |name: &str| {
-        // If a key appears twice, the last entry wins, as in Java. This skips the downgrade guard, which is an extra `node.id` entry on the
-        // first line.
+        // If a key appears twice, the last entry wins, as in Java. This skips the downgrade guard: an extra `node.id` entry on the first line, which
+        // makes old releases refuse the directory.
         let entry = entries.iter().rfind(|(present, _)| present == name);
         entry
             .map(|(_, value)| value.clone())

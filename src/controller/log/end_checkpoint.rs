@@ -54,7 +54,7 @@ impl EndCheckpoint {
         Ok((Self { file }, sequence))
     }
 
-    /// Writes the sequence number to its slot, and syncs the file.
+    /// Writes the sequence number and syncs the file. Even and odd numbers go to different sectors, so a torn write spares the previous number.
     pub fn write(&self, sequence: u64) -> io::Result<()> {
         let slot = (sequence % 2) * SLOT_BYTES as u64;
         self.file.write_all_at(&encode_slot(sequence), slot)?;

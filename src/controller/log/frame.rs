@@ -6,7 +6,8 @@ use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
 /// A frame of this version holds a `Save`. Frames of versions 1 and 2 predate Raft and hold records in the layout of the same version.
 pub(super) const FRAME_VERSION: u8 = 3;
 
-/// The same content as `FRAME_VERSION`, written once a node has had several log directories. Releases that support only one directory reject it.
+/// The frame version that a node writes once it has had several log directories. The content is the same as in `FRAME_VERSION`. The new number
+/// only makes releases that support a single directory refuse the metadata log.
 pub(super) const SEVERAL_DIRECTORIES_VERSION: u8 = 4;
 
 /// Why the bytes at a position are not a valid frame.

@@ -14,7 +14,7 @@ use corelog_io::{atomic_file, dir, fs};
 /// Why the caller cannot use the contents of a valid frame.
 pub type Unusable = Box<dyn std::error::Error + Send + Sync>;
 
-/// The log preallocates this many zero bytes after its end, so that topics can still be deleted on a full disk.
+/// The metadata log preallocates this many zero bytes after its end, so that a topic deletion can still be recorded on a full disk.
 const METADATA_RESERVE_BYTES: u64 = 256 * 1024;
 
 /// The files of the metadata log. They store an ordered sequence of batches, and each batch is written atomically.
@@ -41,7 +41,7 @@ pub(super) struct FrameLog {
     directory: PathBuf,
     file: File,
     end: EndCheckpoint,
-    /// The position of the next frame.
+    /// The byte position in `metadata.log` at which the next frame is written.
     length_bytes: u64,
     /// The end of the preallocated zeros.
     reserved_bytes: u64,
@@ -251,9 +251,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Finishes recovery: erases a torn write, and records the last replayed frame in `metadata.end`. `unpromised` holds the valid frames after
-    /// the previous `metadata.end`. They are written again, because the kernel forgets that pages are dirty after a failed sync. The next sync
-    /// would otherwise report success for bytes that are only in the page cache.
+    /// Finishes recovery: erases a torn write, and records the last replayed frame in `metadata.end`. `unpromised` holds the valid frames after the
+    /// one that `metadata.end` named so far. They are rewritten before the sync: if an earlier sync failed, the kernel has marked their pages
+    /// clean, and this sync would report success for bytes that are only in the page cache.
     fn settle(
         &mut self,
         is_unfinished: bool,
@@ -314,7 +314,7 @@ impl FrameLog {
 struct Replayed {
     sequence: u64,
     length_bytes: u64,
-    /// The position of the first frame after the last acknowledged one, which `metadata.end` names.
+    /// The byte position just after the last acknowledged frame, whose sequence number is stored in `metadata.end`.
     unpromised_from: usize,
 }
 
@@ -415,8 +415,8 @@ fn check_unfinished(
     promised: u64,
     defect: FrameDefect,
 ) -> Result<(), MetadataLogError> {
-    // Zeros are a valid end after the last acknowledged frame. An all-zero log is valid too: it was emptied after a snapshot, and the caller
-    // checks that the snapshot covers `promised`.
+    // Zeros are a valid end after the last acknowledged frame, number `promised`. An all-zero log is valid too: it was emptied after a snapshot,
+    // and the caller checks that the snapshot covers that frame.
     if is_zero(bytes) && (number > promised || position == 0) {
         return Ok(());
     }

@@ -25,7 +25,7 @@ pub struct MetadataLog {
 /// A failed write to the metadata log. The caller must treat the `Save` as not written.
 pub struct SaveFailure {
     pub error: Arc<MetadataLogError>,
-    /// No save will succeed until the node restarts.
+    /// The failure is permanent: no write to the metadata log will succeed until the node restarts.
     pub is_lasting: bool,
     /// The Raft state that is on disk, without the failed write.
     pub saved: Box<Save>,
@@ -40,8 +40,8 @@ struct Replay {
 }
 
 impl MetadataLog {
-    /// Opens the metadata log in the data directory, or creates an empty log if the directory is new. Also returns the image if the node is
-    /// in a cluster. A single-broker directory that predates Raft is converted to that of a cluster's only voter.
+    /// Opens the metadata log in the data directory, or creates an empty log if the directory is new. Also returns the metadata image if the node
+    /// is in a cluster. A directory from a single-broker release without Raft is converted, so that this node is its cluster's only voter.
     pub fn open(
         config: &BrokerConfig,
     ) -> Result<(Self, Option<MetadataImage>), DataDirectoryError> {
@@ -116,8 +116,8 @@ impl MetadataLog {
         &self.saved
     }
 
-    /// Appends and syncs `save`, then returns the index of the stored snapshot. If the log has grown too long, `applied` becomes the new
-    /// snapshot.
+    /// Appends and syncs `save`, then returns the last Raft index that the snapshot on disk covers. If the log has grown too long, the metadata
+    /// image `applied` becomes the new snapshot.
     pub fn save(&mut self, save: Save, applied: &MetadataImage) -> Result<u64, SaveFailure> {
         let Self { file, saved, .. } = self;
         if let Err(error) = file.append(&archive::encode(&save)) {

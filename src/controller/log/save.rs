@@ -10,7 +10,7 @@ use corelog_peer::{Entry, Snapshot};
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Save {
     pub state: NodeState,
-    /// Replaces all earlier snapshots and entries. A node that has no snapshot is not in a cluster.
+    /// A Raft snapshot of the metadata, which replaces all earlier snapshots and entries. A node that has never stored one is not in a cluster.
     pub snapshot: Option<Snapshot>,
     /// These replace all existing entries from the index of the first one onwards.
     pub entries: Vec<Entry>,
@@ -32,8 +32,8 @@ pub struct NodeState {
     pub commit: u64,
 }
 
-/// Whether the broker was last running, recovering its logs or cleanly stopped. The next start derives from this whether data may have been
-/// lost. So it is overwritten only after the broker has reported to the controller how the previous incarnation ended.
+/// Whether the broker was last running, recovering its logs or cleanly stopped. The next start uses this to decide whether data may have been
+/// lost. So the stored value is overwritten only after the broker has reported to the controller how its previous run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 #[rkyv(archived = ArchivedLife, resolver = LifeResolver)] // As released in 0.2.0.
 pub enum LifecycleState {

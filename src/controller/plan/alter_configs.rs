@@ -58,7 +58,7 @@ pub(super) fn discarding(image: &MetadataImage, record: &MetadataRecord) -> Opti
         .then(|| RemoteRecord::on_switching_off(image, topic).into())
 }
 
-/// The brokers' dynamic configs after the changes of a request that are planned so far. `None` stands for the cluster-wide configs.
+/// The brokers' dynamic configs, including the changes that earlier items of the same request make. The key `None` holds the cluster-wide configs.
 struct PlannedBrokerConfigs<'a> {
     image: &'a MetadataImage,
     changed: BTreeMap<Option<NodeId>, Overrides>,
@@ -263,7 +263,7 @@ fn plan_change(
     }
 }
 
-/// Returns the overrides after the change, or `None` if they equal `before`.
+/// Returns the resource's dynamic configs after `change`, or `None` if they equal `before`.
 fn changed(
     image: &MetadataImage,
     scope: AlterScope,

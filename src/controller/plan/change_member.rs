@@ -7,8 +7,8 @@ use corelog_base::config::{CORDONED_LOG_DIRS, is_cordoned};
 use corelog_base::model::NodeId;
 use corelog_metadata::{Member, MetadataRecord, NodeRecord, QuorumRole};
 
-/// Returns the records for a membership change. Rejects a change that would leave the running voters without a majority, because that change
-/// could never be undone.
+/// Returns the records for a change to the Raft membership of `node`. Rejects a change that would leave the running voters without a majority,
+/// because the quorum could then commit nothing, not even the reversal.
 pub(super) fn plan(
     basis: &Basis,
     node: NodeId,

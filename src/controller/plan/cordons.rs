@@ -9,7 +9,8 @@ use corelog_base::config::{BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrid
 use corelog_base::model::NodeId;
 use corelog_metadata::{ClusterLevel, Nodes};
 
-/// Validates `cordoned.log.dirs` in `overrides`, the new dynamic configs of `node`. `config` belongs to the node that runs this, which may differ.
+/// Validates `cordoned.log.dirs` in `overrides`, the new dynamic configs of `node`. `config` is the local broker's config, and `node` may be
+/// another broker.
 pub(super) fn check(
     nodes: &Nodes,
     config: &BrokerConfig,
@@ -36,8 +37,8 @@ pub(super) fn check(
         return Err(invalid(format!("{entry} is not an absolute path")));
     }
     check_cordoned_among(overrides, &log_dirs)?;
-    // Below cluster level 6, reject cordoning only some directories. Brokers do not report their log directories there, so the controller
-    // would treat the whole broker as cordoned.
+    // Below cluster level (metadata version) 6, reject cordoning only some directories. At those levels brokers do not report their log
+    // directories, so the controller would treat the whole broker as cordoned.
     let is_partial = log_dirs.len() > 1
         && is_cordoned(overrides)
         && !(log_dirs.iter()).all(|dir| cordons(value, &absolute_path(dir)));

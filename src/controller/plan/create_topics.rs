@@ -86,8 +86,8 @@ fn random_topic_id() -> TopicId {
     }
 }
 
-/// The planned topic names that contain '.' or '_', keyed by the name with each '.' replaced by '_'. Kafka derives metric names that way, so two topics
-/// must not have the same key.
+/// The new topic names of one request that contain '.' or '_', keyed by the name with each '.' replaced by '_'. Kafka derives metric names that
+/// way, so two topics must not have the same key.
 #[derive(Default)]
 struct DottedNames(BTreeMap<String, String>);
 
@@ -107,8 +107,8 @@ impl DottedNames {
     }
 }
 
-/// Returns the existing topic whose name differs from `name` only in '.' and '_'. The search tries both characters at each such position,
-/// and keeps only the prefixes that some topic has.
+/// Returns the existing topic whose name differs from `name` only in '.' and '_'. The search builds candidate names from left to right. It tries
+/// both characters at each such position, and drops a candidate as soon as no topic name starts with it.
 fn existing_collision<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a str> {
     let is_in_use = |prefix: &String| {
         let next = image.topics_from(prefix).next();
@@ -178,7 +178,7 @@ fn assigned_layout(
     let mut by_index: Vec<Option<PartitionRecord>> = vec![None; assigned.len()];
     for (index, replicas) in assigned {
         let record = placement.assigned(replicas, assigned[0].1.len())?;
-        // An index past the end means that a lower index is missing. Skip it here, because the gap reported below is the clearer error.
+        // A partition index beyond the number of assignments means that a lower index is missing. Skip it, and report the missing index below.
         let Ok(position) = usize::try_from(index.0) else {
             return Err(LayoutError::AssignmentIndex(index.0));
         };

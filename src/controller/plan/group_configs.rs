@@ -13,7 +13,7 @@ const GROUP_ID_BYTES_MAX: usize = 512;
 /// Plans the group config changes of one request.
 pub(super) struct GroupConfigPlanner<'a> {
     image: &'a MetadataImage,
-    /// The number of groups that have configs after the changes that are planned so far.
+    /// The number of groups that have configs, counting the changes that earlier items of this request make.
     group_count: usize,
 }
 

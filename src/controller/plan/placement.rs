@@ -1,5 +1,6 @@
 //! Assigns the replicas of new partitions to brokers, and validates explicit assignments. `BrokerLoads` chooses the brokers.
-//! A draining broker gets no new replicas. `shard_spread` decides which partition gets which of the chosen replica lists.
+//! A draining broker (all its log directories are cordoned) gets no new replicas. `shard_spread` decides which partition gets which of the
+//! chosen replica lists.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +11,13 @@ use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_metadata::placement::BrokerLoads;
 use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
 
-/// Whether `node` must get no new replicas.
+/// Whether `node` must get no new replicas, because `cordoned.log.dirs` names all of its online log directories.
 pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
     image.is_draining(node)
 }
 
 pub(super) struct Placement {
-    /// The replica counts of the brokers that can get new replicas, which are those that are not draining.
+    /// The replica counts of the brokers that can get new replicas. That excludes draining brokers, whose log directories are all cordoned.
     loads: BrokerLoads,
     shard_counts: BTreeMap<NodeId, u16>,
     draining: Vec<NodeId>,
@@ -39,12 +40,12 @@ impl Placement {
         }
     }
 
-    /// The number of registered brokers that are not draining.
+    /// The number of registered brokers that can get new replicas, that is, whose log directories are not all cordoned.
     pub fn broker_count(&self) -> usize {
         self.loads.broker_count()
     }
 
-    /// Adds planned partitions to the load counts.
+    /// Adds new partitions to the per-broker replica counts, so that the next placement takes them into account.
     pub fn count(&mut self, partitions: &[PartitionRecord]) {
         self.partition_count += partitions.len();
         for partition in partitions {

@@ -1,5 +1,5 @@
-//! Turns commands into records (`plan`) and builds their replies (`conclude`). A command is replanned each time another change is committed
-//! ahead of it, but is concluded only once.
+//! Turns commands, such as CreateTopics, into metadata records (`plan`) and builds their replies (`conclude`). A command is planned again each
+//! time another change is committed ahead of it, but its reply is built only once.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -26,17 +26,17 @@ use corelog_metadata::{
 /// The number of producer ids that a broker reserves with one metadata change, as in Kafka. A restart discards the unused ids.
 const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
 
-/// All inputs of a plan other than the command.
+/// The cluster state against which a command is validated and turned into metadata records.
 #[derive(Clone)]
 pub struct Basis {
     pub image: Arc<MetadataImage>,
     pub config: Arc<BrokerConfig>,
-    /// The members that the Raft leader has heard from recently and that have nearly caught up with the metadata log.
+    /// The nodes that the Raft leader has heard from recently and that have nearly caught up with the metadata log.
     pub following: Vec<NodeId>,
     pub announcements: Announcements,
 }
 
-/// The image with the planned records applied, or the reason why they were not stored.
+/// The metadata image with a command's records applied, or the reason why those records were not stored.
 type Outcome = Result<Arc<MetadataImage>, NotStored>;
 
 #[derive(Default)]
@@ -46,7 +46,7 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// Whether the command can be concluded locally, on any image, without a metadata change.
+    /// Whether this node can answer the command without a metadata change. That is true only for a producer id while it has reserved ids left.
     pub fn needs_no_controller(&self, command: &ControllerCommand) -> bool {
         matches!(command, ControllerCommand::AllocateProducerId { .. })
             && !self.producer_ids.is_empty()
@@ -97,7 +97,7 @@ impl Planner {
                 plan_reassignments(basis, reassignments).records
             }
             ControllerCommand::Petitions { petitions, .. } => {
-                // Accept at most one request per partition. A second one would be validated against the partition's state from before the first.
+                // Accept at most one AlterPartition request per partition. A second one would be validated against the state from before the first.
                 let mut granted = BTreeSet::new();
                 let grant = |it: &PartitionRequest| {
                     let after = it.grant(image.partition(it.partition)?, image.nodes())?;
@@ -108,7 +108,8 @@ impl Planner {
                 petitions.iter().filter_map(grant).flatten().collect()
             }
             ControllerCommand::ChangeRemoteLogs { requests, .. } => {
-                // Accept at most one new manifest per partition, because a second one in the same change would have the same sequence number.
+                // Accept at most one new tiered storage manifest (list of remote segments) per partition. A second one would have the
+                // same sequence number.
                 let mut committed = BTreeSet::new();
                 let grant = |request: &RemoteRequest| match request.grant(image)? {
                     RemoteRecord::PointerSet { partition, .. } if !committed.insert(partition) => {
@@ -155,7 +156,7 @@ impl Planner {
         }
     }
 
-    /// Builds the reply to a command that was last planned on `basis`.
+    /// Builds the reply to a command. `basis` is the cluster state from which its records were derived, and `outcome` says whether they were stored.
     pub fn conclude(
         &mut self,
         command: ControllerCommand,
@@ -318,7 +319,8 @@ fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
         if before.directory != broker.directory || before.served_epoch > reported_epoch {
             broker.ending = Ending::NewDirectory;
         } else if before.epoch != reported_epoch {
-            // The broker never used its previous registration, so the kind of shutdown reported there still applies. Keep the less clean of the two.
+            // The broker never used its previous registration, so the kind of shutdown that it reported then still applies. Keep the less
+            // clean of the old and the new report.
             broker.ending = broker.ending.max(before.ending);
         }
         if Planted::BrokerEpochReused.is_here() {

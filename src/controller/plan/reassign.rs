@@ -97,8 +97,8 @@ fn plan_one(
     Ok(before.reassigned(target, min_in_sync_count, &nodes))
 }
 
-/// Validates a target replica list. As in Kafka, it may name fenced brokers, and the reassignment then waits for them. It may name a draining
-/// broker only if that broker already has a replica.
+/// Validates a target replica list. As in Kafka, it may name fenced brokers, and the reassignment then waits for them. It may name a broker
+/// whose log directories are all cordoned only if that broker already has a replica of the partition.
 fn check_target(
     image: &MetadataImage,
     before: &Partition,

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use corelog_base::model::NodeId;
 
-/// How many of a leader's unused replica lists `spread_followers` compares for one partition.
+/// To choose one partition's followers, `spread_followers` compares at most this many of the remaining replica lists that have the same leader.
 const CANDIDATES_MAX: usize = 16;
 
 type Replicas = Vec<NodeId>;
 
 /// Returns `new`, the replica lists of the partitions to add, in an order that spreads them over the shards. `present` has the lists of the
-/// topic's existing partitions, and `shard_counts` must have every broker in `new`. A partition keeps its list if the topic has no other
-/// partition on the shards that the list gives it.
+/// topic's existing partitions, and `shard_counts` must have every broker in `new`. A list keeps its original position if, in that position,
+/// none of its replicas shares a shard with another partition of the topic.
 pub(super) fn reorder(
     shard_counts: &BTreeMap<NodeId, u16>,
     present: &[&[NodeId]],

@@ -4,8 +4,8 @@
 use corelog_base::config::{ConfigError, Overrides, listener_override, no_effect_setting};
 use corelog_metadata::{ClusterLevel, Nodes};
 
-/// The gated configs, each with the level that introduced it and the only value that lower levels support. `None` means that lower levels
-/// reject the config with any value.
+/// The configs that need a minimum cluster level (metadata version). Each has its name, that level, and the only value that lower levels accept.
+/// `None` means that lower levels reject the config with any value.
 const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
     (
         "compression.gzip.level",

@@ -27,7 +27,8 @@ use corelog_peer::{RaftMessage, Refusal, Snapshot};
 pub const TICK: Duration = Duration::from_millis(50);
 const HEARTBEAT_TICKS: usize = 2;
 
-/// If a write to the metadata log takes more ticks than this, Raft heartbeats wait for it too, so that a leader with a hung disk is replaced.
+/// If a write to the metadata log takes more ticks than this (3 s), Raft heartbeats are held back until it completes, so that a leader with a
+/// hung disk is replaced.
 const SAVE_TICKS_MAX: u64 = 60;
 
 /// The limit on entry bytes in one append message. A single larger entry is still sent whole. `APPENDS_IN_FLIGHT_MAX` limits the
@@ -42,12 +43,12 @@ pub enum QuorumEvent {
     Send(RaftMessage),
     /// A new image, with the id of the change that produced it. The id is `None` if the image came from a snapshot.
     Applied(Arc<MetadataImage>, Option<u64>),
-    /// The answer to `ask_committed`. `version` includes every entry that was committed when `question` was asked.
+    /// The answer to the ReadIndex request `question` (see `ask_committed`). Image `version` includes every entry that was committed at that request.
     Committed {
         question: u64,
         version: ImageVersion,
     },
-    /// This node's log lacks entries that the node has acknowledged to the leader.
+    /// This node's log lacks entries that the node has acknowledged to the leader, as when its data directory was restored from a backup.
     RolledBack,
     /// The leader's entry at `index` differs from the entry that this node has committed.
     Diverged {
@@ -127,7 +128,8 @@ impl Quorum {
         &self.saved
     }
 
-    /// Lets the caller change the fields that Raft does not own (`life`, `epoch`, `directory`). The next save persists them.
+    /// Lets the caller change the stored fields that Raft does not own: the broker's lifecycle state, its broker epoch and the directory id. The
+    /// next write to the metadata log persists them.
     pub fn state_mut(&mut self) -> &mut NodeState {
         &mut self.wanted
     }
@@ -148,7 +150,7 @@ impl Quorum {
         self.leader() == Some(self.node.raft.id)
     }
 
-    /// Whether this node is the leader and has applied its whole log, so that the next entry directly follows the image.
+    /// Whether this node is the Raft leader and has applied its whole log, so that a new entry can be validated against the current metadata image.
     pub fn may_append(&self) -> bool {
         self.leads() && self.last_index() == self.image().version().0
     }
@@ -170,8 +172,8 @@ impl Quorum {
             .map_or(0, |it| it.matched)
     }
 
-    /// Appends an encoded change. Panics unless `may_append` is true. Every entry of the log passes through here, so this is where the
-    /// cluster level is enforced.
+    /// Appends an encoded metadata change. Panics unless `may_append` is true. Every entry of the log passes through here, so this is where records
+    /// that the cluster level (metadata version) does not allow are rejected.
     pub fn append(&mut self, bytes: Vec<u8>) -> Result<(), BadChange> {
         assert!(self.may_append(), "one change at a time");
         let change = Change::decode(&bytes)?;
@@ -295,7 +297,8 @@ impl Quorum {
         Ok(None)
     }
 
-    /// Continues after the in-flight save has become durable. The stored snapshot covers at least the entries up to `snapshot_index`.
+    /// Continues Raft after the in-flight write to the metadata log has become durable. The snapshot on disk covers at least the entries up to
+    /// `snapshot_index`.
     pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
         let after = self.saving.take().expect("a save is in flight");
         if after.state.term != self.saved.term {
@@ -385,7 +388,7 @@ impl Quorum {
     fn begin_save(&mut self) -> Save {
         let mut ready = self.node.ready();
         let raft = &self.node.raft;
-        // An entry is committed as soon as the sole voter saves it. Recording that now avoids a second save.
+        // An entry is committed as soon as the sole voter has it on disk. Storing that commit index now avoids a second write.
         let commit = match self.is_only_voter() && raft.state == StateRole::Leader {
             true => raft.raft_log.last_index(),
             false => raft.raft_log.committed,
@@ -473,7 +476,7 @@ impl Quorum {
     fn follow(&mut self, image: MetadataImage, change: Option<u64>) {
         let image = Arc::new(image);
         self.node.mut_store().set_image(image.clone());
-        // If a snapshot has arrived in the meantime, Raft already has the snapshot's newer membership.
+        // If a Raft snapshot has arrived in the meantime, skip this update: Raft already has the snapshot's newer voters and learners.
         if self.node.snap().is_none() {
             self.follow_members(&image);
             self.node.advance_apply_to(image.version().0);

@@ -14,7 +14,8 @@ use super::store::Store;
 /// After 3 s without an acknowledgement of a snapshot, the leader sends the append that tests whether the follower has received it.
 const PROBE_AFTER_TICKS: u64 = 60;
 
-/// How long the entries after a snapshot are kept for its follower: 5 minutes. A slower follower may need another snapshot.
+/// How long the leader keeps the Raft entries that follow a snapshot while it waits for the follower to acknowledge that snapshot: 5 minutes.
+/// A slower follower may need another snapshot.
 const RETAIN_TICKS_MAX: u64 = 6_000;
 
 #[derive(Default)]
@@ -59,7 +60,8 @@ impl SnapshotTransfers {
         });
     }
 
-    /// The log in memory may be compacted up to this index, given a stored snapshot at `stored_index`.
+    /// Returns the index up to which the in-memory Raft log may be dropped. That is `stored_index`, the end of the snapshot on disk, or less while a
+    /// follower still needs the entries after an older snapshot that was sent to it.
     pub fn compactable_index(&self, stored_index: u64) -> u64 {
         let sent = self.unacknowledged.values().map(|transfer| transfer.index);
         sent.fold(stored_index, u64::min)

@@ -18,7 +18,7 @@ pub(super) struct Store {
     /// The index and term of the entry before the first one in `entries`.
     base: (u64, u64),
     entries: Vec<Entry>,
-    /// The image with all applied entries.
+    /// The metadata image that results from all applied Raft entries.
     image: Arc<MetadataImage>,
 }
 

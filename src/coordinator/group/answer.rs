@@ -101,7 +101,7 @@ pub struct FetchedOffset {
     pub partition: PartitionIndex,
     /// `None` if no offset is committed. The response then carries offset -1, epoch -1 and empty metadata.
     pub committed: Option<Committed>,
-    /// An open transaction has committed an offset for this partition, so its marker may change `committed`.
+    /// An open transaction has a pending offset for this partition, so `committed` may change when that transaction commits.
     pub is_unstable: bool,
 }
 

@@ -39,7 +39,7 @@ use corelog_io::random::KeyedMap;
 /// new group gets GROUP_MAX_SIZE_REACHED, and a commit to a new group gets INVALID_COMMIT_OFFSET_SIZE.
 pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
 
-/// The maximum number of groups that one tick scans for expired offsets.
+/// The maximum number of groups that one call of `tick` scans for expired offsets.
 const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 
 /// The maximum number of consumer group member timeouts that one tick handles, so that a large group that times out does not stall the shard.
@@ -388,8 +388,9 @@ impl<T> Coordinator<T> {
         listed.filter(|group| asked(group.state)).collect()
     }
 
-    /// Handles expired session and rebalance timeouts, and deletes offsets that have expired or whose topic is deleted. The age of an offset
-    /// is measured against `judging`, the wall clock time without forward jumps. Call this at `next_deadline`. Extra calls are harmless.
+    /// Handles expired session and rebalance timeouts, and deletes offsets that have expired or whose topic is deleted. Call this at `next_deadline`.
+    /// Extra calls are harmless. `judging` is the current time for computing an offset's age. It ignores forward jumps of the wall clock, so that a
+    /// wrong clock does not expire offsets early.
     pub fn tick(
         &mut self,
         now: Monotonic,

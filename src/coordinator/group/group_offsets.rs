@@ -12,8 +12,8 @@ use corelog_base::model::{
     TransactionOutcome,
 };
 
-/// The offsets of one group, in one `Slot` per partition. An offset becomes visible once its record is below the high watermark. Until then
-/// the offset only reserves its slot.
+/// The offsets of one group. Each partition has one `Slot`, which holds its committed offset, the pending offsets of open transactions, and a count
+/// of the commits being written. An offset becomes visible only once its record is below the high watermark.
 ///
 /// The invariants:
 /// - A slot has an offset that is committed, pending or being written.
@@ -56,7 +56,7 @@ impl PendingOffset {
 }
 
 impl Slot {
-    /// The topic id that the slot will have once its writes are committed.
+    /// The topic id that this partition's offset will have once the offset commits in flight are replicated.
     fn newest_topic_id(&self) -> Option<TopicId> {
         let writing_for = self.writing_for.filter(|_| self.writing > 0);
         let pending = self.pending.last().filter(|pending| !pending.is_superseded);
@@ -137,13 +137,13 @@ impl StoredOffset {
 }
 
 impl GroupOffsets {
-    /// The estimated memory use of one slot, without its offset metadata.
+    /// The estimated memory use of one partition's entry, without its offset metadata.
     pub const SLOT_BYTES: usize = 160;
 
     /// The estimated memory use of one pending offset, without its metadata.
     pub const PENDING_BYTES: usize = 96;
 
-    /// The number of partitions whose offset is committed, pending or being written.
+    /// The number of partitions whose offset is committed, pending in an open transaction, or being written.
     pub fn len(&self) -> usize {
         self.count
     }
@@ -165,7 +165,7 @@ impl GroupOffsets {
         self.slot(topic, partition).is_some()
     }
 
-    /// The estimated memory use of one partition's offset, or 0 if the partition has no slot.
+    /// The estimated memory use of one partition's offset, or 0 if the group has no entry for the partition.
     pub fn bytes_of(&self, topic: &TopicName, partition: PartitionIndex) -> usize {
         let slot = self.slot(topic, partition);
         slot.map_or(0, |slot| {
@@ -191,7 +191,7 @@ impl GroupOffsets {
         })
     }
 
-    /// Iterates over all slots. The offset is `None` if it is only pending or being written.
+    /// Iterates over all partitions with their committed offsets. The offset is `None` if it is only pending in a transaction or being written.
     pub fn iter(
         &self,
     ) -> impl Iterator<Item = (&TopicName, PartitionIndex, Option<&StoredOffset>)> {
@@ -276,7 +276,7 @@ impl GroupOffsets {
         self.pending_bytes -= replaced.map_or(0, |(replaced, _)| replaced.bytes());
     }
 
-    /// Applies the producer's marker to its pending offset for this partition, if it has one.
+    /// Commits or drops the producer's pending transactional offset for this partition, if it has one, as the transaction marker says.
     pub fn end_pending(
         &mut self,
         topic: &TopicName,
@@ -313,7 +313,8 @@ impl GroupOffsets {
         }
     }
 
-    /// Applies a committed tombstone, which also deletes the pending offsets. A commit that is written after the tombstone keeps the slot.
+    /// Applies a replicated tombstone: deletes the partition's committed offset and its pending transactional offsets. The partition's entry stays if
+    /// a later offset commit is being written.
     pub fn remove(&mut self, topic: &TopicName, partition: PartitionIndex) {
         if self.has(topic, partition) {
             let slot = self.slot_mut(topic, partition);

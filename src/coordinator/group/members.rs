@@ -112,7 +112,7 @@ impl<T> Members<T> {
         self.by_id.insert(member.id.clone(), member);
     }
 
-    /// Removes a member. If it was the leader, another member takes that role until the next rebalance elects one of the members that rejoin.
+    /// Removes a member. If it was the group leader, another member becomes leader until the next rebalance elects one of the members that rejoin.
     pub fn remove(&mut self, id: &MemberId) -> Option<Member<T>> {
         let member = self.by_id.remove(id)?;
         self.count_out(&member);

@@ -124,7 +124,7 @@ impl<T> Group<T> {
         FIXED_BYTES + 3 * self.id.as_str().len() + self.protocol.bytes() + self.offsets.bytes()
     }
 
-    /// Adds `count` writes in flight. `is_logged` is true if one of them has a classic group record.
+    /// Counts `count` more writes to `__consumer_offsets` as in flight. `is_logged` is true if one of them has a classic group's metadata record.
     pub fn count_writes(&mut self, count: usize, is_logged: bool) {
         self.writing += count;
         self.is_logged |= is_logged;
@@ -165,7 +165,7 @@ impl<T> Group<T> {
 
     pub fn execute(&mut self, context: &mut CallContext<'_, T>, request: GroupRequest, token: T) {
         match request {
-            // A commit must write nothing but its offsets, because the shard makes every write of a TxnOffsetCommit part of the transaction.
+            // Do not flush queued membership changes here: the shard makes every record that a TxnOffsetCommit writes part of the transaction.
             GroupRequest::Commit(request) => self.commit(context, request, token),
             GroupRequest::DeleteOffsets(request) => self.delete_offsets(context, request, token),
             GroupRequest::FetchOffsets(_) | GroupRequest::Describe(_) | GroupRequest::List(_) => {
@@ -253,8 +253,8 @@ impl<T> Group<T> {
         }
     }
 
-    /// Runs `call` if this group uses the consumer protocol. During a conversion or a deletion the consumer group has no timers, no regexes and no
-    /// valid assignment job, so the call changes nothing.
+    /// Runs `call` if this group uses the consumer protocol (KIP-848). That is safe even while the group is being converted or deleted: it then has
+    /// no timers, no regexes and no valid assignment job, so the call changes nothing.
     pub fn on_consumer(
         &mut self,
         context: &mut CallContext<'_, T>,

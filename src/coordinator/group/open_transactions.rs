@@ -17,7 +17,7 @@ pub struct OpenTransactions {
 }
 
 impl OpenTransactions {
-    /// The estimated memory use of one entry.
+    /// The estimated memory use of one partition in this index.
     pub const ENTRY_BYTES: usize = 128;
 
     pub fn bytes(&self) -> usize {

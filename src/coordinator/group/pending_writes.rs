@@ -19,7 +19,7 @@ pub enum Awaited<T> {
         offsets: Vec<CommittingOffset>,
         /// The producer whose transaction the offsets belong to.
         producer: Option<ProducerId>,
-        /// The request's token and its per-partition results, in which `offsets` are marked as successful. `None` once the write has timed out.
+        /// The waiting request and its per-partition results, which assume that this write succeeds. `None` once the write has timed out.
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },
     /// The leader's assignment for a generation. Once it is committed, each member gets its SyncGroup response.

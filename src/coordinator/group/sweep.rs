@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::id::GroupId;
 use corelog_io::clock::Monotonic;
 
-/// The minimum interval between sweeps while the memory for groups is full. These sweeps ignore `offsets.retention.check.interval.ms`.
+/// At the groups' memory limit, scans for expired offsets run before `offsets.retention.check.interval.ms` has passed, but at most this often.
 const GROUP_SWEEP_WHEN_FULL_MS: u64 = 10_000;
 
 /// A periodic scan of all groups for expired offsets. Each step visits only a few groups, so that the scan does not stall the shard.

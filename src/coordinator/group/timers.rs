@@ -26,7 +26,7 @@ pub enum TimerKey {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Alarm {
     due: Option<Monotonic>,
-    /// The time of the entry in `Timers`. Never later than `due`.
+    /// The time under which this deadline is queued in `Timers`. It is earlier than `due` if the deadline was postponed, and never later.
     placed: Option<Monotonic>,
 }
 

@@ -67,10 +67,10 @@ struct Entry {
     write: Option<TransactionWriteId>,
     /// This entry's contribution to `Coordinator::partition_count`.
     partition_count: usize,
-    /// An `Add` request was refused by a limit since the state last changed. The producer will then send an abort, even if the refused `Add`
-    /// was its first and no transaction is open.
+    /// A request to add partitions was refused by a limit since the state last changed. The producer will then send an abort, which must succeed
+    /// even if the refused request was its first and no transaction is open.
     is_add_refused: bool,
-    /// The time from which the id may be evicted, which is its key in `Coordinator::idle`. `None` while a transaction is open.
+    /// The time from which the id may be expired early to free memory, and its key in `Coordinator::idle`. `None` while a transaction is open.
     kept_until: Option<TimestampMs>,
 }
 
@@ -110,7 +110,7 @@ pub struct Coordinator<T> {
     config: TransactionConfig,
     entries: BTreeMap<TransactionalId, Entry>,
     open: BTreeMap<TransactionalId, Began>,
-    /// The transactional ids without an open transaction, ordered by the time from which they may be evicted.
+    /// The transactional ids without an open transaction, ordered by the time from which they may be expired early to free memory.
     idle: BTreeSet<(TimestampMs, TransactionalId)>,
     judging: TimestampMs,
     evicted_count: u64,
@@ -172,8 +172,8 @@ impl<T> Coordinator<T> {
         self.open.values().map(|began| began.age(now)).max()
     }
 
-    /// Applies one record of the log. `value` is `None` for a tombstone. A bad record changes nothing. `judging` is the wall clock time
-    /// without forward jumps, against which the age of an open transaction is measured.
+    /// Applies one record of `__transaction_state`. `value` is `None` for a tombstone. A bad record changes nothing. `judging` is the current time
+    /// for computing the age of an open transaction. It ignores forward jumps of the wall clock.
     pub fn replay(
         &mut self,
         key: &[u8],
@@ -380,7 +380,7 @@ impl<T> Coordinator<T> {
         {
             entry.write = None;
             if outcome == WriteOutcome::Committed {
-                // The markers are requested only once: a prepared transaction does not change, so no second write of it is committed.
+                // Ask the shard to write the markers. This happens only once, because a prepared transaction's record is never committed twice.
                 effects.prepared.extend(self.prepared(&id));
             } else {
                 self.unwritten.insert(id);
@@ -459,7 +459,7 @@ impl<T> Coordinator<T> {
         self.entries[id].write.is_none() && !self.unwritten.contains(id)
     }
 
-    /// Removes the transactional id and queues its tombstone. If the log refuses that, the next coordinator loads the id and expires it again.
+    /// Removes the transactional id and queues its tombstone. A refused tombstone is not retried: the next coordinator expires the id again.
     fn expire(&mut self, id: &TransactionalId) {
         assert!(!self.open.contains_key(id), "an open id never expires");
         self.remove(id);

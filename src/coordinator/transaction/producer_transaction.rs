@@ -187,7 +187,8 @@ impl ProducerTransaction {
             .ok_or(TransactionError::NotInTransaction)
     }
 
-    /// Handles EndTxn without KIP-890. The epoch is not bumped, so a retry can be recognised only by asking for the outcome that was already decided.
+    /// Handles EndTxn without KIP-890. The epoch is not bumped, so a request counts as a retry if it asks for the outcome (commit or abort) that
+    /// was already decided.
     pub fn end_classic(
         &mut self,
         producer: Producer,
@@ -226,7 +227,8 @@ impl ProducerTransaction {
     ) -> Step {
         if Some(producer) == self.previous {
             match (self.state, outcome) {
-                // A commit can arrive after a timeout aborted the transaction. Clients recover from fencing, but not from INVALID_TXN_STATE.
+                // A commit can arrive after a timeout aborted the transaction. Report it as fenced: clients recover from that, but not from
+                // INVALID_TXN_STATE.
                 (Empty | Ongoing, _) | (Prepare(Abort) | Complete(Abort), Commit) => {
                     return TransactionError::Fenced.into();
                 }
@@ -236,7 +238,8 @@ impl ProducerTransaction {
                 _ if self.current().epoch < FENCING_ONLY_EPOCH => {
                     return Step::Unchanged(Ok(TransactionAnswer::Producer(self.current())));
                 }
-                // The abort after a transaction timeout used up the last epoch. Continue below, so that this abort gets a new producer id.
+                // The coordinator's own abort after a timeout used up the last producer epoch. Continue below, so that the client's abort is
+                // answered with a new producer id.
                 _ => {}
             }
         } else if let Err(error) = self.check_current(producer) {
@@ -254,7 +257,7 @@ impl ProducerTransaction {
             self.next_id = (next.id != self.producer.id).then_some(next.id);
             (self.producer, self.state) = (self.producer.bumped(), Prepare(outcome));
         } else {
-            // No partition was added. The epoch bump fences the requests that are still in flight.
+            // An abort without partitions needs no markers, so it completes at once. The epoch bump fences the requests that are still in flight.
             (self.producer, self.state, self.started) = (next, Complete(Abort), wall);
         }
         (self.previous, self.flow, self.updated) = (Some(producer), TransactionFlow::V2, wall);

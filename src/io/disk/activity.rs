@@ -37,7 +37,7 @@ struct InFlight<'a> {
 }
 
 impl DiskActivity {
-    /// Awaits and tracks a write of log data. A completed write proves that the disk is not hung, although it may be slow.
+    /// Awaits and tracks a write of partition data. A completed write proves that the disk is not hung, although it may be slow.
     pub async fn write<T>(&self, write: impl Future<Output = T>) -> T {
         let _in_flight = self.begin(&self.write_count, &self.times.writes_wait_since);
         let result = write.await;

@@ -101,8 +101,8 @@ impl LogFile {
         *self.0.path.borrow_mut() = path.to_owned();
     }
 
-    /// Writes the chunk, including its padding. `Ok` means that the device has acknowledged every byte. After an error, any part of the range
-    /// may have been written.
+    /// Writes the chunk (a page-aligned buffer), including the zeros that pad its last page. `Ok` means that the device has acknowledged every byte.
+    /// After an error, any part of the chunk may have been written.
     ///
     /// If the future is dropped, the write still happens, and its result is lost.
     ///
@@ -179,7 +179,7 @@ impl LogFile {
         allocated.map_err(|error| DiskError::file(DiskOperation::Allocate, &self.path(), error))
     }
 
-    /// Truncates the file to `size_bytes`, or extends it with a hole.
+    /// Truncates the file to `size_bytes`, or extends it with zeros for which no disk space is allocated.
     pub async fn truncate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let truncated = match &self.0.file {
             Handle::Real(file) => {

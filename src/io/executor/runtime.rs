@@ -108,7 +108,7 @@ pub(super) fn pin(name: &str, core: Core) -> Result<(), ExecutorError> {
 }
 
 fn pin_this_thread(core: usize) -> bool {
-    // `core_affinity` panics on a core number that does not fit into a CPU set.
+    // Check the range first, because `core_affinity` panics on a core number that does not fit into a CPU set.
     core < libc::CPU_SETSIZE as usize
         && core_affinity::set_for_current(core_affinity::CoreId { id: core })
 }

@@ -231,7 +231,7 @@ impl TaskState {
     fn start_slice(&mut self, inner: &Waker) -> Option<Slice> {
         let scheduler = Scheduler::current().expect("a task runs inside its executor");
         if scheduler.is_closed.get() {
-            // Leak the waker so that the task is never dropped, like all other tasks that are still waiting when the executor exits.
+            // Leak the waker, so that glommio never drops this task. All other tasks that are still waiting when the executor exits are leaked too.
             mem::forget(inner.clone());
             return None;
         }
@@ -276,8 +276,8 @@ struct Slice {
 
 impl Drop for Slice {
     fn drop(&mut self) {
-        // Count the poll when it ends, not when it starts: the event loop's first iteration runs inside a poll of the main task, and must not
-        // conclude that the executor is idle.
+        // Count the poll when it ends, not when it starts. The event loop sleeps if `run_count` is unchanged between two iterations, and its first
+        // iteration runs inside a poll of the main task. Counting at the start would hide that poll, and the executor would look idle.
         self.scheduler.run_count.update(|count| count + 1);
         if !self.is_nested
             && let Some((Priority::Background, started)) = RUNNING.take()

@@ -36,7 +36,8 @@ pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     match sync_dir(above) {
-        // Ignore these errors. If we cannot open the parent, we did not create the directory; and some file systems cannot sync a directory.
+        // Ignore these errors. A parent that this process cannot open is not one in which it created the directory, so it has nothing to sync.
+        // And some file systems cannot sync a directory at all.
         Err(error) if has_nothing_to_sync(&error.source) => Ok(()),
         synced => synced,
     }

@@ -15,7 +15,8 @@ pub struct FileError {
 /// The `operation` name for an fsync of a directory.
 pub const SYNC_DIRECTORY: &str = "sync directory";
 
-/// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does.
+/// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does, so callers
+/// do not take a lack of space in this operation to mean that other logs cannot be opened.
 #[doc(hidden)]
 pub const SALVAGE: &str = "salvage";
 
@@ -30,8 +31,9 @@ impl FileError {
         self.shortage() == Some(Shortage::Space)
     }
 
-    /// Returns the exhausted resource, if the operation may be retried. A retry rewrites and renames a small file, so it is safe even after a
-    /// failed sync. A failed sync of a directory, a log or a file system is never retried: a second sync may report success for lost data.
+    /// Returns the exhausted resource, such as disk space, if the operation may be retried. A small file is rewritten in full by the retry, so that
+    /// is safe even after a failed sync. A failed sync of a directory, a log or a file system is never retried: a second sync may report success
+    /// for lost data.
     pub fn shortage(&self) -> Option<Shortage> {
         match self.operation {
             SYNC_DIRECTORY | SYNC_FILE_SYSTEM | SYNC_LOG => None,

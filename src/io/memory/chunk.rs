@@ -21,7 +21,7 @@ use super::pool::{Lease, Memory, Pool};
 use crate::net::{NetError, Reader};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
-/// The chunk pool of one executor, with a free list for each size class. Clones share the pool.
+/// One executor's pool of chunks (page-aligned buffers for log data), with a free list for each size class. Clones share the pool.
 #[derive(Clone)]
 pub struct ChunkPool(Rc<Pool<PageMemory>>);
 
@@ -35,7 +35,8 @@ impl ChunkPool {
         )))
     }
 
-    /// Returns an empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails: the cache limits the memory in use.
+    /// Returns an empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails: memory use is limited by the broker's cache of
+    /// log data, not by this pool.
     ///
     /// Panics above `CHUNK_BYTES_MAX`. A log with more data continues in the next chunk.
     pub fn take(&self, capacity_bytes: usize) -> OpenChunk {
@@ -66,7 +67,7 @@ impl ChunkPool {
     }
 }
 
-/// A chunk being filled.
+/// A chunk (a page-aligned buffer for log data) that still accepts appends.
 pub struct OpenChunk {
     lease: Arc<Lease<PageMemory>>,
     /// The first `len_bytes` are initialised and never written again. The rest may hold anything, and no other value refers to it.
@@ -132,7 +133,7 @@ impl OpenChunk {
         }
     }
 
-    /// Freezes the chunk, without its last page if that page is not full.
+    /// Makes the chunk immutable, so that it can be written to disk. Leaves out the bytes of its last page if that page is not full.
     pub fn freeze_whole_pages(self) -> Chunk {
         Chunk {
             len_bytes: self.len_bytes - self.len_bytes % PAGE_BYTES,
@@ -145,7 +146,7 @@ impl OpenChunk {
         unsafe { slice::from_raw_parts(self.lease.memory().start(), self.len_bytes) }
     }
 
-    /// Freezes the chunk and pads it with zeros to a page boundary, because O_DIRECT writes whole pages. `len` does not change.
+    /// Makes the chunk immutable and pads it with zeros to a page boundary, because O_DIRECT writes whole pages. `len` does not change.
     pub fn freeze(mut self) -> Chunk {
         let padded_len_bytes = self.len_bytes.next_multiple_of(PAGE_BYTES);
         // SAFETY: capacities are multiples of a page, so the padding lies inside the allocation, and no reference to it exists.

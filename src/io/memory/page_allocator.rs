@@ -76,8 +76,8 @@ pub fn limit_parked(_bytes_max: usize) {}
 #[deprecated(note = "has no effect: sockets copy what they send")]
 pub fn allow_lending(_is_allowed: bool) {}
 
-/// Blocks until the spare memory falls below its target, and then pre-faults one more huge page. Returns false if no address space is left.
-/// Only one thread may call this.
+/// Blocks until there is too little spare (resident but free) memory, and then pre-faults one more huge page. Returns false if no address space is
+/// left. Only one thread may call this.
 pub(crate) fn touch_ahead() -> bool {
     ALLOCATOR.toucher.get_or_init(thread::current);
     while !ALLOCATOR.lacks_spare() {
@@ -133,7 +133,7 @@ impl PageAllocator {
         resident_bytes.saturating_sub(self.spare.size_bytes())
     }
 
-    /// Whether more memory should be pre-faulted. The target for spare memory equals the amount in use, so that an idle broker stays small.
+    /// Whether more memory should be pre-faulted. The goal is as much free resident memory as is in use, so that an idle broker stays small.
     fn lacks_spare(&self) -> bool {
         let wanted_bytes = self.used_bytes().max(PREFAULT_BYTES_MIN);
         self.spare.size_bytes() < wanted_bytes.min(self.ahead_bytes_max.load(Relaxed))
@@ -177,13 +177,13 @@ impl PageAllocator {
 
     fn make_resident(&self) -> Option<Block> {
         let page = self.absent.pop().or_else(|| self.add_region())?;
-        // SAFETY: the page was taken above.
+        // SAFETY: this thread owns the page, which it has just popped or newly mapped.
         unsafe { region::touch(page.address, page.size_bytes()) };
         self.resident_bytes.fetch_add(HUGE_PAGE_BYTES, Relaxed);
         Some(page)
     }
 
-    /// Maps a new region and returns its first huge page. The other huge pages go onto the `absent` stack.
+    /// Maps a new region and returns its first huge page. The others go onto `absent`, the stack of huge pages that are not resident.
     fn add_region(&self) -> Option<Block> {
         let start = region::map()?;
         let others = (start + HUGE_PAGE_BYTES..start + REGION_BYTES).step_by(HUGE_PAGE_BYTES);
@@ -197,7 +197,7 @@ impl PageAllocator {
         let pages = std::iter::from_fn(|| self.spare.pop());
         for page in pages.take(bytes.div_ceil(HUGE_PAGE_BYTES)) {
             self.resident_bytes.fetch_sub(HUGE_PAGE_BYTES, Relaxed);
-            // SAFETY: the page was taken above. A failure only leaves it resident.
+            // SAFETY: this thread owns the page, which it has just popped. A failed discard only leaves the page resident.
             unsafe { region::discard(page.address, page.size_bytes()) };
             self.absent.push(page);
         }

@@ -9,7 +9,7 @@ use std::thread;
 
 use super::page_allocator;
 
-/// The cache stops growing when less pre-faulted free memory than this is left. That remainder is reserved for I/O buffers in flight.
+/// The broker's cache of log data stops growing when less pre-faulted free memory than this is left. The rest is for I/O buffers in flight.
 const SPARE_BYTES_MIN: usize = 4 * 1024 * 1024;
 
 static STARTED: Once = Once::new();

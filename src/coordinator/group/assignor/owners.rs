@@ -14,7 +14,7 @@ pub struct Owners<'a> {
     owner: Vec<Option<usize>>,
     /// For each member, its partitions that it also had in the previous target assignment.
     kept: Vec<BTreeSet<usize>>,
-    /// For each member, its newly assigned partitions. These change owner anyway, so giving them to yet another member causes no extra move.
+    /// For each member, its newly assigned partitions. These change owner anyway, so giving them to yet another member does not hurt stickiness.
     gained: Vec<BTreeSet<usize>>,
     step_count: Cell<usize>,
 }

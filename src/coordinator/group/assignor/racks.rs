@@ -10,18 +10,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::owners::Owners;
 use crate::group::cluster::RackSet;
 
-/// The cost of making one partition non-local to its member's rack. Moving a partition away from its previous owner costs 1, so locality
-/// outweighs stickiness even if every edge of a cycle is such a move.
+/// The cost of assigning a partition to a member whose rack has no replica of it. Taking a partition from its previous owner costs only 1, so
+/// rack locality outweighs stickiness, even in an exchange in which every partition leaves its previous owner.
 const LOCALITY_COST: i64 = 128;
 
-/// A class of partitions that are interchangeable in this search: their replicas' racks, and whether they are still with their previous owner.
+/// What matters about a partition in this search: its replicas' racks, and whether it is still with its previous owner. Partitions of the same
+/// `Kind` are interchangeable.
 type Kind = (RackSet, bool);
 
 /// The members in one rack.
 #[derive(Default)]
 struct Pool {
     rack: RackSet,
-    /// The members that have one partition more than the minimum. `lighter` has the others.
+    /// The members that have one partition more than the rest, when the partitions do not divide evenly. `lighter` has the other members.
     fuller: BTreeSet<usize>,
     lighter: BTreeSet<usize>,
     /// The partitions of these members, grouped by `Kind`. No list is empty.
@@ -35,9 +36,9 @@ enum Edge {
         to: usize,
         kind: Kind,
     },
-    /// A member of this pool ends with one partition less.
+    /// A member in the rack with this index ends up with one partition less.
     Shrink(usize),
-    /// A member of this pool ends with one partition more.
+    /// A member in the rack with this index ends up with one partition more.
     Grow(usize),
 }
 
@@ -92,8 +93,8 @@ impl Pool {
         partition
     }
 
-    /// Restores the balance after `giver` has lost a partition. If `giver` had only the minimum count, it gets one from a member of this rack
-    /// that has more.
+    /// Restores the balance after member `giver` has lost a partition. If `giver` was already among the members with the fewest partitions, it gets
+    /// one from a member of the same rack that has more.
     fn shrink(&mut self, owners: &mut Owners<'_>, giver: usize) {
         if self.fuller.remove(&giver) {
             self.lighter.insert(giver);
@@ -121,7 +122,8 @@ impl Edge {
         }
     }
 
-    /// The graph nodes at the start and the end of this edge. Each is a pool index or `spare_node`.
+    /// The graph nodes at the start and the end of this edge. Each is a rack's index, or `spare_node`: the extra node through which a member in one
+    /// rack ends up with one partition less and a member in another with one more.
     fn ends(self, spare_node: usize) -> (usize, usize) {
         match self {
             Self::Move { from, to, .. } => (from, to),
@@ -187,7 +189,7 @@ fn find_gainful_cycle(owners: &Owners<'_>, pools: &[Pool]) -> Option<Vec<Edge>> 
     Some(cycle)
 }
 
-/// Applies the cycle once. Each edge moves one partition to the member that gives up a partition on the next edge.
+/// Performs the partition moves of a cycle of racks. Each edge moves one partition to the member that gives up a partition on the next edge.
 fn rotate(owners: &mut Owners<'_>, pools: &mut [Pool], cycle: &[Edge]) {
     let mut moved = Vec::new();
     // For each rack (pool index) on the cycle, the member that receives the incoming partition.

@@ -1,5 +1,5 @@
 //! The `range` assignor: each topic is split into consecutive ranges, one for each subscriber. Topics with the same partition count and the
-//! same subscribers are split identically, so that a member can join their records.
+//! same subscribers are split identically (co-partitioned), so that a consumer can join their records by key.
 
 use std::collections::BTreeMap;
 

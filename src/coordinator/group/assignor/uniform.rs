@@ -13,7 +13,7 @@ use std::ops::Range;
 use super::owners::Owners;
 use super::{Problem, racks};
 
-/// The maximum number of a member's partitions that are compared to find the best match for the receiver's rack.
+/// When a partition must move between two members, at most this many candidates are compared to find one that suits the receiver's rack.
 const RACK_CANDIDATES_MAX: usize = 64;
 
 /// A chain of moves, as pairs of partition and new owner. The first pair names the final receiver, the only member whose partition count rises.
@@ -161,7 +161,7 @@ impl Balancer<'_> {
         })
     }
 
-    /// The partitions of `held` within `range` whose topic the receiver subscribes to.
+    /// The partitions in `held` whose number is within `range` and whose topic the member `receiver` subscribes to.
     fn acceptable(
         &self,
         held: &BTreeSet<usize>,
@@ -188,7 +188,7 @@ impl Balancer<'_> {
     /// has the most partitions.
     fn chain(&self, donor: usize) -> Result<Moves, Vec<usize>> {
         let donor_load = self.owners.load(donor);
-        // For each member that was reached: the member before it, and the partition that would pass between them.
+        // For each member that the search has reached: the previous member in the chain, and the partition that it would pass to this one.
         let mut reached: BTreeMap<usize, (usize, usize)> = BTreeMap::new();
         let (mut seen_topics, mut seen_subscriptions) = (BTreeSet::new(), BTreeSet::new());
         let mut givers = VecDeque::from([donor]);

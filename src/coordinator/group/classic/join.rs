@@ -157,8 +157,8 @@ impl<T> Membership<T> {
                 let answer = self.joined(id.clone(), members, false);
                 context.answer(token, answer);
             }
-            // A non-leader with unchanged metadata needs no rebalance. The group leader's join always starts one, because it rejoins when topics
-            // change.
+            // A non-leader with unchanged metadata needs no rebalance. A JoinGroup from the group leader always starts one, because rejoining is how
+            // the leader asks for a new assignment when topic metadata changes.
             GroupState::Stable if is_same && !is_leader => {
                 let answer = self.joined(id.clone(), Vec::new(), false);
                 context.answer(token, answer);
@@ -227,7 +227,7 @@ impl<T> Membership<T> {
         };
         self.replace_id(context, old_id, id.clone());
         self.renew(context, &id, request, token);
-        // The member replaces an existing one, so the timeout for new members does not apply, even if it has never completed a rebalance.
+        // A returning static member is not new, so `NEW_MEMBER_JOIN_MS_MAX` does not apply, even if it has never completed a rebalance.
         self.members.update(&id, |member| member.is_new = false);
         self.touch(context, &id);
         let renewed = self.members.get(&id).expect("it was just renamed");
@@ -332,7 +332,8 @@ impl<T> Membership<T> {
         self.touch(context, &takeover.old_member);
     }
 
-    /// Takes the JoinGroup that waits for the write of `takeover`. Returns `None` if a rebalance has begun since.
+    /// Removes and returns the JoinGroup of a returning static member, which waits for its new member id to be written to `__consumer_offsets`.
+    /// Returns `None` if a rebalance has begun since.
     fn take_pending_join(&mut self, takeover: &Takeover) -> Option<T> {
         if self.state != GroupState::Stable || self.generation != takeover.generation {
             return None;

@@ -211,7 +211,7 @@ impl<T> Membership<T> {
         self.members.len()
     }
 
-    /// Whether the group is `Empty` and no client has been assigned a member id to join with.
+    /// Whether the group is `Empty`, and no client is about to join with a member id that it got from MEMBER_ID_REQUIRED.
     pub fn is_deserted(&self) -> bool {
         self.members.is_empty()
             && self.pending_member_ids.is_empty()

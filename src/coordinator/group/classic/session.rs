@@ -39,7 +39,7 @@ impl<T> Membership<T> {
             .collect();
         match self.members.len() < count {
             true => self.rebalance_after_removal(context),
-            // The request may have removed the last pending member id that the join phase was waiting for.
+            // The request may have removed the last id from MEMBER_ID_REQUIRED whose JoinGroup the rebalance was waiting for.
             false => self.complete_if_all_joined(context),
         }
         results
@@ -112,7 +112,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// Invalidates all pending member ids, so that no client can join with them.
+    /// Invalidates all member ids that were handed out with MEMBER_ID_REQUIRED and not used yet, so that no client can join with them.
     pub fn clear_pending_member_ids(&mut self, context: &mut CallContext<'_, T>) {
         let ids: Vec<MemberId> = self.pending_member_ids.keys().cloned().collect();
         for id in ids {

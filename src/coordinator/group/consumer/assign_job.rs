@@ -28,8 +28,8 @@ pub struct AssignJob {
     id: JobId,
     group: GroupId,
     epoch: MemberEpoch,
-    /// The topics hash of the group's target assignment, or `None` if that assignment is older than the group epoch. If the subscribed
-    /// topics still have this hash, the job computes no new assignment.
+    /// The hash of the topic metadata (ids, partition counts, racks) for which the current target assignment was computed. If the subscribed topics
+    /// still have this hash, the job computes no new assignment. `None` if the target assignment is older than the group epoch.
     known_hash: Option<i64>,
     assignor: Assignor,
     topics: Arc<dyn Topics>,
@@ -120,7 +120,7 @@ impl AssignJob {
         self.id
     }
 
-    /// Whether `run` takes about a millisecond at most.
+    /// Whether the job is small enough to run directly on the shard's thread: `run` takes about a millisecond at most.
     pub(super) fn is_small(&self) -> bool {
         let lists = || self.subscriptions.iter().flatten();
         let count = self.members.len() + lists().map(|list| list.len()).sum::<usize>();

@@ -22,7 +22,7 @@ const QUEUED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 #[derive(Debug)]
 pub struct ChangeQueue<T> {
-    /// The change that the running coordinator call is still adding records to.
+    /// The change that is still being built: the current call to the coordinator adds its records here.
     open: Change<T>,
     changes: VecDeque<Change<T>>,
     /// The number of changes at the front of `changes` that belong to the write in flight.
@@ -108,8 +108,8 @@ impl<T> ChangeQueue<T> {
         self.open.undo.push(undo);
     }
 
-    /// Closes the open change if it has reached `WRITE_BYTES`, so that further records can go into a later write. Call this only where the
-    /// group's state is valid even if those further records are lost.
+    /// Ends the change being built if it has reached `WRITE_BYTES`, so that further records can go into a later write to `__consumer_offsets`. Call
+    /// this only where the group's state is valid even if those further records are lost.
     pub fn split_if_large(&mut self) {
         if self.open.bytes >= WRITE_BYTES {
             self.close();
@@ -134,7 +134,7 @@ impl<T> ChangeQueue<T> {
         }
     }
 
-    /// Closes the open change, and starts writing the queued changes unless a write is already in flight.
+    /// Queues the change being built, and starts writing the queued changes to `__consumer_offsets` unless a write is already in flight.
     pub fn flush(&mut self, context: &mut CallContext<'_, T>, group: &GroupId) {
         self.close();
         if self.in_flight_count > 0 || self.changes.is_empty() {
@@ -179,7 +179,7 @@ impl<T> ChangeQueue<T> {
     ) -> Vec<Entry> {
         let mut error = why.error();
         if why == WriteRefused::TooLarge {
-            // Clients do not retry after the too-large error, so only the request that caused it gets it. The others get a retriable error.
+            // Clients do not retry the error for oversized records, so only the request that caused it gets it. Others get a retriable error.
             let cause = self
                 .changes
                 .front_mut()

@@ -74,7 +74,7 @@ impl<T> ConsumerGroup<T> {
         self.target_schedule.invalidate();
     }
 
-    /// Adds or updates a member. Returns whether its subscription has changed.
+    /// Adds a member or updates its metadata. Returns whether its subscription has changed.
     pub(super) fn set_profile(
         &mut self,
         rules: &ConsumerRules,
@@ -174,8 +174,8 @@ impl<T> ConsumerGroup<T> {
         }
     }
 
-    /// Starts the timers that the member's state needs and stops the others, after the group was loaded or rolled back. A classic member's
-    /// rebalance timeout is not started here, but by its next heartbeat.
+    /// Starts the session and rebalance timers that the member's state needs and stops the others, after the group was loaded or a refused write was
+    /// rolled back. A classic member's rebalance timeout is not started here, but by its next heartbeat.
     pub(super) fn align_timers(
         &mut self,
         context: &mut CallContext<'_, T>,

@@ -52,7 +52,8 @@ use target::TargetSchedule;
 /// - Only members have timers.
 /// - The write in flight contains the oldest queued changes. All later changes still hold their unwritten records.
 ///
-/// A partition can have two owners: the leader of an upgraded classic group may have assigned it twice, or the log may have lost a batch.
+/// One owner per partition is not an invariant: the leader of a converted classic group may have assigned a partition twice, or
+/// `__consumer_offsets` may have lost a batch.
 #[derive(Debug)]
 pub struct ConsumerGroup<T> {
     id: GroupId,
@@ -176,7 +177,7 @@ impl<T> ConsumerGroup<T> {
         self.changes.respond(context, token, answer);
     }
 
-    /// Changes the group in memory, and queues the record.
+    /// Applies `entry` to the group in memory, and queues its record for `__consumer_offsets`.
     fn set(&mut self, entry: Entry) {
         let record = encode_entry(&self.id, &entry);
         self.changes.push(record, self.roster.apply(entry));

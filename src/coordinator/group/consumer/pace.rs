@@ -12,15 +12,15 @@ use corelog_io::clock::Monotonic;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// A shortened heartbeat interval is at least this long per member that may get it. So the members that wait for partitions send about 1,000
-/// heartbeats a second at most, and so do the group's other members.
+/// Rate limit for shortened heartbeat intervals: if N members may get a shortened interval, it is at least N times this long. So the members that
+/// wait for partitions together send about 1,000 heartbeats a second at most, and so do the group's other members.
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(1);
 
 /// The heartbeat interval of stable members while many members join or leave. The next assignment will then probably move their partitions too.
 const CHURN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Backoff for a member that has waited longer than twice the configured heartbeat interval, which suggests that another member is stuck.
-/// Its interval then grows to the time waited so far, divided by this number.
+/// Backoff for a member that has waited for partitions for more than twice the configured heartbeat interval, which suggests that another member
+/// is stuck. The waiting member's heartbeat interval then grows to the time waited so far, divided by this number.
 const LONG_WAIT_DIVISOR: u32 = 20;
 
 impl<T> ConsumerGroup<T> {

@@ -84,7 +84,7 @@ impl<T> ConsumerGroup<T> {
         last.and_then(|last| last.error).map_or(Ok(()), Err)
     }
 
-    /// Starts a `MatchJob` if the topics of `regex` are due for a refresh. `caller` is a member that subscribes with `regex`.
+    /// Starts a `MatchJob` if `regex` is due to be matched against the topic names. `caller` identifies a subscribing member, for the ACL checks.
     pub(super) fn match_regex_if_due(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -112,7 +112,8 @@ impl<T> ConsumerGroup<T> {
     /// Whether to delay the target assignment because a regex has not been matched yet. `FIRST_MATCH_WAIT` counts from the first call that finds
     /// such a regex, so a stream of new regexes cannot prolong the delay.
     pub(super) fn awaits_first_match(&mut self, now: Monotonic) -> bool {
-        // Do not delay a group's first member, which has no partitions to lose. As in Kafka, it gets the topics that it lists by name immediately.
+        // Do not delay a group's first assignment, as its only member has no partitions to lose. As in Kafka, that member immediately gets the
+        // topics that it subscribes to by name.
         let starts_with_names = self.member_count() == 1
             && (self.roster.members()).any(|(id, profile)| {
                 !profile.topics.is_empty() && self.roster.target(id).is_none()

@@ -236,7 +236,7 @@ impl Roster {
         tombstones
     }
 
-    /// Tombstones for the entries that belong to no member. Only a log that has lost a batch has such entries.
+    /// Tombstones for the assignments and regexes that belong to no member. They exist only if `__consumer_offsets` has lost a batch.
     pub fn orphans(&self) -> Vec<Entry> {
         let is_orphan = |id: &&MemberId| !self.contains(id);
         let currents = self.currents.keys().filter(is_orphan);
@@ -249,7 +249,7 @@ impl Roster {
             .collect()
     }
 
-    /// Whether the group has no entries at all.
+    /// Whether the group has no stored state at all: no epochs, members, assignments or regexes.
     pub fn is_blank(&self) -> bool {
         self.group_epoch.is_none()
             && self.target_epoch.is_none()
@@ -263,7 +263,7 @@ impl Roster {
         self.bytes
     }
 
-    // ---- the group
+    // ---- The group's epochs, state and assignor
 
     pub fn epoch(&self) -> MemberEpoch {
         let stored = self.group_epoch.map(|stored| stored.epoch);
@@ -307,7 +307,7 @@ impl Roster {
         chosen.unwrap_or(Assignor::Uniform)
     }
 
-    // ---- members
+    // ---- Lookups of members and their assignments
 
     pub fn member_count(&self) -> usize {
         self.profiles.len()
@@ -343,7 +343,7 @@ impl Roster {
         self.statics.get(instance)
     }
 
-    /// Returns the profile of the member that sent a request. Fails if the member is unknown, or if another member holds its instance id.
+    /// Returns the metadata of the member that sent a request. Fails if the member is unknown, or if another member holds its instance id.
     pub fn check(
         &self,
         id: &MemberId,
@@ -375,7 +375,7 @@ impl Roster {
         self.classic_protocols.0.get(protocol).copied().unwrap_or(0) == self.classic_count
     }
 
-    // ---- subscriptions
+    // ---- Lookups of topic and regex subscriptions
 
     pub fn has_topic_list(&self, topics: &TopicNames) -> bool {
         self.topic_lists.of(topics) > 0

@@ -16,7 +16,7 @@ const LARGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub struct TargetSchedule {
     assigned_at: Option<Monotonic>,
-    /// The group epoch was bumped more than once between the last two target assignments.
+    /// Many members are joining or leaving: the group epoch was bumped more than once between the last two target assignments.
     had_churn: bool,
     /// The `Topics::version` for which the target assignment is known to be up to date.
     checked_version: Option<u64>,
@@ -105,7 +105,8 @@ impl<T> ConsumerGroup<T> {
         };
         let (mut epoch, mut group_epoch) = (result.epoch, self.roster.epoch());
         if epoch == self.roster.assignment_epoch() {
-            // Only the subscribed topics have changed, so bump the group epoch now. If it was bumped while the job ran, the result is stale.
+            // The job ran only because the metadata of the subscribed topics changed, so the group epoch has yet to be bumped. If something else
+            // bumped it while the job ran, the result is stale and is dropped.
             if epoch != group_epoch {
                 return;
             }

@@ -21,8 +21,8 @@ impl<T> Coordinator<T> {
         }
     }
 
-    /// Commits or drops the pending offsets after a log replay that may have skipped a transaction marker. Otherwise the producer's next marker
-    /// would apply to them, and could commit aborted offsets. `outcome_of` returns `None` for a transaction that is still open.
+    /// Commits or drops the pending transactional offsets after a log replay that may have skipped a transaction marker. Otherwise the marker of the
+    /// producer's next transaction would apply to them, and could commit aborted offsets. `outcome_of` returns `None` for a transaction that is open.
     pub fn settle_pending_offsets(
         &mut self,
         outcome_of: impl Fn(ProducerId) -> Option<TransactionOutcome>,

@@ -140,7 +140,7 @@ impl<T> Group<T> {
             && self.protocol.is_classic()
             && !conversion.parked.is_empty()
         {
-            // The first parked request is the join that started the upgrade. Only that request gets the non-retriable error.
+            // The first waiting request is the join that started the conversion to a consumer group. Only it gets the non-retriable error.
             let (request, token) = conversion.parked.remove(0);
             let error = GroupError::UpgradeRefused("its records do not fit in one batch");
             context.answer(token, request.refused(error));

@@ -34,7 +34,7 @@ impl<T> Group<T> {
             .collect();
         records.extend(self.protocol_tombstones());
         if records.is_empty() {
-            // The group has nothing in the log. Its only state is pending member ids.
+            // No tombstone is needed, because the group has no records. Its only state is unused member ids from MEMBER_ID_REQUIRED.
             if let Some(token) = token {
                 context.answer(token, GroupAnswer::DeleteGroup(Ok(())));
             }
@@ -66,9 +66,9 @@ impl<T> Group<T> {
         }
     }
 
-    /// Deletes the offsets that have expired at time `judging` (KIP-211). An offset expires if the group is empty or no member subscribes to
-    /// its topic, and the retention time has passed since both the commit and the group's last use. A partition with a pending offset does
-    /// not expire. An empty group is deleted together with its last offset.
+    /// Deletes the expired offsets (KIP-211). `judging` is the current time, ignoring forward jumps of the wall clock. An offset expires if the group
+    /// is empty or no member subscribes to its topic, and the retention time has passed since both the commit and the group's last use. A partition
+    /// with a pending transactional offset does not expire. An empty group is deleted together with its last offset.
     pub fn expire(&mut self, context: &mut CallContext<'_, T>, judging: TimestampMs) {
         if self.writing > 0 || self.is_deleting {
             return;

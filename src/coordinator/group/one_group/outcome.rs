@@ -175,7 +175,8 @@ impl<T> Group<T> {
             return;
         }
         if self.is_deleting || self.conversion.is_some() {
-            // Postpone the rewrite, which would revive the classic group after its tombstone. Do not drop it: the tombstone may be refused.
+            // Postpone the retry of the group metadata write. A tombstone for that record is in flight, and a later write would revive the classic
+            // group. Do not drop the retry, because the log may still refuse the tombstone.
             self.rewrite_later(context);
         } else if let Some(classic) = self.classic() {
             classic.write_metadata(context);
@@ -194,7 +195,7 @@ impl<T> Group<T> {
     }
 }
 
-/// Fails the request that waits in `awaited`. Pending JoinGroup and SyncGroup requests are not there: `Membership` holds them.
+/// Fails the client request that waits for the write `awaited`. Waiting JoinGroup and SyncGroup requests are failed by `Membership` instead.
 fn fail_client<T>(context: &mut CallContext<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
     match awaited {
         Awaited::Commit {

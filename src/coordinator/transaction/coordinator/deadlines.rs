@@ -10,7 +10,7 @@ use corelog_base::model::{TimestampMs, TransactionalId};
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 
-/// How long a request waits for a prepared transaction to complete. At the next check after that it gets `Concurrent`.
+/// How long a request waits for its id's previous transaction to finish writing markers. The next check then answers CONCURRENT_TRANSACTIONS.
 const BLOCKED_FOR_MAX: Duration = Duration::from_millis(750);
 
 /// The interval at which blocked requests are checked and refused writes are repeated.
@@ -35,7 +35,7 @@ impl<T> Coordinator<T> {
         all.into_iter().flatten().min()
     }
 
-    /// Runs the checks that are due. `judging` is the wall clock time without forward jumps, against which transactional ids expire.
+    /// Runs the checks that are due. `judging` is the current time for expiring transactional ids. It ignores forward jumps of the wall clock.
     pub fn tick(&mut self, time: Time, judging: TimestampMs) -> Effects<T> {
         let mut effects = Effects::default();
         let is_due = |deadline: &mut Monotonic| *deadline <= time.now;

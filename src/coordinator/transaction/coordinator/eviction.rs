@@ -10,21 +10,23 @@ use corelog_base::model::{TimestampMs, TransactionalId};
 /// the memory but may have no idle id to evict.
 const HEADROOM_PART: usize = 16;
 
-/// Each new transactional id evicts idle ids of up to this multiple of its own size, so that memory use falls after the limit was lowered.
+/// Near the memory limit, each new transactional id expires idle ids early until it has freed this multiple of its own size. Freeing more than
+/// it needs makes memory use fall after the limit was lowered.
 const EVICTED_PER_ADDED: usize = 2;
 
 impl<T> Coordinator<T> {
-    /// Sets the time against which the following requests measure how long an id has been idle: the wall clock time without forward jumps.
+    /// Sets the current time for computing how long a transactional id has been idle. `judging` ignores forward jumps of the wall clock, so that a
+    /// wrong clock does not expire ids too early.
     pub fn set_judging_time(&mut self, judging: TimestampMs) {
         self.judging = judging;
     }
 
-    /// How many ids were evicted since the last call.
+    /// How many idle transactional ids were expired early to free memory since the last call.
     pub fn take_evicted_count(&mut self) -> u64 {
         std::mem::take(&mut self.evicted_count)
     }
 
-    /// Chooses the transactional ids to evict for a new id that needs `needed_bytes`. Returns `None` if the new id would not fit even then.
+    /// Chooses the idle transactional ids to expire early for a new id that needs `needed_bytes`. Returns `None` if it would not fit even then.
     pub(super) fn plan_eviction(&self, needed_bytes: usize) -> Option<Vec<TransactionalId>> {
         let limit_bytes = self.memory.bytes_max / 4 * 3;
         let (mut evicted, mut freed_bytes) = (Vec::new(), 0);

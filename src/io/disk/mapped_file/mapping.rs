@@ -53,7 +53,8 @@ impl Mapping {
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        // Disable read-ahead, so that each page is a folio of its own. Large folios make write faults slow: a fault walks all blocks of its folio.
+        // Disable read-ahead, so that the kernel caches single pages and not large folios (groups of pages). A write fault walks all file system
+        // blocks of its folio, so large folios make it slow.
         // SAFETY: this only advises on the new mapping.
         unsafe { libc::madvise(address, len_bytes, libc::MADV_RANDOM) };
         let mut mapping = Self {

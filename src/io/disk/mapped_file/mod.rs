@@ -29,7 +29,8 @@ const STORE: &str = "store into";
 pub struct MappedFile {
     path: PathBuf,
     handle: Handle,
-    /// For each page: whether `prepare` has made it writable since `is_ready` last found that the kernel had written a page to disk.
+    /// For each page: whether `prepare` has pre-faulted it for writing. All flags are cleared when `is_ready` finds that the kernel has written any
+    /// page back to disk, which write-protects that page again.
     is_prepared: RefCell<Vec<bool>>,
 }
 
@@ -60,7 +61,8 @@ impl MappedFile {
         })
     }
 
-    /// Whether a write to `range` should cause no page fault. Before Linux 6.5, this cannot detect that the kernel has written pages to disk.
+    /// Whether a write to `range` should cause no page fault, because its pages were pre-faulted and are still dirty. Before Linux 6.5, this cannot
+    /// detect that the kernel has written them to disk since, so the write may fault anyway.
     pub fn is_ready(&self, range: Range<u64>) -> bool {
         let mut is_prepared = self.is_prepared.borrow_mut();
         if is_prepared[pages_of(&range)].contains(&false) {
@@ -72,7 +74,8 @@ impl MappedFile {
             Handle::Simulated(mapping) => mapping.is_dirty(),
         };
         if !is_dirty {
-            // Prepare all pages again, as being dirty is not enough: a fault dirties the other pages of its folio but leaves them write-protected.
+            // The kernel has written pages to disk, so pre-fault all pages again, even dirty ones. A dirty page may still be write-protected: a
+            // fault dirties the whole folio (the kernel's group of pages) but makes only one page writable.
             is_prepared.fill(false);
         }
         is_dirty

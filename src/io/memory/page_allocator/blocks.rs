@@ -115,7 +115,7 @@ impl Blocks {
     }
 
     fn unlink(&mut self, block: Block) {
-        // SAFETY: the block's mark says that it is free, so `link` wrote it and its neighbours.
+        // SAFETY: the block is marked as free, so `link` has initialised the `Links` in it and in its neighbours on the free list.
         unsafe {
             let Links { next, before } = (block.address as *mut Links).read();
             if !next.is_null() {

@@ -21,9 +21,9 @@ const HEADER_BYTES: usize = 64 << 10;
 pub struct HugePage {
     /// While the huge page is on a `PageStack`: the number of the page below it, or 0.
     pub below: AtomicU32,
-    /// While the page is in use: the arena whose lock guards `marks`.
+    /// While the huge page is in use: the index of the arena (per-thread allocator) that owns it. That arena's lock guards `marks`.
     pub arena: AtomicUsize,
-    /// For each 4 KiB page: whether a free block starts there, and that block's order.
+    /// For each 4 KiB page: whether a free block starts there, and that block's order (log2 of its page count).
     pub marks: [AtomicU8; HUGE_PAGE_BYTES / PAGE_BYTES],
 }
 

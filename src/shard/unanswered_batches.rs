@@ -8,7 +8,8 @@ use std::cell::Cell;
 /// The memory for one batch's pending acknowledgement and for its entry in the response.
 const BATCH_OVERHEAD_BYTES: usize = 512;
 
-/// A sweep for batches of closed connections visits every partition. So the next one waits until `limit_bytes / SWEEP_PART` more bytes are counted.
+/// Limits how often the shard sweeps all partitions to drop the batches of closed connections, which is expensive. The next sweep waits until
+/// producers' unanswered batches have grown by `limit_bytes / SWEEP_PART`.
 const SWEEP_PART: usize = 4;
 
 /// What one batch adds to the byte counts of `UnansweredBatches`.
@@ -53,7 +54,7 @@ impl UnansweredBatches {
             .update(|lowest| lowest.min(self.producer_bytes.get()));
     }
 
-    /// Whether the broker's own batches are below `limit_bytes`. If not, markers and coordinator records are refused with a retriable error.
+    /// Whether the unanswered transaction markers and coordinator records use less than `limit_bytes`. If not, further ones get a retriable error.
     pub fn takes_broker_batch(&self) -> bool {
         self.broker_bytes.get() < self.limit_bytes
     }

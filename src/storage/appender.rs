@@ -15,8 +15,8 @@
 //! next write                     |cccddddd|eeeeeeee|     starts with the 3 carried bytes
 //! ```
 //!
-//! The journal (the shard's write-ahead log) and the ack buffer (a mapped file) hold small appends until they are in the segment. A write that
-//! starts with carried bytes waits for the write before it, because both cover one page. No other rule restricts which writes may run
+//! The journal (the shard's write-ahead log) and the ack buffer (a memory-mapped file) hold small appends until they are in the segment. A write
+//! that starts with carried bytes waits for the write before it, because both cover one page. No other rule restricts which writes may run
 //! concurrently.
 
 use std::collections::VecDeque;
@@ -123,17 +123,17 @@ pub struct Appender {
     offset_before_tail_page: Offset,
     frozen_bytes: u64,
     in_segment_bytes: u64,
-    /// All bytes below this position are covered: they were passed to the journal, or are left to segment writes.
+    /// The bytes below this position are covered: they were passed to the journal, or will be written straight to the segment without it.
     covered_bytes: u64,
-    /// The position up to which the last journal entry has the log's bytes.
+    /// The log position at which the last journal entry ends.
     journaled_bytes: u64,
     /// Acks wait for the segment writes of the bytes below this position.
     awaited_bytes: u64,
-    /// Write-back is requested up to this position, so the open chunk is frozen early if it holds bytes below it.
+    /// The bytes below this position must be written to the segment now, so the open chunk is frozen early if it holds any of them.
     write_back_bytes: u64,
     /// The end of the last chunk that was frozen to bypass the journal.
     bypass_bytes: u64,
-    /// The bytes below this position are in the ack buffer, and must now be written to the journal.
+    /// The bytes below this position are in the ack buffer (a page-cache file of unwritten log bytes), and must now be written to the journal.
     journal_due_bytes: u64,
     /// The length of the last frozen chunk, which the next chunk is expected to reach.
     last_chunk_len: usize,
@@ -297,9 +297,9 @@ impl Appender {
         }
     }
 
-    // ---- the journal
+    // ---- choosing which bytes go to the journal (the shard's write-ahead log)
 
-    /// The bytes at the end that are neither in the journal nor left to a segment write.
+    /// The number of new bytes at the log end: those not yet passed to the journal, nor assigned to a segment write instead.
     pub fn uncovered_bytes(&self) -> u64 {
         self.end.bytes - self.covered_bytes
     }
@@ -312,15 +312,15 @@ impl Appender {
     }
 
     /// Returns the new bytes (see `uncovered_bytes`), which the caller must write to the journal. If there are `threshold_bytes` or more, returns
-    /// only the partial last page, and the rest goes straight to the segment. While such a segment write is in flight, the next one
-    /// accumulates bytes.
+    /// only the partial last page, and the rest goes straight to the segment. While an earlier such segment write is in flight, returns `None`
+    /// instead, so that more bytes gather for the next one.
     ///
     /// The range also repeats the earlier bytes of its first sector, except bytes that are in the journal or were in the log when it was opened.
     /// Otherwise journal replay could leave zeros before the entry in that sector, and recovery would report a torn write as damage.
     pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalRange> {
         assert!(threshold_bytes >= PAGE_BYTES as u64);
         // Wait until the segment writes of the earlier bytes have started. A journal entry could not be acknowledged before them, and after a
-        // kill it would follow a hole that looks like damage.
+        // process kill, replaying it would leave a range of unwritten bytes before it, which recovery would report as damage.
         if self.awaited_bytes > self.started_bytes() {
             return None;
         }
@@ -358,7 +358,7 @@ impl Appender {
         }
     }
 
-    // ---- the ack buffer
+    // ---- the ack buffer: a page-cache file that holds unwritten log bytes, so that they can be acknowledged before a disk write
 
     /// Sends the bytes after `durable_bytes` straight to the segment, so that at most `rest_bytes_max` are left for the ack buffer. Acks wait for
     /// those segment writes.
@@ -393,7 +393,7 @@ impl Appender {
         self.journal_due_bytes > self.covered_bytes
     }
 
-    // ---- the segment
+    // ---- scheduling the writes to the segment file
 
     /// Makes `next_write` return everything that was appended so far. With `Urgency::Awaited`, those bytes no longer go to the journal.
     pub fn write_back(&mut self, urgency: Urgency) {
@@ -404,8 +404,8 @@ impl Appender {
         }
     }
 
-    /// The urgency of the write that may start now, if any. A chunk is frozen for write-back only when no padded chunk is in flight.
-    /// Meanwhile the open chunk keeps filling, so one write replaces many.
+    /// The urgency of the segment write that may start now, if any. While a zero-padded chunk is being written, the open chunk is not frozen for
+    /// write-back, because both cover the same page. It keeps filling instead, so one write replaces many.
     pub fn next_urgency(&self) -> Option<Urgency> {
         let started = self.unwritten.range(..self.started_count);
         let mut running = started.filter(|write| !write.is_done);
@@ -532,7 +532,7 @@ impl Appender {
         });
     }
 
-    // ---- memory
+    // ---- the unwritten chunks in memory: reads and memory accounting
 
     /// The chunks that are not in their segments yet, oldest first, starting with the chunk that holds `position` of `segment`.
     pub fn chunks_from(

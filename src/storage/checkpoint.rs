@@ -21,7 +21,7 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 2,
 };
 
-/// Version 1 has no high watermark. Only single brokers wrote it, so everything below its recovery point is committed.
+/// Format version 1, which has no high watermark. Only single-broker clusters wrote it, so everything below its recovery point is committed.
 const FRAME_VERSION_1: ChecksumFrame = ChecksumFrame {
     version: 1,
     ..FRAME
@@ -68,7 +68,7 @@ pub struct PartitionCheckpoint {
     pub partition: TopicPartition,
     pub log_start_offset: Offset,
     pub recovery_point: RecoveryPoint,
-    /// At most the recovery point. It may be lower than the high watermark that clients have seen, but never higher.
+    /// The high watermark, at most the recovery point. It may be lower than the high watermark that clients have seen, but never higher.
     pub high_watermark: LogMark,
 }
 

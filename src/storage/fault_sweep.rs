@@ -49,7 +49,7 @@ const FAULTS: [Fault; 5] = [
     Fault::Dies,
 ];
 
-/// Damages a directory.
+/// A function that prepares a test case by damaging a partition's directory.
 type Prepare<'a> = &'a dyn Fn(&Path);
 
 const SEGMENTS: [i64; 3] = [0, 30, 60];

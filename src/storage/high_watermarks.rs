@@ -89,7 +89,7 @@ impl StoredHighWatermark {
             Some((base_offset, _)) if base_offset == mark.offset => {
                 Ok(Some(LogMark::segment_start(base_offset)))
             }
-            // A replica that fetched the same records again may have laid them out in other segments.
+            // Check that the stored position is still valid: a replica that fetched the same records again may have split them into other segments.
             Some((base_offset, size_bytes)) if base_offset == mark.segment => {
                 Ok(batch_starts_at(dir, mark, size_bytes)?.then_some(mark))
             }

@@ -93,7 +93,7 @@ impl LeaderEpochs {
     /// in `starts`: from the end of the previous batch to this batch's base offset.
     ///
     /// The start comes from `stored` (the `leader-epoch-checkpoint` file) if it has one in that range, and is otherwise the batch's base offset.
-    /// A start that is too early would make followers truncate committed tombstones, and consumers report a truncation.
+    /// A start that is too early would make followers truncate committed tombstones, and would make consumers report a log truncation.
     pub fn assign_recovered(
         &mut self,
         epoch: LeaderEpoch,
@@ -195,7 +195,7 @@ impl LeaderEpochs {
 
     pub fn decode(text: &str) -> Result<Self, LeaderEpochsDamage> {
         if !text.is_empty() && !text.ends_with('\n') {
-            // A truncated last line could parse as a smaller number.
+            // Reject a last line without a newline: it may be truncated, and could parse as a smaller number.
             return Err(LeaderEpochsDamage::Line {
                 line: text.lines().count(),
                 expected: "the end of the line",

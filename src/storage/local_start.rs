@@ -1,8 +1,8 @@
 //! Records where the local part of a tiered log begins. The records between the log start offset and the *local start offset* are only in
 //! the remote store, and `local-start.checkpoint` holds what recovery would have learned from them.
 //!
-//! The file is written before any evicted segment is removed, and recovery finishes that removal. A log that has never evicted a segment
-//! has no such file. Once retention has passed the local start offset, the file has no effect.
+//! The file is written before any uploaded segment is removed from the local disk (evicted), and recovery finishes that removal. A log that has
+//! never evicted a segment has no such file. Once retention has passed the local start offset, the file has no effect.
 
 use std::ops::Range;
 use std::path::Path;
@@ -153,11 +153,12 @@ impl LocalStart {
     }
 }
 
-/// Records the missing first segments of a tiered log as evicted, as far as the remote store has them (the offsets `remote`). Call this
-/// before recovery. Otherwise, if the log has lost its first segments or its `local-start.checkpoint`, recovery would raise the log start
-/// offset, and retention would then delete the remote records too. Does blocking I/O.
+/// If a tiered log's first segments are missing, raises its local start offset, so that their records are read from the remote store, which has
+/// the offsets `remote`. Call this before recovery. Otherwise, if the log has lost its first segments or its `local-start.checkpoint`, recovery
+/// would raise the log start offset, and retention would then delete the remote records too. Does blocking I/O.
 ///
-/// A partition without other replicas also gets an empty segment for lost offsets that the store lacks, so that salvage treats them as a hole.
+/// A partition without other replicas also gets an empty segment for lost offsets that the store lacks. Recovery then treats them as records
+/// lost in the middle of the log.
 pub fn cover_lost_prefix(
     dir: &Path,
     partition: TopicPartition,

@@ -290,7 +290,7 @@ impl Log {
         self.sealed.len() + 1
     }
 
-    // ---- append
+    // ---- appending batches and rolling segments
 
     pub fn admission(&self, extent: Extent, now: TimestampMs) -> Admission {
         let batch_bytes = extent.size_bytes;
@@ -435,7 +435,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Attaches a producer snapshot to the segment that was just rolled. It is written to a `.roll` file when that segment is sealed.
+    /// Attaches a producer snapshot, for tiered storage, to the segment that was just rolled. Sealing the segment writes it to a `.roll` file.
     #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self, snapshot: RollSnapshot) {
         self.sealed.keep_roll_snapshot(snapshot);
@@ -445,7 +445,7 @@ impl Log {
         &mut self.active.space
     }
 
-    // ---- seal
+    // ---- sealing: truncating a rolled segment to its exact length and storing its indexes
 
     /// Takes the rolled segments that have become ready to seal since the last call, because all their writes have completed.
     pub fn take_to_seal(&mut self) -> Vec<ToSeal> {
@@ -453,13 +453,13 @@ impl Log {
         self.sealed.take_to_seal(written)
     }
 
-    /// See [`SealedSegments::on_sealed`].
+    /// Records that a rolled segment is now sealed; see [`SealedSegments::on_sealed`].
     pub fn on_sealed(&mut self, base_offset: Offset, are_indexes_stored: bool) {
         self.sealed.on_sealed(base_offset, are_indexes_stored);
         self.assert_invariants();
     }
 
-    /// See [`SealedSegments::is_sealed_up`].
+    /// Whether every rolled segment is sealed; see [`SealedSegments::is_sealed_up`].
     pub fn is_sealed_up(&self) -> bool {
         self.sealed.is_sealed_up()
     }
@@ -477,7 +477,7 @@ impl Log {
         }
     }
 
-    // ---- compaction
+    // ---- compaction: replacing segments with their cleaned version
 
     /// Whether this segment file is still part of the log, so that reads are directed to it.
     pub fn has_segment(&self, key: SegmentKey) -> bool {
@@ -491,7 +491,7 @@ impl Log {
         has_records && self.active.is_aged(self.settings.roll, now)
     }
 
-    /// See [`SealedSegments::begin_swap`].
+    /// Begins compaction's swap of the segments in `group`. Returns false if one of them has left the log; see [`SealedSegments::begin_swap`].
     pub fn begin_swap(&mut self, group: &SegmentGroup) -> bool {
         self.sealed.begin_swap(group)
     }
@@ -519,14 +519,14 @@ impl Log {
         self.assert_invariants();
     }
 
-    // ---- memory
+    // ---- the largest timestamp, and freeing memory
 
     /// The largest timestamp in the log, over all its segments.
     pub fn max_timestamp(&self) -> TimestampMs {
         self.sealed.max_timestamp().max(self.active.max_timestamp())
     }
 
-    /// Frees an idle log's memory, other than its data in the tail cache. Does nothing unless all bytes are written to their segments.
+    /// Frees an idle log's memory, other than its cached recent writes. Does nothing unless all bytes are written to their segments.
     pub fn release_memory(&mut self) {
         if self.is_all_in_segment() {
             self.appender.forget_chunk_size();
@@ -534,13 +534,13 @@ impl Log {
         }
     }
 
-    /// See [`IndexBuilder::thin`]. No checkpoint may be in flight.
+    /// Drops entries from the active segment's indexes to save memory; see [`IndexBuilder::thin`]. No checkpoint may be in flight.
     #[doc(hidden)]
     pub fn thin_active_indexes(&mut self, spacing_bytes: u64) {
         self.active.thin_indexes(spacing_bytes);
     }
 
-    // ---- delete a prefix
+    // ---- deleting the oldest segments
 
     /// The segments that are not appended to any more, oldest first.
     pub fn sealed(&self) -> &SealedSegments {

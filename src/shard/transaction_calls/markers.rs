@@ -23,7 +23,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_millis(250);
 const WARN_AFTER: Duration = Duration::from_secs(5);
 const PARTITIONS_LOGGED_MAX: usize = 10;
 
-/// A later coordinator has written a marker for the producer, and completes the transaction.
+/// The error when a partition rejects a marker because a newer coordinator has written one for the producer. That coordinator takes over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a later coordinator has taken over the transaction")]
 pub struct CoordinatorFenced;
@@ -150,10 +150,11 @@ fn warn_of_missing(context: &ShardContext, marker: Marker, missing: &[TopicParti
     );
 }
 
-/// Removes the partitions of deleted topics.
+/// Removes the partitions of deleted topics from `partitions`, because they need no marker.
 ///
-/// A topic is also missing from metadata that is older than the topic, so this first makes sure that the metadata is recent. Every topic of
-/// the transaction existed at `began_at`. If the broker holds its lease one session timeout later, its metadata is newer than `began_at`.
+/// A topic may also be missing because this broker's metadata is stale, so nothing is removed until the metadata is known to be recent. Every
+/// topic of the transaction existed at `began_at`. If the broker holds its lease from the controller one session timeout later, its metadata is
+/// newer than `began_at`.
 fn drop_deleted(context: &ShardContext, partitions: &mut Vec<TopicPartition>, began_at: Monotonic) {
     if partitions.is_empty() {
         return;

@@ -18,7 +18,7 @@ use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Unti
 pub struct TransactionServer {
     context: Rc<ShardContext>,
     local: Rc<LocalShards>,
-    /// For each calling broker and shard, the broker epoch and the number of its newest connection.
+    /// For each calling broker and shard, its newest connection, identified by the caller's broker epoch and a connection number.
     newest: RefCell<BTreeMap<(NodeId, u16), (BrokerEpoch, u64)>>,
 }
 

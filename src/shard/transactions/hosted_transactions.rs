@@ -32,7 +32,8 @@ use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// How long a coordinator waits before it resends markers that a partition has rejected for an old coordinator epoch. It usually resigns first.
+/// How long a coordinator waits before it resends markers that were rejected for a stale coordinator epoch. Such a coordinator has been replaced,
+/// and usually resigns before the retry.
 const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);
 
 type Slot = ReplySlot<TransactionReply>;
@@ -102,8 +103,8 @@ impl HostedTransactions {
         }
     }
 
-    /// Rejects a request to add partitions that are not in the current metadata. Markers for unknown topics are skipped as deleted, so a topic
-    /// may join a transaction only if every later coordinator will know it too.
+    /// Rejects a request to add partitions that are not in the current metadata. A coordinator treats an unknown topic as deleted and writes no
+    /// marker to it, so a topic may be added to a transaction only if every later coordinator will know the topic too.
     fn check_topic_ids(&self, request: &TransactionRequest) -> Result<(), TransactionError> {
         if let TransactionRequest::Add { partitions, .. } = request {
             let image = self.tenure.current_image()?;
@@ -114,7 +115,7 @@ impl HostedTransactions {
         Ok(())
     }
 
-    /// Calls the coordinator, unless it has resigned, and carries out the effects.
+    /// Runs `call` on the coordinator, unless it has resigned, and carries out the returned effects: answers, log writes and markers.
     fn run(&self, call: impl FnOnce(&mut Coordinator<Slot>, Time) -> Effects<Slot>) {
         if self.tenure.has_resigned() {
             return;

@@ -2,7 +2,8 @@
 //! background task queue.
 //!
 //! A compaction pass begins with the shard's share of `log.cleaner.dedupe.buffer.size` and of the decompression memory, so that shards compact in
-//! parallel. If the keys or a batch do not fit, the pass waits for the whole broker's memory of that kind and begins again.
+//! parallel. If the keys do not fit, the pass restarts once it can reserve the broker's whole dedupe buffer. If a batch is too large to decompress,
+//! the pass restarts once it can reserve the broker's single large decompression budget.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -158,7 +159,8 @@ impl Cleaner {
             .clone()
     }
 
-    /// Returns `None` if the log has no sealed segment yet, its cleaner checkpoint cannot be read, or a segment is being sealed.
+    /// Finds the log's dirty range and size. `None` if the log has no sealed segment yet, its cleaner checkpoint cannot be read, or a segment is
+    /// being sealed.
     async fn dirtiness(&self, partition: &HostedPartition) -> Option<Dirtiness> {
         let state = self.state(partition);
         if state.first_dirty.get().is_none() {
@@ -303,7 +305,7 @@ impl Cleaner {
         partition: &Rc<HostedPartition>,
         dirtiness: Dirtiness,
     ) -> Result<(), CleaningError> {
-        // Move the recovery point to the active segment, so that a restart never looks for it in a replaced segment.
+        // Checkpoint first, which moves the recovery point to the active segment. A restart then never begins recovery in a replaced segment.
         partition
             .checkpoint()
             .await
@@ -403,8 +405,8 @@ impl Cleaner {
         }
     }
 
-    /// Removes the aborted transactions that have no batch left from the index, and writes the merged segments' `.txnindex` files. The next
-    /// compaction pass may remove those transactions' markers, so it must not begin before this has completed.
+    /// Updates the aborted-transaction index after a pass: drops the transactions that have no batch left, and writes the merged segments'
+    /// `.txnindex` files. The next compaction pass may remove those transactions' markers, so it must not begin before this has completed.
     async fn update_aborted(
         &self,
         partition: &Rc<HostedPartition>,
@@ -426,9 +428,9 @@ impl Cleaner {
 
     /// The offset below which a pass that starts now may remove tombstones and markers.
     ///
-    /// A replica can copy the start of a log from one leader and the rest from another, so no replica may still have the records that a
-    /// removed tombstone has deleted. That includes this replica, whose old segments are readable during the pass. Nothing is removed while
-    /// a replica is out of sync, because it may have copied a transaction's batches and not yet the marker.
+    /// A tombstone may be removed only after every replica has compacted away the records that it deletes. Otherwise a follower could copy such a
+    /// record from one leader and miss the tombstone on the next leader. This replica counts too, because its old segments are readable during the
+    /// pass. Nothing is removed while a replica is out of sync, because it may have copied a transaction's batches and not yet the marker.
     fn removable_below(&self, partition: &HostedPartition, first_dirty: Offset) -> Offset {
         match self.context.newest_image().partition(partition.id()) {
             None => Offset::ZERO,

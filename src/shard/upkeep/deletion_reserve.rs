@@ -1,7 +1,7 @@
 //! Finds disk space for the checkpoint that must precede a deletion, when the file system has no free block.
 //!
-//! The space comes first from the indexes of the segments that are about to be deleted, and then from the reserve: a preallocated file
-//! without content in the log directory. It is released in steps, because other checkpoints and other programs compete for what is freed.
+//! The space comes first from the indexes of the segments that are about to be deleted, and then from the reserve: a preallocated file without
+//! content in the log directory. The reserve is released in steps, because other checkpoints and other programs compete for the freed space.
 
 use std::io;
 use std::path::Path;
@@ -43,8 +43,8 @@ pub async fn restore(log_dir: &LogDir, space: FileSystemSpace) {
     }
 }
 
-/// Like [`HostedPartition::checkpoint`], but fails for lack of space only once the reserve is used up. `bases` are the sealed segments below
-/// the planned log start offset.
+/// Like [`HostedPartition::checkpoint`], but on a full disk it frees space and retries, until the reserve file is used up. `bases` are the base
+/// offsets of the segments that are about to be deleted.
 pub async fn checkpoint(
     partition: &Rc<HostedPartition>,
     bases: Vec<Offset>,

@@ -64,7 +64,7 @@ impl DiskWatch {
                 let total_bytes = total(FileSystemSpace::total_bytes);
                 healing.set_report(DiskReport::new(total_bytes, used_bytes, sizes));
             }
-            // With a remote store, the check of the store's identity sets this gauge instead.
+            // Raise the gauge if the metadata needs a remote store and none is configured. If one is configured, its identity check sets the gauge.
             if self.context.store().is_none() {
                 let is_needed = self.context.committed_image().needs_store();
                 self.context
@@ -76,7 +76,7 @@ impl DiskWatch {
                 for (index, space) in spaces {
                     deletion_reserve::restore(log_dirs.get(index), space).await;
                 }
-                // Save the table of replica locations here, because deletions and cancelled moves change it without waiting for a save.
+                // Save the table that maps replicas to log directories. Deletions and cancelled moves change that table without waiting for a save.
                 let _repeated_later = log_dirs.save().await;
             }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;

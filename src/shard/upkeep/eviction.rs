@@ -1,4 +1,4 @@
-//! Deletes local segments that have been uploaded to the remote store. The log start offset does not change.
+//! Eviction: deletes local segments that have been uploaded to the remote store. The log start offset does not change.
 //!
 //! ```text
 //! the recovery point has advanced past the segments
@@ -27,7 +27,7 @@ pub struct Evictor {
     retention: Rc<Retention>,
 }
 
-/// The offset below which this replica's records are committed, and known to be the same as those in the store.
+/// The offset below which local records may be deleted (evicted): they are committed, and known to be the same as those in the remote store.
 pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Offset {
     if Planted::EvictedBeforeCommit.is_here() {
         return partition.replica().high_watermark();
@@ -36,8 +36,8 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
     let Some((pointer, state)) = remote_log(&image, id).zip(image.partition(id)) else {
         return Offset::ZERO;
     };
-    // A follower whose log the leader has accepted needs no check: the leader has the end of the remote log, so a prefix of the leader's log
-    // agrees with the store.
+    // Evict nothing unless the local log agrees with the remote log. A follower that the leader has accepted needs no check: its log is a prefix of
+    // the leader's log, which agrees with the remote log.
     let is_accepted = partition.follower().is_some_and(|role| role.is_accepted());
     if !is_accepted && partition.lacks_remote_end(&pointer, state) {
         return Offset::ZERO;
@@ -74,7 +74,7 @@ impl Evictor {
         })
     }
 
-    /// Evicts the sealed segments that end at or below both `below` and [`evictable_end`], and returns their number.
+    /// Deletes the local copies of the sealed segments that end at or below both `below` and [`evictable_end`]. Returns the number of segments.
     pub async fn evict_below(
         &self,
         partition: &Rc<HostedPartition>,
@@ -117,7 +117,7 @@ impl Evictor {
         Ok(evicted.len())
     }
 
-    /// The local log start offset after evicting the segments below `below`. `None` if no segment can be evicted, or if all that can are below
+    /// The local log start offset after deleting the uploaded segments below `below`. `None` if no segment qualifies, or if all that do are below
     /// the log start offset, where retention deletes them.
     fn new_local_start(&self, partition: &HostedPartition, below: Offset) -> Option<Offset> {
         let below = below.min(evictable_end(partition, &self.context));

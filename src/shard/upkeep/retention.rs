@@ -218,7 +218,8 @@ impl Retention {
             return;
         }
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
-        // If full followers block the high watermark, it may never leave its segment. So let that segment expire too, up to the high watermark.
+        // Followers with full disks may keep the high watermark from ever leaving its segment. Then let that segment expire too, but only up to
+        // the high watermark, so that they can free space.
         let below = if self.is_blocked(partition) {
             log.end().offset
         } else {
@@ -232,7 +233,8 @@ impl Retention {
         }
     }
 
-    /// Whether this leader's high watermark may be unable to advance until followers have deleted records.
+    /// Whether this leader's high watermark may be stuck until records are deleted: a follower's disk is nearly full, and the ISR is below
+    /// `min.insync.replicas`.
     fn is_blocked(&self, partition: &HostedPartition) -> bool {
         let replica = partition.replica();
         self.is_follower_short_of_space.get()
@@ -241,8 +243,8 @@ impl Retention {
                 .is_ok_and(|leader| leader.followers().are_too_few())
     }
 
-    /// Whether the leader `is_blocked` and has both committed and uncommitted records in its active segment. The leader rolls that segment,
-    /// because further records with `acks=1` would keep the committed records from expiring.
+    /// Whether to roll the active segment because the high watermark is stuck inside it (see `is_blocked`). Without the roll, further `acks=1`
+    /// records would keep the segment, and so its committed records, from expiring.
     fn is_roll_overdue(&self, partition: &HostedPartition) -> bool {
         let replica = partition.replica();
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
@@ -258,7 +260,8 @@ impl Retention {
         self.context.reviews().enqueue(partition.id());
     }
 
-    /// Adopts the log start offset from the metadata. A follower stops at its high watermark, because later records may differ from the leader's.
+    /// Raises the log start offset to `start`, which comes from the metadata. A follower raises it at most to its high watermark, because its later
+    /// records may differ from the leader's.
     pub fn follow_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
         let mut replica = partition.replica_mut();
         let start = start.min(if replica.leader().is_ok() {
@@ -287,13 +290,15 @@ impl Retention {
         .detach();
     }
 
-    /// Gives a leader the log start offset that its checkpoint lacks, for example after a crash just as the partition shrank to one replica.
-    /// An offset in the metadata applies only to the leader epochs up to its own, because a log that was lost since then reuses offsets.
+    /// Restores a leader's log start offset from the metadata if its checkpoint is out of date, for example after a crash just as the partition
+    /// shrank to one replica. The metadata pairs the offset with a leader epoch. Records of later epochs are kept, because a log that has lost
+    /// data reuses offsets.
     pub fn restore_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, state: &Partition) {
         if partition.leader_epoch().is_err() {
             return;
         }
-        // Below cluster level 4 (the metadata version), `deleted_end` is missing, so only `log_start` records a deletion before the shrink.
+        // Also use `log_start`: below cluster level (metadata version) 4 there is no `deleted_end`, so nothing else records a deletion from before
+        // the partition shrank to one replica.
         let at_shrink = state
             .last_removal_epoch()
             .filter(|_| !state.is_replicated())

@@ -104,7 +104,7 @@ pub(super) async fn producers_at(
     while offset < end {
         offset = replay_segment(context, partition, offset, &mut state).await?;
         if offset > end {
-            // Tiered storage is off by now, and compaction has merged the segments.
+            // The replay has passed `end`, which is no longer a segment boundary: tiered storage is off by now, and compaction has merged segments.
             return Err(StateError::Deleted(end));
         }
         state.transactions_mut().on_recovered(offset);

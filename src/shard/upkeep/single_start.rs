@@ -12,10 +12,10 @@ use corelog_io::executor;
 use corelog_metadata::{ClusterLevel, PartitionRequest, RequestedChange};
 use corelog_writer::disk_guard::Room;
 
-/// After this time the caller continues without the controller, and the next retention check repeats the request.
+/// How long `send` waits for the controller. After a timeout the caller continues, and the next retention check repeats the request.
 const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// Builds the request for the controller, if the metadata lacks the log start offset. `None` on a full disk, until there is free space again.
+/// Builds the request that stores the log start offset in the metadata. `None` if no update is needed, or while the disk is full.
 pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<PartitionRequest> {
     let replica = partition.replica();
     let start = replica.log().start();

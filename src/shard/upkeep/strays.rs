@@ -98,8 +98,8 @@ impl Strays {
     }
 }
 
-/// Whether the directory is safe to remove: it is a removed replica's, or its topic id is missing or belongs to no topic. A directory that
-/// an operator has mixed up still has its topic id, and is kept.
+/// Whether the directory is safe to remove: it belongs to a deleted replica, or its topic id is missing or unknown. A directory that an operator
+/// has misplaced or renamed still has the id of an existing topic, and is kept.
 fn belongs_to_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError> {
     let name = stray.file_name().map(|name| name.to_string_lossy());
     let Some(name) = name.and_then(|name| RemovedDirName::parse(&name)) else {

@@ -85,7 +85,7 @@ impl Swapper {
             index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
         });
         if let Err(error) = stored.await {
-            // Take the log directory offline before the clean-up, during which another sync of the directory could wrongly report success.
+            // After a disk failure, take the log directory offline first. The clean-up syncs the directory again, which could wrongly succeed.
             if error.is_disk_failure() && !partition.is_gone() {
                 partition.writer().log_dir().fail(&error);
             }
@@ -117,7 +117,7 @@ impl Swapper {
         }
         let replaced = group.base_offsets();
         let linked = lock.change(move |directory| {
-            // The hard link lets the old file be removed gradually. If linking fails, the swap just frees the space at once.
+            // Hard-link each old file, so that it survives the swap and can be truncated gradually. Without the link, the swap frees it all at once.
             let is_linked = |base_offset: &Offset| {
                 matches!(
                     partition_files::link_deleted(directory, *base_offset),
@@ -148,7 +148,7 @@ impl Swapper {
         partition.changes().notify();
         drop(lock);
         if !partition.writer().status().is_active {
-            // The partition is already idle, so the writer will not release this memory.
+            // Release the log's memory here. The writer does that when a partition goes idle, but this partition is idle already.
             partition.log_mut().release_memory();
         }
         for segment in group.segments() {
@@ -158,7 +158,8 @@ impl Swapper {
         Ok(())
     }
 
-    /// Runs the steps of the swap until `taken` reaches `until`. Retries a step that fails for lack of file descriptors or other resources.
+    /// Runs the swap's file operations until `taken`, the count of completed steps, reaches `until`. Retries a step that fails for lack of file
+    /// descriptors or other resources.
     async fn swap(
         &self,
         partition: &HostedPartition,

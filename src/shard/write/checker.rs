@@ -27,8 +27,8 @@ use corelog_partition::leader::Acks;
 /// The size of the first step of a slow validation, in bytes checksummed or decompressed. It takes under 1 ms with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
 
-/// The largest batch that the broker itself writes. It limits the metadata of one group, and the offset commits of one event-loop iteration. A
-/// member that would make its group larger gets GROUP_MAX_SIZE_REACHED. Further offset commits go into the next batch.
+/// The size limit for a batch that the broker itself writes, such as coordinator records. It bounds one consumer group's metadata: a member that
+/// would exceed it gets GROUP_MAX_SIZE_REACHED. It also bounds the offset commits of one event-loop iteration: the rest go into the next batch.
 const OWN_BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The validation rules for a batch that the broker itself wrote. The topic's size and timestamp limits do not apply.
@@ -159,8 +159,8 @@ impl Checker {
         if let Err(PartitionError::InvalidBatch(InvalidBatch::InflatingTakesTooMuch { .. })) =
             validated
         {
-            // Retry with the large decompression memory, which the broker has only once. Take the validation slot first, so that no task
-            // holds that memory while it waits for a slot.
+            // The batch needs more decompression memory, so retry with the large budget that all shards share. Take a permit for slow validations
+            // (`slots`) first, so that no task holds that budget while it waits for a permit.
             let slot = self.slots.acquire(1).await;
             if let Some((bounds, _reservation)) =
                 self.context.reserve_large_decompression_limits().await
@@ -188,7 +188,7 @@ impl Checker {
         records: &[u8],
         plan: RecompressionPlan,
     ) -> Result<(CheckedBatch, Option<Permit>), PartitionError> {
-        // Reserve the memory first, so that no task holds one of the validation slots while it waits for memory.
+        // Reserve the memory first, so that no task holds a permit for slow validations (`slots`) while it waits for memory.
         let growth = self.growth.acquire(plan.growth_bytes_max()).await;
         let _slot = if plan.is_one_step() {
             None
@@ -250,7 +250,7 @@ impl Checker {
                     break;
                 }
             }
-            // All validation slots are taken. Free this validation's memory while waiting for one, and then start again.
+            // The shard is at its limit of concurrent slow validations. Free this one's memory, wait for a permit, and then start again.
             drop(validation);
             slot = Some(self.slots.acquire(1).await);
         }

@@ -13,8 +13,8 @@ use corelog_metadata::Partition;
 use corelog_storage::high_watermarks::{self, StoredHighWatermark};
 use corelog_writer::log_dir::LogDir;
 
-/// How often the saver runs in each checkpoint interval. A new high watermark waits one round to be collected on its shard, and one to be
-/// written by the first shard. The rest of the interval is left for the leader's message to its followers and for the write.
+/// How often the saver runs in each checkpoint interval. A new high watermark waits up to one round to be collected on its shard, and one more to be
+/// written to disk by the first shard. The rest of the interval allows for sending the high watermark to the followers, and for the disk write.
 const ROUNDS_PER_INTERVAL: u32 = 5;
 
 /// The shortest time between two saves of the high watermarks. Saving more often would only keep the disk busy.

@@ -8,7 +8,8 @@ use std::rc::Rc;
 use crate::hosted::partition::HostedPartition;
 use corelog_io::executor;
 
-/// Indexes are thinned down to the memory limit divided by this number, because the next entry doubles the allocation of a thinned index.
+/// Once over the memory limit, the indexes drop entries until they fit in the limit divided by this number. That leaves headroom, because the
+/// next entry doubles the allocation of a shrunk index.
 pub(crate) const THINNED_DIVISOR: usize = 4;
 
 /// The spacings of index entries to try, in bytes: powers of two from twice the default `index.interval.bytes` to the largest segment size.
@@ -22,7 +23,7 @@ pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
     }
     for spacing_bytes in spacings_bytes() {
         for partition in partitions {
-            // Skip a partition with a checkpoint in flight, which has already counted the index entries that it will save.
+            // Do not drop index entries while a checkpoint is in flight: the checkpoint has already counted the entries that it will save.
             if !partition.writer().status().is_checkpointing {
                 partition.log_mut().thin_active_indexes(spacing_bytes);
             }

@@ -133,13 +133,13 @@ impl Intake {
     fn drop_abandoned(self: &Rc<Self>) {
         for partition in self.table.all() {
             self.replies.drop_abandoned(&partition);
-            // With the batches of closed connections gone, the first waiting batch may be one that has not been validated yet.
+            // Restart validation: with the batches of closed connections dropped, the first queued batch may be one that is not validated yet.
             self.check_parked(&partition);
         }
     }
 
-    /// Appends a batch that the broker itself wrote, if the partition accepts writes. The topic's limits for producers do not apply. A stopping
-    /// shard still accepts such batches, so that it can finish its work.
+    /// Appends a batch that the broker itself wrote, such as coordinator records, if the partition accepts writes. The topic's limits for producers
+    /// do not apply. A stopping shard still accepts such batches, so that it can finish its work.
     pub fn append_own(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -198,8 +198,8 @@ impl Intake {
         self.producer_memory.enforce();
         partition.writer().set_paced(run.makes_way);
         partition.parked().push_replicated(run);
-        // Like the broker's own batches, a follower may fill the disk up to `log.dirs.reserve.watermark`. So if all disks are equally full, the
-        // leader rejects writes first.
+        // Replicated batches, like coordinator records, may fill the disk further than producers may: up to `log.dirs.reserve.watermark`. So if all
+        // disks are equally full, the leader rejects producers before a follower rejects replication.
         if let Err(why) = self
             .checker
             .check_accepts_batches(partition, BatchSource::Broker)
@@ -410,7 +410,8 @@ impl Intake {
             }
         };
         partition.writer().set_paced(false);
-        // With a single replica, an ack waits until consumers can read the batch. A leader that may be replaced waits for the whole ISR.
+        // Treat the batch as `acks=all` in two cases. With a single replica, the ack then waits until consumers can read the batch. On a leader
+        // that may have been replaced, the ack waits for the whole ISR.
         let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {

@@ -56,7 +56,8 @@ pub fn memory_bytes(state: &ProducerState) -> usize {
         + transactions.aborted().memory_bytes()
 }
 
-/// When a transactional producer may be forgotten to free memory. Markers have a broker's timestamp, so the monotonic clock is not needed.
+/// The expiry rule for forgetting a transactional producer to free memory: `transaction.max.timeout.ms` after its last marker. `now_ns`, the
+/// monotonic clock, is not needed, because a marker's timestamp comes from a broker and not from a client.
 pub fn fencing_expiry(config: &BrokerConfig, now: TimestampMs) -> Expiry {
     Expiry {
         now,

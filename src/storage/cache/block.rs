@@ -31,7 +31,7 @@ pub struct RemoteSegmentKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CacheKey {
     Local(BlockKey),
-    /// A block from the remote store may have any position and size, so it is identified by its end position.
+    /// A block from the remote store is not aligned and has no fixed size, so it has no block number. Its end position identifies it instead.
     Remote(RemoteSegmentKey, FilePosition),
 }
 
@@ -50,12 +50,12 @@ enum Content {
 
 pub struct Block {
     key: CacheKey,
-    /// The file range that this block holds: the part of the block that was readable at the time, or less if memory was low.
+    /// The file range that this block holds. It is less than a whole block if the readable data ended earlier, or if memory was low.
     range: Range<FilePosition>,
     retention: Retention,
     content: RefCell<Content>,
     done: Event,
-    /// The bytes that belong to batches whose CRCs were verified using this block. Always within `range`.
+    /// The file range whose batches have passed their CRC check, so that later readers of this block can skip the check. Always within `range`.
     verified: RefCell<Range<FilePosition>>,
 }
 

@@ -8,7 +8,8 @@ use corelog_io::answer::{Answer, AnswerSender, answer};
 /// Up to this size, a shard's cache grows even if that causes page faults. This leaves room to prefetch for many partitions.
 const UNCONDITIONAL_BYTES_PER_SHARD: usize = 256 * 1024 * 1024;
 
-/// Shards above their fair share are woken when the total exceeds the limit by `1 / SLACK_PART`. They evict a smaller excess at their next tick.
+/// When the total cache size exceeds the limit by `1 / SLACK_PART`, the shards above their fair share are woken at once to evict entries. A
+/// smaller excess waits for their next periodic tick.
 const SLACK_PART: usize = 64;
 
 /// Clones share the same budget.
@@ -101,7 +102,7 @@ impl CacheShare {
         self.budget.limit_bytes() / self.budget.0.shard_count
     }
 
-    /// The memory that this shard holds, or can take immediately if that is more.
+    /// The cache size that this shard can count on: the memory that it holds now, or the memory that it can always take, whichever is more.
     pub fn capacity_bytes(&self) -> usize {
         let assured_bytes = self.fair_bytes().min(UNCONDITIONAL_BYTES_PER_SHARD);
         self.own_bytes.max(assured_bytes)
@@ -130,8 +131,8 @@ impl CacheShare {
         self.own_bytes > self.fair_bytes() && self.budget.held_bytes() > self.budget.limit_bytes()
     }
 
-    /// Wakes the shards if the total is well above the limit, so that those above their fair share evict. This runs for each cached block, so it
-    /// never waits for the lock: the next block tries again.
+    /// If the total cache size is well above the limit, wakes the shards, so that those above their fair share evict entries. This runs for each
+    /// cached block, so it never waits for the lock: the next block tries again.
     pub fn recall_loans(&self) {
         let limit_bytes = self.budget.limit_bytes();
         if self.budget.held_bytes() > limit_bytes + limit_bytes / SLACK_PART

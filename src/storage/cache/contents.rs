@@ -31,8 +31,8 @@ use corelog_io::reached::Reached;
 /// The most entries that one call evicts. The next call evicts any remaining excess.
 const EVICTIONS_PER_STEP_MAX: usize = 256;
 
-/// While consumers keep up, a large cache grows by only the written bytes divided by this number. Touching new memory can cost as much CPU as
-/// all other work on its bytes, and it would hold records that were already read.
+/// Slows the growth of a large cache while consumers keep up: it grows by only the written bytes divided by this number. The page faults for new
+/// memory can cost as much CPU as all other work on those bytes, and that memory would only hold records that were already read.
 const CONSUMED_GROWTH_PART: usize = 8;
 
 /// The cap on `Contents::consumed_bytes`, so that the cache resumes its full growth soon after the consumers stop.
@@ -68,10 +68,11 @@ struct Contents {
     tail_bytes: usize,
     /// The bytes of recent writes that consumers have read, minus the bytes that were written since. This slows the cache's growth.
     consumed_bytes: usize,
-    /// Set when a consumer reads from disk, which shows that not all consumers keep up. This many more written bytes then count as not consumed.
+    /// How many more bytes must be written before `consumed_bytes` may slow the cache's growth again. Set when a consumer reads from disk, which
+    /// shows that some consumers lag and need a larger cache.
     lagging_bytes: usize,
-    /// The memory that the last eviction freed beyond what was needed, and that may be filled again. Without it, entries of mixed sizes would
-    /// shrink a cache that should only stop growing.
+    /// The memory that the last eviction freed beyond what was needed, which new entries may fill again. Otherwise each eviction of a large entry
+    /// to make room for a small one would shrink the cache for good.
     headroom_bytes: usize,
     packer: Packer,
     blocks: BTreeMap<CacheKey, Entry>,
@@ -99,7 +100,7 @@ impl Stamp {
 }
 
 impl Kind {
-    /// In eviction order.
+    /// All kinds of blocks, in the order in which they are evicted.
     const ALL: [Self; 3] = [Self::Passed, Self::Reused, Self::Ahead];
 
     fn share_of(self, bytes: usize) -> usize {
@@ -131,7 +132,7 @@ impl Cache {
         self.0.borrow().share.own_bytes()
     }
 
-    /// Adds the chunks (write buffers) that the log has written to its segments since the last call to the cache, and evicts if needed.
+    /// Adds to the cache the chunks (write buffers) that the log has written to its segments since the last call. Evicts old entries if needed.
     pub fn admit_chunks(&self, tail: &TailCache) {
         let contents = &mut *self.0.borrow_mut();
         let had_chunks = tail.oldest_stamp().is_some();
@@ -304,7 +305,7 @@ impl Contents {
         entry.filter(|entry| Rc::ptr_eq(&entry.block, block))
     }
 
-    /// Counts `bytes` that were just added, and makes room for them. A large cache grows by at most `wanted_bytes`.
+    /// Accounts for `bytes` that were just added to the cache, and evicts to make room. A large cache grows by at most `wanted_bytes` overall.
     fn grow(&mut self, bytes: usize, wanted_bytes: usize) {
         let growth_bytes = if self.share.grows_unconditionally() {
             bytes

@@ -104,8 +104,8 @@ impl TailCache {
     }
 }
 
-/// Collects the range `wanted` of `segment` from `chunks` without copying, up to the first missing byte. Once the result has `pieces_max`
-/// pieces, it grows only until it reaches `must_reach`.
+/// Collects the byte range `wanted` of `segment` from `chunks` without copying, up to the first missing byte. Stops early once the result has
+/// `pieces_max` buffer slices, but not before the position `must_reach`.
 pub fn gather(
     chunks: impl Iterator<Item = SegmentBytes>,
     segment: Offset,

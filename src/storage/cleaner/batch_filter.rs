@@ -24,9 +24,9 @@ pub struct BatchFilter<'a> {
     pub transactions: &'a TransactionFilter,
     /// The last offset that each idempotent producer wrote. The batch that ends there holds the producer's last sequence number.
     pub last_of_producers: &'a FxHashMap<ProducerId, Offset>,
-    /// The time against which ages are measured, taken when the cleaning starts.
+    /// The current time for deciding whether a delete horizon has passed. Taken when the cleaning starts; ignores forward jumps of the clock.
     pub judging: TimestampMs,
-    /// The time from which a tombstone's `delete.retention.ms` counts.
+    /// The current time for setting new delete horizons, which are `delete.retention.ms` later. Ignores backward jumps of the clock.
     pub stamping: TimestampMs,
     /// The topic's `delete.retention.ms`.
     pub delete_retention_ms: u64,

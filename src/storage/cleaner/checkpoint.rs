@@ -31,8 +31,8 @@ pub fn write(dir: &Path, first_dirty: Offset) -> Result<(), FileError> {
     )
 }
 
-/// Creates the file if it is missing, with the whole log dirty. Its presence says that the log may have gaps, whatever `cleanup.policy`
-/// becomes, so it must be durable before the first segment is replaced.
+/// Creates `cleaner.checkpoint` if it is missing, with the whole log dirty. The file shows recovery that the log may have offset gaps, even if
+/// `cleanup.policy` changes later. So the file must be durable before the first segment is replaced.
 pub fn mark_compacted(dir: &Path) -> Result<(), FileError> {
     match read(dir)? {
         Some(_) => Ok(()),

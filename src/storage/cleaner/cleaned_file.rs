@@ -25,7 +25,7 @@ pub struct CleanedFile {
     open: OpenChunk,
     /// The end of the written bytes, which is where `open` starts.
     written: FilePosition,
-    /// The end of the preallocated space. It grows in steps, because the unused rest is returned to the file system at the end.
+    /// The end of the preallocated disk space. It grows in small steps, so that little unused space has to be truncated when the file is finished.
     space: FilePosition,
     indexes: IndexBuilder,
     end: Offset,

@@ -63,7 +63,7 @@ impl CleaningError {
     }
 }
 
-/// The work that a cleaning has done since its last report.
+/// The work that compaction has done since it last called its supervisor callback, which throttles it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Work {
     pub read_bytes: u64,
@@ -130,7 +130,7 @@ impl Cleaning<'_> {
         Ok(map)
     }
 
-    /// Like [`Self::clean_in`], for a log without leader epochs and without other replicas.
+    /// Like [`Self::clean_in`], but keeps nothing for the sake of replication: for a log without leader epochs and without other replicas.
     pub async fn clean(
         &self,
         group: &SegmentGroup,

@@ -19,13 +19,13 @@ pub struct Pass {
 /// Summarizes the tombstones and transaction markers that have a delete horizon and are still in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiring {
-    /// The offset after the first batch that has a delete horizon.
+    /// The offset after the first batch that has a delete horizon (the time after which its tombstones or marker may be removed).
     first_end: Offset,
     last_horizon: TimestampMs,
 }
 
 impl Expiring {
-    /// Assumes that tombstones may be anywhere, as in a log that was compacted before a restart. No delete horizon may be after `last_horizon`.
+    /// The worst case, for a log that was compacted before a restart: tombstones may be at any offset, with delete horizons up to `last_horizon`.
     pub fn anywhere(last_horizon: TimestampMs) -> Self {
         Self {
             first_end: Offset(1),
@@ -33,8 +33,8 @@ impl Expiring {
         }
     }
 
-    /// Whether a compaction pass is worthwhile just to remove these tombstones and markers. That waits for the last delete horizon, so a log
-    /// that is compacted regularly gets no extra passes.
+    /// Whether to run a compaction pass just to remove these tombstones and markers. True only once the last of their delete horizons has passed,
+    /// so a log that is compacted regularly gets no extra passes.
     pub fn is_due(self, removable_below: Offset, now: TimestampMs) -> bool {
         self.first_end <= removable_below && self.last_horizon <= now
     }
@@ -54,8 +54,8 @@ impl Pass {
         }
     }
 
-    /// The batch that ends at `last_stable_offset` is not emptied. Kafka never cleans it, because it is in the active segment. A fetch
-    /// would have to return the empty batch alone, after which kafka-go reads the partition again from offset 1.
+    /// Keeps the pass from emptying the batch that ends at `last_stable_offset`. Kafka never cleans that batch, because it is in the active
+    /// segment. If it were empty, a fetch would have to return it alone, after which kafka-go reads the partition again from offset 1.
     pub fn keeping_last_batch(self, last_stable_offset: Offset) -> Self {
         Self {
             visible_end: Some(last_stable_offset),
@@ -99,7 +99,8 @@ impl Pass {
         }
     }
 
-    /// The empty batch that replaces a removed batch, if a leader epoch starts there. It has no producer, so it keeps no marker in the log.
+    /// The empty placeholder for a removed batch in which a leader epoch starts, so that the log still shows that start. The placeholder has no
+    /// producer id, so it does not keep a transaction marker from being removed.
     pub(super) fn epoch_header(&self, removed: &RecordBatchHeader) -> Option<RecordBatchHeader> {
         let starts = &self.epoch_starts;
         let next_start =
@@ -110,7 +111,8 @@ impl Pass {
         })
     }
 
-    /// Records that the batch `read` stays in the log as `kept`. `time` is the result of `time_for`.
+    /// Notes the delete horizon of a batch that stays in the log, for `expiring`. `read` and `kept` are its header before and after cleaning.
+    /// `time` is the result of `time_for`.
     pub(super) fn on_kept(
         &self,
         read: &RecordBatchHeader,

@@ -57,13 +57,13 @@ impl SegmentGroup {
         self.segments.iter().map(|segment| segment.size().0).sum()
     }
 
-    /// The timestamp from which the age of the group's newest segment is measured.
+    /// The newest timestamp among the group's segments, from which retention measures their age.
     pub fn newest(&self) -> TimestampMs {
         let newest = self.segments.iter().map(|segment| segment.newest());
         newest.max().expect("a group is not empty")
     }
 
-    /// The key of the cleaned segment that will replace the group.
+    /// The key under which the cleaned segment that will replace the group is cached: the first segment's key, with the next generation.
     pub fn cleaned_key(&self, log: LogId) -> SegmentKey {
         let first = self.segments[0].key(log);
         SegmentKey {

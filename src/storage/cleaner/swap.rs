@@ -62,7 +62,7 @@ impl Step {
             Self::PlaceIndex { from, to } => {
                 match if_there(fault_point::growth(|| fs::rename(from, to)), from) {
                     Err(error) if error.is_disk_full() => {
-                        // Remove the old index first. After a crash in between, recovery finds the new index and repeats this step.
+                        // The disk is full, so remove both indexes, the old one first. After a crash in between, recovery repeats this step.
                         atomic_file::remove(to)?;
                         atomic_file::remove(from)
                     }

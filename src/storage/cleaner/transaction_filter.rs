@@ -18,7 +18,7 @@ use corelog_base::record::RecordBatchHeader;
 pub struct TransactionFilter {
     /// Each producer's aborted transactions, in the order of their markers.
     aborted: FxHashMap<ProducerId, Vec<AbortedTransaction>>,
-    /// The last marker of each producer that has not expired. It holds the epoch that fences older instances.
+    /// The offset of each unexpired producer's last marker. That marker must stay, because it holds the epoch that fences older producer instances.
     last_markers: FxHashSet<Offset>,
     /// The producers that have had a batch kept since their last marker.
     has_batches: RefCell<FxHashSet<ProducerId>>,
@@ -31,7 +31,8 @@ pub struct TransactionFilter {
 pub enum MarkerUse {
     /// A batch of the marker's transaction remains.
     EndsBatches,
-    /// The marker may get a delete horizon, but must be kept.
+    /// No batch of the transaction remains, but the marker must stay in this pass, for example for the aborted-transaction index. It may get a
+    /// delete horizon.
     Referenced,
     Unused,
 }

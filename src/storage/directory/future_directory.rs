@@ -29,7 +29,7 @@ pub struct FutureDirectory {
     path: PathBuf,
     /// The partition directory that this one becomes when the move completes.
     replica: PartitionDirectory,
-    /// The size and the modification time that each small file had in the source before it was copied.
+    /// The small files copied so far, with the size and modification time that each source file had before it was copied.
     copied: BTreeMap<String, (u64, TimestampMs)>,
 }
 
@@ -104,8 +104,8 @@ impl FutureDirectory {
         dir::sync_dir(self.log_dir())
     }
 
-    /// Gives the copy the replica's name. Whatever had that name becomes a stray directory, whose path is put into `displaced`.
-    /// After an error, the call may be repeated.
+    /// Completes the move: renames the `-future` directory to the partition directory's name. Anything that had that name is renamed to `-stray`,
+    /// and its new path is added to `displaced`. After an error, the call may be repeated.
     pub fn promote(&self, displaced: &mut Vec<PathBuf>) -> Result<(), FileError> {
         let exists = |path| fs::try_exists(path).map_err(FileError::of("look up", path));
         if exists(&self.path)? {

@@ -58,7 +58,7 @@ impl Identity {
                 return Ok(Self::Contradictory);
             }
             (Ok(metadata), Ok(checkpoint)) if checkpoint.topic != metadata.topic_id => {
-                // Only the checkpoint has a checksum, and no crash leaves two different ids. So `partition.metadata` is damaged.
+                // The two topic ids differ, which no crash can cause. Only the checkpoint has a checksum, so treat `partition.metadata` as damaged.
                 return Ok(Self::WithoutId(Some(checkpoint.topic)));
             }
             (Ok(metadata), _) => return Ok(Self::Topic(metadata.topic_id)),
@@ -132,7 +132,8 @@ impl PartitionDirectory {
         }
     }
 
-    /// The directory of the replica with this assignment epoch.
+    /// Sets the assignment epoch: the partition epoch in which a reassignment added this replica. It distinguishes the replica from an earlier
+    /// replica of the same partition on this broker.
     #[must_use]
     pub fn of_assignment(self, assignment: AssignmentEpoch) -> Self {
         Self { assignment, ..self }
@@ -172,7 +173,7 @@ impl PartitionDirectory {
                 if expected == Expected::Directory {
                     return Err(ClaimError::Gone(self.path.clone()));
                 }
-                // Adopt the earlier replica's files: the caller has kept them, because the partition has no other replica.
+                // The files are from an earlier replica of this partition. Adopt them: the caller has kept them, because no other replica exists.
                 self.write_id()?;
             }
             Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {}
@@ -388,7 +389,7 @@ mod tests {
         }
     }
 
-    /// Asserts that at startup the new topic 2 gets the directory, without old records, whatever state a fault has left `claim` in.
+    /// Asserts that a startup gives the directory to the new topic 2, without the old topic's records, whatever state a failed `claim` has left.
     fn expect_whole_at_start(claimed: &PartitionDirectory, context: &str) {
         claimed.claim(Expected::Anything, &mut Vec::new()).unwrap();
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
@@ -422,7 +423,7 @@ mod tests {
                     expect_whole_at_start(&claimed, &context);
                     return has_met;
                 }
-                // A live process retries the claim as for a new partition. So does a restart, if the files show which topic the records belong to.
+                // If the process survives the fault, it retries `claim`. After a crash, check the startup, unless the old records have no topic id.
                 let names_topic_1 = what.starts_with("id") || what.starts_with("checkpoint");
                 if fault != Fault::Dies {
                     claimed.claim(Expected::Nothing, &mut displaced).unwrap();

@@ -88,7 +88,8 @@ const SEGMENT_KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::TimeIndex,
 ];
 
-/// The modification time of a segment's file, as a fallback for a segment without timestamps. Returns `NONE` if `latest` is given.
+/// The modification time of a segment's file, as a fallback for a segment without timestamps. Returns `NONE` without I/O if the segment has a
+/// largest timestamp (`latest`).
 pub fn written_at(
     dir: &Path,
     base_offset: Offset,

@@ -116,7 +116,8 @@ impl PartitionMetadata {
     }
 }
 
-/// Formats the `assignment_epoch` line. It has a checksum, because an epoch that damage has lowered would make the broker delete the directory.
+/// Formats the `assignment_epoch` line. It has a checksum, because a corrupted, lower epoch would make the directory look like that of a removed
+/// replica, and the broker would delete it.
 fn assignment_line(epoch: AssignmentEpoch) -> String {
     let crc = crc32fast::hash(&epoch.0.to_be_bytes());
     format!("assignment_epoch: {} {crc:08x}", epoch.0)

@@ -14,7 +14,7 @@ pub struct IndexBuilder {
     times: TimeIndex,
     /// The largest timestamp so far; it may be later than the time index's last entry.
     latest: Option<TimeIndexEntry>,
-    /// How many entries are in the index files but no longer in memory, because [`Self::thin`] has removed them.
+    /// How many entries are in the index files but no longer in memory, because [`Self::thin`] has dropped them to save memory.
     only_in_files: IndexLengths,
 }
 
@@ -126,7 +126,7 @@ impl IndexBuilder {
         }
     }
 
-    /// Given the number of entries in the index files (`saved`), returns how many of those are still in memory after thinning.
+    /// Given the number of entries in the index files (`saved`), returns how many of those are still in memory. `thin` has dropped the others.
     pub(super) fn in_memory(&self, saved: IndexLengths) -> IndexLengths {
         let of = |saved: u32, removed: u32| {
             saved

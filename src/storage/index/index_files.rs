@@ -261,7 +261,7 @@ fn check_last_entry(
         if names_another {
             return Ok(Err(IndexDamage::NoBatch { position }));
         }
-        // In a sealed segment, the time index's last entry has the largest timestamp of all batches. A later timestamp means lost entries.
+        // In a sealed segment, the time index's last entry has the largest timestamp. A batch with a later one means that the index lost entries.
         if header.newest_record()
             > times
                 .last()

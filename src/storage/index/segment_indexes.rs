@@ -10,7 +10,7 @@ use super::offset_index::{OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, OffsetIndexEntr
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex};
 use corelog_io::file_error::FileError;
 
-/// The minimum distance in the segment between two entries of a thinned index (see `thinned`).
+/// The minimum distance in the segment between two entries of the sparser index copy that `thinned` makes to save memory.
 const THINNED_INTERVAL_BYTES: u64 = 64 * 1024;
 
 #[derive(Clone, Debug)]

@@ -1,5 +1,6 @@
-//! Creates and sizes the ack buffer files. An ack buffer is a memory-mapped file from which a shard acknowledges small batches. It has the
-//! format of a journal ring file ("ring" below), but it lives in the page cache, and only its header is ever synced.
+//! Creates and sizes the ack buffer files. An ack buffer is a memory-mapped file that holds a shard's unwritten log bytes, so that small batches
+//! can be acknowledged before a disk write. It has the format of the circular file of the shard's write-ahead log ("ring" below), but it lives in
+//! the page cache, and only its header is ever synced.
 //!
 //! ```text
 //!                     ring                                  ack buffer
@@ -9,7 +10,7 @@
 //! after a reboot      unsynced blocks may be missing        any page may be old, and nothing counts as damage
 //! ```
 //!
-//! So whichever version of the header survives a power loss, no valid block from that header's tail on holds a truncated record.
+//! So whichever version of the header survives a power loss, replay never brings back a truncated record from an ack buffer.
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +29,7 @@ const EXTENSION: &str = "acks";
 const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 1024 * 1024;
 
-/// One shard's ack buffer, ready for its first block.
+/// One shard's empty ack buffer (a page-cache file for unwritten log bytes), ready for its first write.
 pub struct PreparedAckBuffer {
     pub file: MappedFile,
     pub ring: Ring,

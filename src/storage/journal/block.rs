@@ -39,7 +39,7 @@ pub const ENTRY_HEAD_BYTES: usize = 41;
 pub struct BlockHead {
     pub ring: RingId,
     pub sequence: BlockSequence,
-    /// How far the journal's blocks were written and synced when this block was submitted.
+    /// Which earlier journal blocks were already written, and which synced, when this block was submitted.
     pub progress: RingProgress,
 }
 
@@ -103,8 +103,8 @@ impl BlockBuilder {
         });
     }
 
-    /// Like `append`, but also lists the entry's batches in the block summary. `newest_first` yields the log's batches, of which only those
-    /// within `bytes` are listed.
+    /// Like `append`, but also records the size and CRC of the entry's batches in the block summary, which helps to salvage a damaged block.
+    /// `newest_first` yields the log's batches, of which only those within `bytes` are recorded.
     pub(crate) fn append_batches(
         &mut self,
         partition: TopicPartition,
@@ -117,7 +117,7 @@ impl BlockBuilder {
         self.append(partition, segment, bytes);
     }
 
-    /// Takes this block's summary. Returns `None` if the summary does not describe every entry of the block.
+    /// Takes this block's summary (the list of its partitions and batches). Returns `None` if it does not describe every entry of the block.
     pub(super) fn take_summary(&mut self) -> Option<SummaryBuilder> {
         Some(std::mem::take(&mut self.summary))
             .filter(|summary| summary.entry_count() == self.entries.len())

@@ -46,7 +46,7 @@ pub fn corrected(
     })
 }
 
-/// A journal block that fails to decode, but whose head has the identity of this ring file.
+/// A journal block that fails to decode, but whose header has this journal file's random id, which shows that it was a block of this file.
 pub struct DamagedBlock<'a> {
     pub sequence: BlockSequence,
     /// The block's bytes up to its CRC, or up to the end of the file if that comes first.

@@ -1,9 +1,10 @@
-//! The journal manifest says which journal ring files may hold records. It is absent while the journal is empty. It lies outside the
-//! directory of the ring files, so that the loss of that directory is noticed.
+//! The manifest is a small file that says which files of the journal (the shards' circular write-ahead logs, or rings) may hold records. It is
+//! absent while the journal is empty. It lies outside the directory of the ring files, so that the loss of that directory is noticed.
 //!
 //! A partition is *held* if its journal entries are kept for a later replay, because the partition could not be opened yet.
 //!
-//! The file has two slots (see `slots`). Their format version is 2 if each ring has an ack buffer, and otherwise 1. The body, little-endian:
+//! The file has two copies (slots), which are overwritten in turn (see `slots`). Their format version is 2 if each ring has an ack buffer, and
+//! otherwise 1. The body, little-endian:
 //!
 //! ```text
 //!  0          16        32           34         35
@@ -36,7 +37,7 @@ use corelog_io::{atomic_file, dir, fault_point};
 const MANIFEST_FILE: &str = "journal.manifest";
 const SLOT_BYTES: usize = 16 * 1024;
 
-/// The most held partitions (see `Manifest::held`) that the manifest lists by topic id and partition. With more, it stores a bitmap.
+/// The most partitions awaiting journal replay (`Manifest::held`) that the manifest file lists by id. With more, it stores a bitmap.
 pub const HELD_PARTITIONS_MAX: usize = 800;
 
 /// The most partitions that the manifest's bitmap can cover, which is more than a cluster can have. If the bitmap is needed and the
@@ -48,10 +49,10 @@ pub struct Manifest {
     version: u8,
     generation: u64,
     identity: u128,
-    /// The machine's boot id at the time when the journal's ring files were written.
+    /// The machine's boot id when the journal files were written. A different id shows a reboot, which may have lost unsynced writes.
     pub boot_id: u128,
     pub ring_count: u16,
-    /// If set, only the journal entries of these partitions are still valid.
+    /// If set, only the journal entries of these partitions are still valid. They could not be opened yet, so their entries await a later replay.
     pub held: Option<BTreeSet<TopicPartition>>,
     /// The bitmap that is stored instead of `held` if that list is too long. After a read, `resolve_marks` computes `held` from it.
     marks: Option<Marks>,
@@ -110,7 +111,7 @@ impl Manifest {
         }
     }
 
-    /// The identity of the shard's ack buffer, or `None` if this journal has no ack buffers.
+    /// The id that marks the blocks of the shard's ack buffer (its page-cache file of unwritten log bytes). `None` if the journal has no such files.
     #[doc(hidden)]
     pub fn ack_buffer_id(&self, shard: ShardId) -> Option<RingId> {
         (self.version == ACK_BUFFER_VERSION).then(|| self.ring_id(shard).of_ack_buffer())
@@ -130,7 +131,7 @@ impl Manifest {
         })
     }
 
-    /// Creates the manifest file, and sets the downgrade guard in `meta.properties`.
+    /// Creates the manifest file, and sets the downgrade guard: a line in `meta.properties` that stops releases without a journal from starting.
     pub fn create(&self, data: &Path) -> Result<(), FileError> {
         let bytes = slots::encode_first(self.version, &self.body(), SLOT_BYTES);
         atomic_file::replace(&Self::path(data), &bytes)?;
@@ -174,7 +175,7 @@ impl Manifest {
         };
         let file = File::options().write(true).open(&path);
         let file = file.map_err(FileError::of("open", &path))?;
-        // Write both slots of the file, so that damage to one slot cannot make the invalidated entries valid again.
+        // Write both copies (slots) in the file, so that damage to one cannot bring back an older version with the invalidated entries.
         for _ in 0..2 {
             next.generation += 1;
             let (position, bytes) =

@@ -21,7 +21,7 @@ pub struct JournalView {
     losses: Vec<JournalLoss>,
     /// The intact journal entries. Unlike a broker, a tool keeps this list in memory, so that it scans each ring file once for all partitions.
     entries: BTreeMap<TopicPartition, Vec<JournaledBytes>>,
-    /// The entries of the ack buffers, with a copy of their bytes, because a running broker overwrites those buffers within moments.
+    /// The entries of the ack buffers (page-cache files of unwritten log bytes). Their bytes are copied, because a running broker soon reuses them.
     buffered: BTreeMap<TopicPartition, Vec<(JournaledBytes, Vec<u8>)>>,
 }
 
@@ -73,7 +73,7 @@ impl JournalView {
                 }
             }
         })?;
-        // Without a usable manifest no entry is trusted. Drop any that the scan collected before the manifest turned out not to match the journal.
+        // If the manifest, which says which journal files are valid, is unusable, trust no entry. Drop those that the scan has already collected.
         if journal.losses().iter().any(|loss| loss.ring.is_none()) {
             entries.clear();
             buffered.clear();
@@ -152,8 +152,8 @@ impl PartitionOverlay {
                 }
             }
         }
-        // Skip blocks before the journal's current tail. A running broker may have reused their space since the scan, and in that case it has
-        // already written their bytes to the segments.
+        // Skip the blocks that the journal has freed since the scan. A running broker may have reused their space, but only after it has written
+        // their bytes to the segments.
         let header = scan::header(ring_path)?.filter(|header| header.id == scanned.id);
         let tail = header.map(|header| header.tail.sequence);
         let mut overlay = Self::default();

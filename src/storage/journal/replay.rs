@@ -21,7 +21,7 @@ use corelog_io::fs::File;
 /// The most memory in which the replay of one journal ring file merges entries into larger writes. Above it, all buffered entries are written.
 const GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// The largest hole allowed between the end of a segment file and an unverified journal entry. An entry further away is assumed to have a
+/// How far beyond the end of its segment file an entry from a damaged journal block may start. An entry further away is assumed to have a
 /// damaged position, and is ignored.
 const UNVERIFIED_HOLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
@@ -31,14 +31,15 @@ pub struct ReplayTarget {
     pub partition: TopicPartition,
     pub dir: PathBuf,
     /// Whether the partition has no other replica, so that no leader can restore what a damaged journal has lost. If so, replay also writes
-    /// unverified entries and the entries after a lost one.
+    /// the entries that were salvaged from damaged blocks, and the entries after a lost one.
     pub is_only_replica: bool,
 }
 
 /// The result of replaying one partition: the number of bytes written to its segments.
 pub type Replayed = Result<u64, FileError>;
 
-/// Replays the entries in `ring` into the segments of each partition in `targets`, which also gives the place of its first valid entry.
+/// Replays the entries of one journal file into the segments of each partition in `targets`. Each target comes with the location of its first
+/// valid entry in that file.
 pub fn replay(
     ring: &ScannedRing,
     targets: &[(ReplayTarget, InRing)],
@@ -169,7 +170,7 @@ struct SegmentWriter<'a> {
     segment: Offset,
     start: FilePosition,
     gathered: Vec<u8>,
-    /// The end of each entry in `gathered`, if those entries are not intact. Such entries never replace bytes that the segment already has.
+    /// Where each entry ends in `gathered`, if the entries are not `Trust::Intact`. Such entries never replace bytes that the segment already has.
     doubtful_ends: Vec<usize>,
     written_bytes: u64,
 }
@@ -247,7 +248,7 @@ impl<'a> SegmentWriter<'a> {
         };
         let position = position.plus(skipped_bytes);
         let gathered_end = self.start.plus(self.gathered.len() as u64);
-        // An ack buffer entry starts by repeating the end of the previous entry. Drop that overlap from the buffer, so that both share one write.
+        // Entries of the ack buffer overlap: each repeats the end of the previous one. Drop the overlap from `gathered`, so both share one write.
         if is_intact
             && self.doubtful_ends.is_empty()
             && segment == self.segment
@@ -328,8 +329,8 @@ impl<'a> SegmentWriter<'a> {
     }
 }
 
-/// Keeps doubtful journal entries from overwriting segment data. Each entry in `bytes` that differs from the file is replaced by the file's
-/// bytes. Zeros in the file do not count as a difference. `ends` are the end positions of the entries in `bytes`.
+/// Keeps journal entries that may be damaged from overwriting segment data. Each entry in `bytes` that differs from the file is replaced by the
+/// file's bytes. Zeros in the file do not count as a difference. `ends` are the end positions of the entries in `bytes`.
 fn keep_stored(
     file: &File,
     start: FilePosition,

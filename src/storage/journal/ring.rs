@@ -7,14 +7,15 @@
 //! Blocks follow each other on page boundaries. A block that does not fit before the end of the file goes to the start. The space before a
 //! new tail is reused only after a header with that tail is synced, so replay never looks for a block that was overwritten on purpose.
 //!
-//! Each of the two header pages is a slot (see `slots`) with this body, little-endian:
+//! The two header pages are overwritten in turn, so that a torn write leaves one intact (see `slots`). Each has this body, little-endian:
 //!
 //! ```text
 //!  0               16          24              32              40              48             56
 //! | ring identity | file size | tail sequence | tail position | written below | synced below | buffered below |
 //! ```
 //!
-//! The last field exists only once the shard's ack buffer has blocks. It counts those blocks, so that recovery can detect a stale buffer.
+//! The last field counts the blocks stored in the shard's ack buffer (see `ack_buffers`), so that recovery can detect a stale buffer file. It is
+//! absent until the first such block.
 
 use std::ops::Range;
 
@@ -35,12 +36,12 @@ pub const RING_BYTES_MIN: u64 = 256 * 1024;
 /// Limits the block size, so that a ring file holds at least this many blocks of the maximum size.
 const BLOCKS_MIN: u64 = 8;
 
-/// The identity of a journal ring file. It is chosen at random on each startup, and differs for each shard.
+/// The random id of a journal ring file (a shard's circular write-ahead log). It is new on each startup, so blocks of earlier runs are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingId(pub u128);
 
 impl RingId {
-    /// The identity of this ring's ack buffer.
+    /// Derives the id of the same shard's ack buffer, the page-cache file that holds unwritten log bytes.
     pub(super) fn of_ack_buffer(self) -> Self {
         Self(self.0 ^ (1 << 64))
     }
@@ -76,7 +77,7 @@ impl RingProgress {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingPlace {
     pub sequence: BlockSequence,
-    /// The bytes before this place, counted over all laps of the ring.
+    /// The position as a running byte count, which keeps growing when the circular file wraps around.
     pub(super) passed_bytes: u64,
 }
 
@@ -123,7 +124,8 @@ impl RingHeader {
         take().filter(is_usable).ok_or(SlotsError::Damaged)
     }
 
-    /// A lower bound on the number of blocks ever stored in the shard's ack buffer. `pages` are the first `HEADER_BYTES` of this ring file.
+    /// A lower bound on the number of blocks ever stored in the shard's ack buffer. An ack buffer file with fewer blocks is stale. `pages` are the
+    /// first `HEADER_BYTES` of this ring file.
     #[doc(hidden)]
     pub fn buffered_below(&self, pages: &[u8]) -> BlockSequence {
         let frame = slots::decode(pages, PAGE_BYTES).ok();
@@ -153,7 +155,7 @@ impl RingHeader {
 /// - The head and the tail lie on page boundaries.
 #[derive(Clone, Debug)]
 pub struct Ring {
-    /// The header's state. Its `tail` is the last tail that was synced.
+    /// The header's state. Its `tail`, the oldest block still needed, advances only once a header with the new tail is synced.
     header: RingHeader,
     header_generation: u64,
     head: RingPlace,

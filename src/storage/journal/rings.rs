@@ -1,5 +1,5 @@
-//! Prepares the journal's ring files at start, and marks the journal as empty at a clean stop. A ring file is kept between starts: once
-//! all of it has been written once, further writes change no file system metadata.
+//! Prepares the ring files (each shard's circular write-ahead log) at start, and marks the journal as empty at a clean stop. A ring file is
+//! kept between starts: once all of it has been written once, further writes change no file system metadata.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct PreparedRing {
     pub in_use: JournalInUse,
 }
 
-/// A reference count on the journal manifest. Each shard holds one of these handles while its ring file may have entries.
+/// Keeps the manifest, the file that marks the journal as in use, from being removed. Each shard holds one while its journal may have entries.
 #[derive(Debug)]
 pub struct JournalInUse(Arc<PathBuf>);
 

@@ -46,11 +46,11 @@ pub enum RingDamage {
 /// How far a journal entry can be trusted, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
-    /// Unverified, and it may start inside a batch. Only the segment can show which of its bytes are intact.
+    /// Like `Unverified`, but the entry may also start inside a batch. Checking that batch's CRC needs its first bytes from the segment file.
     Continuation,
     /// The entry's block is damaged, or nothing shows that the entry is still valid.
     Unverified,
-    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block summary.
+    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block's summary, of which later blocks hold copies.
     Summarized,
     /// The entry's block passes its CRC after one flipped bit is corrected.
     Corrected,
@@ -131,7 +131,7 @@ impl ScannedRing {
         let (mut progress, mut hole) = (header.progress, header.tail.sequence);
         let mut position = header.position_of(header.tail).0;
         let (mut scanned_bytes, mut gap_bytes) = (0, 0);
-        // Looks for a block on every page, from the tail on, so that the blocks after a damaged one are found too.
+        // Look for a block on every page, starting at the oldest block still needed (the tail), so that blocks after a damaged one are found too.
         while scanned_bytes < header.capacity_bytes()
             && (gap_bytes < GAP_BYTES_MAX
                 || ring.damage.is_some()
@@ -153,7 +153,7 @@ impl ScannedRing {
                     progress.written_below = progress.written_below.max(reported.written_below);
                     progress.synced_below = progress.synced_below.max(reported.synced_below);
                 }
-                // Pass on intact blocks that are consecutive from the tail at once: they are valid whatever follows.
+                // Pass a block's entries to `on_entry` right away if it and all earlier blocks are intact, because it is then valid whatever follows.
                 // So most files are read only once.
                 if found.run.blocks.start == hole && found.run.trust == Trust::Intact {
                     found.pass_on(bytes, &ring, &mut on_entry);
@@ -190,7 +190,7 @@ impl ScannedRing {
         }
     }
 
-    /// Like [`Self::scan`], but for the ack buffer at `path`. `ring_path` is the journal ring file of the same shard.
+    /// Like [`Self::scan`], but for the ack buffer (the page-cache file of unwritten log bytes) at `path`. `ring_path` is the same shard's journal.
     pub fn scan_ack_buffer(
         (path, ring_path): (PathBuf, &Path),
         (id, trust): (RingId, Trust),
@@ -330,7 +330,8 @@ impl ScannedRing {
         }
     }
 
-    /// Drops the blocks after the first torn or missing block, unless the ring file has lost acknowledged entries. Returns whether it has.
+    /// Drops the blocks after the first torn or missing block, as never acknowledged. If acknowledged entries are lost, keeps the later blocks
+    /// instead, and returns true.
     fn keep_valid(&mut self, tail: BlockSequence, promised_below: BlockSequence) -> bool {
         self.runs.sort_by_key(|run| run.blocks.start);
         let first_missing = |trust| {
@@ -461,7 +462,7 @@ impl ScannedRing {
 
 struct FoundBlock {
     run: Run,
-    /// The written and synced sequence numbers from the block's head. `None` if the block is damaged, so that they cannot be trusted.
+    /// Which earlier blocks were written and synced, according to this block's header. `None` if the block is damaged and cannot be trusted.
     progress: Option<RingProgress>,
     entries: Vec<Entry<InBlock>>,
     corrected: Option<Vec<u8>>,

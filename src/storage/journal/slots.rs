@@ -4,10 +4,10 @@
 
 use corelog_io::checksum_frame::NumberedFrame;
 
-/// The format version of the journal's manifest, ring file headers and blocks.
+/// The on-disk format version of the journal (the shards' write-ahead logs): of its manifest file, its file headers and its blocks.
 pub const JOURNAL_VERSION: u8 = 1;
 
-/// The manifest version of a journal with ack buffers. Older releases, which would ignore the buffers, refuse this version.
+/// The format version of the manifest if the journal has ack buffer files. Older releases would not replay those files, so they must refuse it.
 pub const ACK_BUFFER_VERSION: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ pub fn encode(version: u8, generation: u64, body: &[u8], slot_bytes: usize) -> (
     (generation % 2 * slot_bytes as u64, frame.encode())
 }
 
-/// Encodes the initial content of both slots, each with `body`.
+/// Encodes the initial content of both slots (the two copies that updates overwrite in turn), each with `body`.
 pub fn encode_first(version: u8, body: &[u8], slot_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for generation in 0..2 {

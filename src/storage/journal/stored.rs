@@ -27,8 +27,8 @@ use corelog_io::{boot, parallel};
 
 pub use super::replay::ReplayTarget;
 
-/// How many offsets a log skips for each lost journal byte whose batches are unknown, so that no offset is reused. This is an upper bound:
-/// each record has a different offset delta, so even a compressed record takes more than one bit.
+/// How many offsets a log skips for each lost journal byte whose batches are unknown, so that no acknowledged offset is reused. A byte cannot
+/// have held more records: each record has a different offset delta, so even a compressed record takes more than one bit.
 const OFFSETS_PER_LOST_BYTE: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -64,7 +64,7 @@ pub struct StoredJournal {
     losses: Vec<JournalLoss>,
     /// The partitions with entries in the journal files, whether or not the manifest has invalidated those entries.
     journaled: BTreeSet<TopicPartition>,
-    /// The manifest's list of held partitions at startup: those whose entries an earlier start kept, because it could not open them.
+    /// The partitions whose journal entries an earlier start kept, because it could not open them. `None` if all entries were valid at startup.
     held_before: Option<BTreeSet<TopicPartition>>,
     /// The partitions whose journal entries are still valid. This lock is never held during I/O.
     waiting: Mutex<Waiting>,
@@ -125,8 +125,8 @@ impl RingEntries {
         read: ReadBytes<'_>,
     ) {
         if read.trust > Trust::Unverified {
-            // Discard the earlier entries in two cases. They came from another ring file, where an unverified entry may have named this
-            // partition by mistake. Or this entry overlaps them after a damaged block, which shows that a revoke entry was lost.
+            // Discard the partition's earlier entries in two cases. (1) They came from another shard's journal file, where a damaged entry may have
+            // named this partition by mistake. (2) This entry overlaps them after a damaged block, so the entry that cancelled them is lost.
             if self.ring != ring
                 || source == Source::Ring && read.follows_damage && start < self.end
             {
@@ -172,8 +172,8 @@ impl StoredJournal {
             }
             Some(Err(SlotsError::Damaged)) => RingDamage::Manifest,
         };
-        // The manifest is unusable. Take each ring file's identity from its own header, but treat all entries as unverified, because only
-        // the manifest knows which of them were invalidated.
+        // The manifest file, which lists the journal files' ids, is unusable. Take each id from the file's own header, but treat all
+        // entries as `Trust::Unverified`, because only the manifest records which of them were invalidated.
         for shard in (0..u16::MAX).map(ShardId) {
             let Some(header) = scan::header(&ring_path(data, shard))? else {
                 break;
@@ -195,7 +195,8 @@ impl StoredJournal {
         Ok(journal)
     }
 
-    /// Scans the files that `manifest` lists. Returns false if its bitmap of held partitions does not match the partitions in those files.
+    /// Scans the journal files that `manifest` lists. Returns false if the manifest's bitmap of partitions awaiting replay does not match the
+    /// partitions in those files.
     fn read_rings(
         &mut self,
         mut manifest: Manifest,

@@ -182,7 +182,7 @@ impl RecentSummaries {
         those_that_fit(self.0.iter(), IN_HEADER_BYTES_MAX)
     }
 
-    /// Whether the newest summary is too large for a header page, so that only another block can hold it.
+    /// Whether the newest block's summary is too large for the journal file's header page, so that only a later block can store a copy of it.
     pub fn needs_block(&self) -> bool {
         let newest = self.0.front();
         newest.is_some_and(|summary| summary.len() > IN_HEADER_BYTES_MAX)
@@ -215,7 +215,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    /// Finds the intact summaries anywhere in `bytes`. Each starts with the inverted random ring identity, so record bytes cannot imitate one.
+    /// Finds the intact block summaries anywhere in `bytes`. Each starts with the journal file's random id, inverted, which records cannot imitate.
     pub fn find_all(bytes: &[u8], ring: RingId) -> impl Iterator<Item = Self> {
         let mark = (!ring.0).to_le_bytes();
         (0..bytes.len())

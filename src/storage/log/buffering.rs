@@ -1,5 +1,5 @@
-//! Connects a log with the shard's ack buffer, the memory-mapped file from which small batches are acknowledged: what to copy into the
-//! buffer, and how those bytes reach the disk afterwards.
+//! Connects a log with the shard's ack buffer: a page-cache file that holds unwritten log bytes, so that small batches can be acknowledged before
+//! a disk write. Decides what to copy into the buffer, and how those bytes reach the disk afterwards.
 
 use super::Log;
 use crate::journal::block::BlockBuilder;
@@ -8,11 +8,12 @@ use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_base::model::{FilePosition, TopicPartition};
 
 impl Log {
-    /// The size of the ack buffer entry that would make the whole log durable. `None` if it would need bytes of an earlier segment.
+    /// How many bytes must be copied to the ack buffer, as one entry, so that the whole log survives a process kill. `None` if that would need
+    /// bytes of an earlier segment.
     ///
     /// An entry starts on a sector boundary, so it repeats some bytes that are already durable. A power loss may drop the segment write of those
-    /// bytes after the ack buffer has freed them. Replay would then leave zeros before the entry in that sector, and recovery would report a
-    /// torn write as damage.
+    /// bytes after the ack buffer has freed them. Without the repetition, replay would then leave zeros before the entry in that sector, and
+    /// recovery would report a torn write as damage.
     #[doc(hidden)]
     pub fn buffer_entry_bytes(&self) -> Option<u64> {
         let end = self.appender.end();
@@ -52,7 +53,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Requests segment writes for enough of the new bytes that the log's ack buffer entry for the rest has at most `entry_bytes_max`.
+    /// Sends the bulk of a large append straight to the segment, so that at most `entry_bytes_max` remain to be copied to the ack buffer.
     #[doc(hidden)]
     pub fn bypass_ack_buffer(&mut self, entry_bytes_max: u64) {
         let durable_bytes = self.marks.durable_reach().bytes;
@@ -69,7 +70,7 @@ impl Log {
         self.appender.flush_buffered(end_bytes, threshold_bytes)
     }
 
-    /// Whether bytes in the ack buffer are waiting for a journal write, through [`Self::add_to_block`].
+    /// Whether bytes that are only in the ack buffer (a page-cache file) must now be written to the journal, through [`Self::add_to_block`].
     #[doc(hidden)]
     pub fn is_journal_due(&self) -> bool {
         self.appender.is_journal_due()

@@ -1,4 +1,4 @@
-//! Remembers the size and CRC of a log's newest batches, so that the summary of the next journal block can list them.
+//! Remembers the size and CRC of a log's newest batches. The next journal write records them, so that they can be salvaged if it is damaged.
 
 use std::collections::VecDeque;
 
@@ -16,8 +16,8 @@ pub(super) struct NewestBatches {
 }
 
 impl NewestBatches {
-    /// Adds new batches. First drops the batches that the next journal entry cannot hold: those that start before the last `uncovered_bytes`
-    /// of the log, not counting the new batches.
+    /// Adds new batches to the list. First drops the old batches that the next journal entry will not hold in full. That entry takes only the last
+    /// `uncovered_bytes` before the new batches.
     pub fn append(&mut self, headers: &[RecordBatchHeader], uncovered_bytes: u64) {
         while self.size_bytes > uncovered_bytes
             && let Some(oldest) = self.batches.pop_front()

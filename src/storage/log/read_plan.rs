@@ -257,9 +257,9 @@ impl Log {
         })
     }
 
-    /// The offset at which to continue after a read of the sealed segment `key` found nothing: the start of the next segment. The segment's last
-    /// batches may be missing, and a reader must not wait for them forever. Returns `None` if the wanted batch may still become visible, or
-    /// may just have been too large.
+    /// Skips missing batches at the end of the sealed segment `key`, so that a reader does not wait for them forever. Call this after a read of
+    /// that segment found nothing. Returns the next segment's base offset, or `None` if the wanted batch may still become visible, or may just
+    /// have been too large.
     pub fn after_hole(&self, key: SegmentKey, wanted: Wanted) -> Option<Offset> {
         let segment = self.sealed.find(wanted.offset)?;
         let next = segment.next_offset();
@@ -510,7 +510,7 @@ impl Log {
         }
     }
 
-    /// The bytes from `start` to `end`, which have been appended since the last write was started.
+    /// The bytes from `start` to `end`, from memory. They must have been appended since the last segment write started.
     pub fn just_appended(&self, start: LogMark, end: FilePosition) -> Bytes {
         let run = self.unwritten(start.segment, start.position..end);
         assert_eq!(run.end(), end, "unwritten bytes are in memory");

@@ -31,7 +31,7 @@ impl Log {
         self.appender.held_bytes()
     }
 
-    /// The bytes in full chunks that wait for their segment write. 0 unless the log has bytes that `write.caching` acknowledged from memory.
+    /// The bytes in full write buffers that wait for their segment write, if `write.caching` has acknowledged bytes from memory. Otherwise 0.
     #[doc(hidden)]
     pub fn cached_backlog_bytes(&self) -> usize {
         if self.marks().has_cached_writes() {
@@ -61,7 +61,7 @@ impl Log {
         })
     }
 
-    /// Adds the entry of [`Self::take_for_journal`] to `block`, and lists its batches in the block's summary.
+    /// Adds the log's next journal entry (see [`Self::take_for_journal`]) to the journal write `block`, along with its batches' sizes and CRCs.
     #[doc(hidden)]
     pub fn add_to_block(
         &mut self,
@@ -85,7 +85,7 @@ impl Log {
         self.assert_invariants();
     }
 
-    /// Counts everything that was appended as durable, for `write.caching`.
+    /// For `write.caching`: counts everything that was appended as durable, so that it can be acknowledged while it is only in memory.
     pub fn cache_writes(&mut self) {
         Reached::WriteCached.count();
         self.appender.skip_journal();

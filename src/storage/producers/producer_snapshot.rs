@@ -112,7 +112,7 @@ pub fn encode(state: &ProducerState, offset: Offset) -> Vec<u8> {
     frame.wrap(&bytes.expect("plain numbers always serialize"))
 }
 
-/// Decodes the producer snapshot for `offset`. Every producer counts as having been read from the log at `now_ns`. The
+/// Decodes the producer snapshot for `offset`. `now_ns` (monotonic clock) becomes the time at which each producer was last seen. The
 /// aborted-transaction index is left empty; [`read`] loads it too.
 pub fn decode(file: &[u8], offset: Offset, now_ns: u64) -> Result<ProducerState, SnapshotDamage> {
     decode_with_digest(file, offset, now_ns).map(|(state, _)| state)

@@ -20,8 +20,8 @@ pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 /// The largest distance at which an old sequence can be distinguished from a new sequence after a wraparound: half of the 2^31 sequences.
 const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 
-/// A producer that has expired by its timestamp is kept for this long after it was read from the log, to recognise retries. Clients give up
-/// sooner by default (`delivery.timeout.ms`). Kafka keeps such a producer until its next check, which runs every 10 minutes.
+/// How long a producer whose last timestamp has expired is still kept after recovery or catch-up has read its batch, so that a retry is
+/// recognised. Clients give up sooner by default (`delivery.timeout.ms`). Kafka keeps such a producer until its next check, every 10 minutes.
 const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
 
 /// What is needed to decide whether a producer has expired: the wall clock, the monotonic clock, and `producer.id.expiration.ms`.
@@ -133,10 +133,12 @@ pub enum LastWrite {
 /// producer (never seen, expired, or forgotten at the limit) may start at any sequence, except that it must start at 0 on a log that was
 /// never written. A new epoch starts at sequence 0. Sequences wrap from 2^31 - 1 to 0.
 ///
-/// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree. Compaction may then remove that batch,
-/// and a replica that is rebuilt afterwards must not expect the sequence that follows an older batch. Two exceptions protect producers
-/// that write old timestamps from duplicates: a producer that has written since startup must also have been silent for the expiration time,
-/// and a retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up. A producer with an open transaction is never forgotten.
+/// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree. That matters because compaction may then remove
+/// the batch, and a replica that is rebuilt afterwards must not expect the sequence that follows an older batch.
+///
+/// Two exceptions prevent duplicates from producers that write old timestamps. A producer that has written since startup must also have been
+/// silent for the expiration time. And a retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up. A producer with an open
+/// transaction is never forgotten.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     producers: FxHashMap<ProducerId, ProducerEntry>,
@@ -472,7 +474,7 @@ impl ProducerEntry {
     fn has_expired(&self, expiry: Expiry) -> bool {
         let age_ms = expiry.now.0.saturating_sub(self.last().timestamp.0);
         let is_old = u64::try_from(age_ms).is_ok_and(|age_ms| age_ms >= expiry.after_ms);
-        // A placeholder (see `is_placeholder`) has no timestamp and stands for a batch that is about to be retried, so only silence expires it.
+        // An entry left by a truncation (`is_placeholder`) has no timestamp and awaits a retry, so it expires only after the producer's silence.
         let must_be_silent = self.is_live || self.is_placeholder();
         is_old && (!must_be_silent || self.silent_ms(expiry) >= expiry.after_ms)
     }

@@ -99,7 +99,7 @@ pub fn restore(
     Ok(state)
 }
 
-/// Removes the `.roll` files below `base`, whose segments have been deleted or evicted. Does blocking I/O.
+/// Removes the `.roll` files below `base`, whose segments are no longer on the local disk. Does blocking I/O.
 pub fn remove_below(dir: &Path, base: Offset) -> Result<(), FileError> {
     remove_unless(dir, &PartitionFiles::list(dir)?, |offset| offset >= base)
 }

@@ -9,7 +9,7 @@ use std::rc::{Rc, Weak};
 use crate::index::segment_indexes::SegmentIndexes;
 use crate::segment::sealed_segment::SealedSegment;
 
-/// The memory counted for each queue entry besides its indexes: the entry itself, and what its weak references retain of a deleted segment.
+/// The memory counted for each queue entry besides its indexes: the entry, and the allocations that its `Weak`s keep after a segment is deleted.
 const ENTRY_OVERHEAD_BYTES: usize = 512;
 
 pub(super) struct LoadedIndexes {
@@ -18,7 +18,7 @@ pub(super) struct LoadedIndexes {
     thinned: Queue,
 }
 
-/// Segments with indexes in memory, oldest first. Indexes that other code has freed still count in `bytes` until they reach the front.
+/// The segments with indexes in memory, oldest first. If other code frees a segment's indexes, they still count in `bytes` until it is popped.
 #[derive(Default)]
 struct Queue {
     entries: VecDeque<Entry>,
@@ -65,8 +65,8 @@ impl Queue {
         }
     }
 
-    /// While the queue exceeds `bytes_max`, pops entries until one's segment still has the indexes that were counted, and returns that segment.
-    /// The newest entry always stays.
+    /// If the queue exceeds `bytes_max`, pops and returns the oldest segment, whose indexes the caller must shrink or drop. Skips stale entries,
+    /// whose indexes were already freed or replaced. The newest entry always stays.
     fn pop_above(&mut self, bytes_max: usize) -> Option<Rc<SealedSegment>> {
         while self.bytes > bytes_max && self.entries.len() > 1 {
             let entry = self.entries.pop_front()?;

@@ -13,7 +13,7 @@ use corelog_base::record::header::RecordBatchHeader;
 pub struct OffsetOrder {
     /// The offset after the last intact batch.
     base_min: Offset,
-    /// The next batch holds this offset, unless there is a gap.
+    /// The offset that the next batch should hold, unless compaction has left a gap there.
     expected: Offset,
     segment_next: Offset,
     /// The first damaged batch since the last intact one.

@@ -25,8 +25,8 @@ use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::os_error::Shortage;
 
-/// How long a task waits for a descriptor before it gets an out-of-descriptors error. A read then fails with KAFKA_STORAGE_ERROR. A batch
-/// that is already in the log keeps waiting, and no further batch is accepted.
+/// How long a task waits for a file descriptor before it gets an out-of-descriptors error. A read then fails with KAFKA_STORAGE_ERROR. The write
+/// of a batch that is already appended keeps retrying, and no further batch is accepted meanwhile.
 const OPEN_FILE_WAIT_MS: u64 = 5_000;
 
 /// How many deleted or replaced segment files a shard remembers (about 4 MB), so that a read that was planned before the change can look for
@@ -368,7 +368,7 @@ impl Deref for SegmentFile {
 }
 
 impl Drop for SegmentFile {
-    /// Wakes a task that waits for a file descriptor. That task runs later, when this handle is gone and the file may be idle.
+    /// Wakes a task that waits for a file descriptor. It runs after this handle is gone, so it may find the file idle and close it to free one.
     fn drop(&mut self) {
         self.waiting.wake_one();
     }

@@ -106,7 +106,7 @@ impl ReadAhead {
         self
     }
 
-    /// Counts a sealed segment's newly loaded indexes against the shard's limit on index memory. This may thin or drop older indexes.
+    /// Counts a sealed segment's newly loaded indexes against the shard's limit on index memory. Older indexes may be made sparser or dropped.
     #[doc(hidden)]
     pub fn count_indexes(&self, segment: &Rc<SealedSegment>) {
         self.shared.indexes.borrow_mut().add(segment);
@@ -242,8 +242,8 @@ impl ReadAhead {
         else {
             return;
         };
-        // Drop the transient blocks before this read, but keep its own until the file ends: the next read starts at an offset index entry,
-        // which may lie in any of them.
+        // For a background reader, drop the cached blocks before this read. Keep this read's blocks unless the file has ended: the next read
+        // starts at an offset index entry, which may lie in any of them.
         let (segment, first) = (first.key().segment, first.key().number);
         let kept_from = if batches.end >= file_end {
             last.key().number + 1

@@ -23,7 +23,7 @@ impl Retired {
 }
 
 /// The `limit` most recently retired (deleted or replaced) files. Older entries can be forgotten, because only a read that was planned before
-/// a file was retired can still ask for it. A read that is older than all entries gets a disk error, and its client retries.
+/// a file was retired can still ask for it. If such a read asks for a forgotten file, it gets a disk error, and its client retries.
 pub struct RetiredFiles {
     latest: VecDeque<Retired>,
     members: FxHashSet<Retired>,

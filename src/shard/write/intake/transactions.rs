@@ -116,7 +116,8 @@ impl Intake {
             answer = verifier.verify(request.clone()).await;
         }
         answer.map_err(PartitionError::Unverified)?;
-        // A marker may have arrived during the verification. Under transactions V2 it may be the previous transaction's, so the error is retriable.
+        // Fail if a marker that arrived during the verification may have ended the transaction. Under transactions V2 that marker may belong to the
+        // previous transaction, so the error is retriable.
         let replica = partition.replica();
         if guard.flow == TransactionFlow::V2
             && guard.is_voided(replica.producers().transactions(), id)
@@ -247,7 +248,7 @@ impl Intake {
         }
     }
 
-    /// Like `append_own`, for a transactional batch of the producer that `guard` was issued for. Its sequence is not checked.
+    /// Like `append_own`, for a transactional batch that the broker writes on behalf of the producer that `guard` verifies. Skips the sequence check.
     pub fn append_own_transactional(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -264,7 +265,7 @@ impl Intake {
         call
     }
 
-    /// Like `append_own`, for a marker.
+    /// Like `append_own`, for a transaction marker.
     pub fn append_own_marker(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -323,7 +324,8 @@ fn is_transactional_data(header: &RecordBatchHeader) -> bool {
         && header.producer_epoch.0 >= 0
 }
 
-/// Builds a `TransactionGuard` from the partition's current state. If it has `verified_at`, it is valid only after the coordinator's verification.
+/// Builds the `TransactionGuard` that permits this producer epoch to append. If the transaction is not open in the partition yet, `verified_at`
+/// is set, and the caller must have the coordinator verify the transaction before it uses the guard.
 fn guard_for(
     partition: &HostedPartition,
     id: ProducerId,

@@ -112,7 +112,8 @@ struct Gap {
 pub struct DamagedRing<'a> {
     pub window: &'a mut Window,
     pub header: RingHeader,
-    /// False if the ring's header is lost or foreign. A missing block may then just have been freed, and need not be a loss.
+    /// Whether the file's header is valid, so that the oldest block still needed (the tail) is known. If not, a missing block may just have been
+    /// freed, and need not be a loss.
     pub is_tail_known: bool,
     pub promised_below: BlockSequence,
     /// The blocks that are already found or salvaged and need no further search, keyed by the first sequence number of each span.
@@ -155,7 +156,8 @@ impl DamagedRing<'_> {
             && before.is_none_or(|(_, span)| span.blocks.end <= sequence)
     }
 
-    /// Finds the summaries of the missing blocks. It searches the ring's header, the blocks after each gap, and the gaps themselves.
+    /// Finds the summaries (lists of partitions and batches) of the missing blocks. Copies of them may be in the file's header, in the blocks
+    /// after each gap, and in the gaps themselves.
     fn summaries(&mut self) -> Result<BTreeMap<BlockSequence, Summary>, FileError> {
         const STEP_BYTES: usize = CHUNK_BYTES_MAX / 2;
         let after_gaps = self.known.values().map(|Span { positions, .. }| {
@@ -241,7 +243,7 @@ impl DamagedRing<'_> {
             if bytes.is_empty() || Block::decode(bytes, |_| true).is_some() {
                 break;
             }
-            // A block head here belongs to some other block, so the disk has returned a stale page.
+            // If a block header is here, it belongs to some other block, which means that the disk has returned a stale page.
             let is_stale = bytes.starts_with(&MAGIC);
             if is_stale && end == BlockEnd::Unknown {
                 break;

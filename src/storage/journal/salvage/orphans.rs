@@ -1,7 +1,9 @@
 //! Finds the partition of *orphans*: intact batches in a damaged journal block that has no summary, whose entry head is lost.
 //!
-//! Only the entry head names the partition, and many partitions have the same offsets. So a partition gets the orphans only if its next
-//! entry continues their offsets, it lacks more bytes than the other damaged ranges can have held, and no other partition qualifies too.
+//! Only the entry's header (head) names the partition, and many partitions have the same offsets. So the orphans go to a partition only if:
+//! - its next journal entry continues their offsets,
+//! - it is missing more bytes than the other damaged ranges can have held, and
+//! - no other partition qualifies too.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +22,8 @@ pub struct Unowned {
     pub orphans: Option<(usize, Offset)>,
 }
 
-/// Works out which partitions can claim the orphan batches. It must see all entries of a ring file, in the order of writing.
+/// Works out which partition owns each run of orphans: intact batches whose entry header is lost. It must see all entries of a journal file, in
+/// the order of writing.
 pub struct Claims {
     unowned: Vec<Unowned>,
     /// Each partition's previous entry, with its segment and end position.
@@ -88,8 +91,9 @@ impl Claims {
             }
         }
         let (unowned, size_bytes) = continued?;
-        // Whether the partition's whole hole was in the damaged ranges. If not, the segment file may already have a part of it, so only the
-        // orphans count as missing. Replay drops orphans whose position the segment has already filled.
+        // `hole_bytes` is the size of the segment range that is missing before this entry. Check whether all of that range was in the damaged
+        // journal bytes. If not, the segment file may already have a part of it, so only the orphans count as missing. Replay drops orphans whose
+        // position the segment has already filled.
         let is_all_lost = match previous {
             Some(_) => ENTRY_HEAD_BYTES + hole_bytes <= other_bytes + size_bytes,
             None => ENTRY_HEAD_BYTES + hole_bytes == unowned.size_bytes,

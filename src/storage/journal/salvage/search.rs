@@ -1,4 +1,5 @@
-//! Searches a damaged journal block that has no summary for entry heads and intact batches. The heads have no checksum of their own.
+//! Searches a damaged journal block for entry headers (heads) and intact batches, when no summary of the block's contents has survived. The
+//! heads have no checksum of their own.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -23,7 +24,7 @@ pub(super) enum BlockEnd {
     At(usize),
     /// The block's end is unknown, but all the searched bytes belong to this block or to later blocks.
     Within,
-    /// The block's end is unknown, and any later page may be stale data from an earlier lap of the ring file.
+    /// The block's end is unknown, and any later page may be stale data from before the circular journal file last wrapped around.
     Unknown,
 }
 
@@ -104,7 +105,7 @@ impl<'a> Search<'a> {
         at
     }
 
-    /// Salvages an append entry whose head is readable and `declared` the range of its bytes. Returns where the next entry starts.
+    /// Salvages an append entry whose header is readable. `declared` is the byte range that the header claims. Returns where the next entry starts.
     fn salvage_append(&mut self, append: Append, declared: Range<usize>) -> usize {
         let (found, end) = self.batches_in(declared.clone());
         let (start, present_end) = (declared.start, end.min(self.bytes.len()));
@@ -265,7 +266,7 @@ impl<'a> Search<'a> {
         (len_bytes > 0 && start + len_bytes <= length).then_some((append, start..start + len_bytes))
     }
 
-    /// Records `size_bytes` of this block as lost. Does nothing for a block without a head, which `search_gap` reports as lost in full.
+    /// Records `size_bytes` of this block as lost. Does nothing if the block's header is lost too: `search_gap` reports such a block as lost in full.
     fn report_lost(&mut self, partition: Option<TopicPartition>, size_bytes: usize) {
         if matches!(self.end, BlockEnd::At(_)) {
             self.out.lost.push(LostBytes {

@@ -12,11 +12,11 @@ use corelog_tiering::Store;
 /// Gives the admin APIs access to this shard's metadata and to the controller. This is a trait so that tests can run the handlers against
 /// a controller without shards.
 pub trait AdminContext: Gate {
-    /// The newest metadata image that the shard has received. New partitions return NOT_LEADER_OR_FOLLOWER until they are open.
-    /// While this node's disk hangs, it cannot follow the metadata log, so the active controller sends it the image directly.
+    /// The newest metadata image that the shard has received. It may list new partitions that return NOT_LEADER_OR_FOLLOWER until they are open.
+    /// While its disk hangs, this node cannot replicate the metadata log, so this is then an image that the active controller sent directly.
     fn image(&self) -> Arc<MetadataImage>;
 
-    /// The brokers that are unfenced in the image and have probably just died.
+    /// The brokers that have probably just died: this node has just lost its connection to them, but the metadata does not show them as fenced yet.
     fn suspected_brokers(&self) -> Vec<NodeId> {
         Vec::new()
     }

@@ -106,7 +106,7 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     Ok((path, argv))
 }
 
-/// The command line that repeats a report of another kind, such as `versus` or `commits`. None for the report of a single run.
+/// The command line that repeats a report of a subcommand such as `versus` or `commits`. None for a single run's report: see `run_again`.
 pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, RerunError> {
     let path = arguments.report.clone();
     let (report, argv) = match (collection::read(&path), collection::command_line(&path)) {
@@ -147,7 +147,7 @@ pub fn other_command_line(arguments: &RerunArgs) -> Result<Option<Vec<String>>, 
         return Err(RerunError::Secret);
     }
     if let Some(out) = &arguments.out {
-        // Insert the output flag before any `--`, because `versus` takes its own flags only there.
+        // Insert the output flag before any `--`, because `versus` passes everything after `--` on to its runs.
         let at = argv
             .iter()
             .position(|word| word == "--")
@@ -162,7 +162,7 @@ fn is_script(argv: &[String]) -> bool {
         .is_some_and(|program| program.contains("scripts/"))
 }
 
-/// Derives a `corelog-perf reproduce` command line from the report's plan, for a report that stores that of `scripts/reproduce` instead.
+/// Builds a `corelog-perf reproduce` command line from the report's plan. It is for reports whose stored command line is `scripts/reproduce`.
 fn reproduce_command_line(report: &StoredReport) -> Vec<String> {
     let number = |pointer| report.at(pointer).as_f64().unwrap_or(0.0);
     let full_load = match report.at("/full_load") {

@@ -18,7 +18,7 @@ pub fn unnamed() -> String {
     }
 }
 
-/// Parses a flag's value and adds missing ports.
+/// Parses a flag's list of bootstrap servers, and adds the default port where it is missing.
 pub fn parse(addresses: &str) -> Result<String, Infallible> {
     Ok(with_ports(addresses))
 }

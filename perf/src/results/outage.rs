@@ -124,7 +124,8 @@ fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
         let waited_s = match second.offered_mb_per_s {
             // A closed loop always has a request outstanding, so the whole gap between acks was a wait.
             None => first_s - last_ack_s,
-            // At a fixed rate, only the longest latency counts as a wait. It is recorded slightly after its ack, so check the next second too.
+            // At a fixed rate, the gap may include idle time, so the wait is at most the longest latency. A latency is recorded slightly after its
+            // ack, so check the next second too.
             Some(_) => {
                 let latencies_ms = seconds[index..].iter().take(2).filter_map(|it| it.max_ms);
                 let longest_s = latencies_ms.fold(0.0, f64::max) / 1e3;
@@ -142,7 +143,7 @@ fn ack_gaps(seconds: &[Second]) -> Vec<Outage> {
                 || second.offered_mb_per_s.is_none_or(|offered| offered > 0.0))
     };
     if let (Some(owed), Some(last)) = (seconds.iter().find(is_owed), seconds.last()) {
-        // If a record was due in the very next second, assume that the outage began at the last ack.
+        // Acks never resumed. The outage began at the last ack if a record was due within the next second, and otherwise when one became due.
         let start_s = match owed.at_s - last_ack_s {
             pause_s if pause_s < OUTAGE_MIN_S => last_ack_s,
             _ => owed.at_s,

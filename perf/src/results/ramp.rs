@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::load::timeline::Second;
 
-/// An initial second belongs to the ramp if its rate is below this share of the median rate in the window's second half.
+/// A second at the start of the window belongs to the ramp (slow start) if its rate is below this share of the median rate in the second half.
 const RISEN_SHARE: f64 = 0.75;
 
 /// The shortest ramp that is reported. One slow second alone is noise.
@@ -64,7 +64,7 @@ pub fn ramp(timeline: &[Second], warmup_s: f64, end_s: f64) -> Option<Ramp> {
     })
 }
 
-/// `values` must not be empty.
+/// The median of `values`, which must not be empty.
 fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);

@@ -52,12 +52,12 @@ pub struct CommandConfig {
     pub supported: Entries,
     /// The names of the remaining properties, which the load does not apply.
     pub not_applied: Vec<String>,
-    /// The driver's TLS and SASL properties that the connection does not use.
+    /// The TLS and SASL properties of the OpenMessaging Benchmark driver file that the connection does not use.
     pub unused_of_driver: Vec<String>,
 }
 
 impl CommandConfig {
-    /// Reads the file once. `security` are the driver's TLS and SASL properties, which the file overrides.
+    /// Reads the `--command-config` file once. Its TLS and SASL properties override those in `security`, which are the benchmark driver file's.
     pub fn read(arguments: &RunArgs, mut security: Entries) -> Result<Self, CommandConfigError> {
         let mut own_names = BTreeSet::new();
         let mut flags: SecurityArguments = arguments.security.clone();

@@ -63,9 +63,9 @@ const REPORT: &str = "Report";
 pub enum ClientFileUse {
     #[default]
     Everything,
-    /// Only the connection properties. `rerun` passes the others as the report recorded them, and the run warns of any that differ in the file.
+    /// Only the connection properties, for `rerun`. The other properties come from the old report, and the run warns if the file now differs.
     Recorded,
-    /// Only the connection properties. The calling subcommand defines its own loads, and itself warns that the others are ignored.
+    /// Only the connection properties. The calling subcommand defines its own loads, and warns that the file's other properties are ignored.
     Connection,
 }
 
@@ -73,13 +73,13 @@ pub enum ClientFileUse {
 #[derive(Clone, Default)]
 pub struct Embedding {
     pub client_file_use: ClientFileUse,
-    /// Makes acks=all the default.
+    /// Whether the run is against a replicated cluster that `local` started. This makes acks=all the default.
     pub is_replicated: bool,
     /// Shows no progress, only warnings.
     pub is_quiet: bool,
     /// Measures brokers only through `--broker-metrics`, even if they run on this machine.
     pub ignores_processes: bool,
-    /// Runs with the same number may use a worker at the same time.
+    /// Runs with the same number may share a load-generating worker, which otherwise serves one run at a time.
     pub worker_group: Option<u64>,
     /// Once set, the load ends as if its duration had passed, and the audit follows.
     pub ends_load: Arc<AtomicBool>,

@@ -54,7 +54,8 @@ pub fn refused(request: &AlterReplicaLogDirsRequest, code: i16) -> AlterReplicaL
     response(by_partition(request, |_| code))
 }
 
-/// Maps each partition of the request to `of_directory` of its target. As in Kafka, if several directories name a partition, the last one wins.
+/// Gives each partition of the request the value that `of_directory` returns for its target directory. As in Kafka, if the request names a
+/// partition under several directories, the last one wins.
 fn by_partition<T: Copy>(
     request: &AlterReplicaLogDirsRequest,
     of_directory: impl Fn(&Path) -> T,

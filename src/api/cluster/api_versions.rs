@@ -17,7 +17,7 @@ use corelog_metadata::{ClusterLevel, MetadataImage};
 /// The first version in which the client sends its software name and version.
 const CLIENT_NAMED_FROM: i16 = 3;
 
-/// Clients before this version cannot parse a supported feature whose lowest level is 0 (KAFKA-17011).
+/// Clients that use an older ApiVersions version than this cannot parse a supported feature whose minimum level is 0 (KAFKA-17011).
 const LEVEL_0_FROM: i16 = 4;
 
 pub const METADATA_VERSION: &str = "metadata.version";
@@ -95,7 +95,8 @@ pub fn transaction_version(context: &impl AdminContext) -> i16 {
     }
 }
 
-/// Adds the features that every cluster has: Corelog's cluster level and Kafka's `metadata.version`. Response versions before 3 omit features.
+/// Adds the features that every cluster has: Corelog's cluster level (its own metadata format version) and Kafka's `metadata.version`.
+/// Response versions before 3 omit features.
 fn with_features(mut response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
     let cluster_levels = [ClusterLevel::OLDEST, ClusterLevel::NEWEST, image.level()];
     for (name, [oldest, newest, level]) in [

@@ -1,5 +1,5 @@
-//! Corelog's tagged field in Metadata responses. If a partition's leader is waiting for a second replica, the field lists the replicas that it
-//! waits for. See [`AWAITED_REPLICAS`].
+//! Corelog's tagged field in Metadata responses. A leader that may lack committed records keeps its partition read-only until a second replica
+//! reports its log end offset. The field lists the replicas that could do so. See [`AWAITED_REPLICAS`].
 
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

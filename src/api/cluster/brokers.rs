@@ -27,7 +27,7 @@ impl<'a> Brokers<'a> {
     /// Whether responses list `broker`. The answering broker is listed even if it is fenced, because a client needs at least one broker to ask again.
     pub fn is_listed(&self, broker: &Registration) -> bool {
         if broker.is_fenced && self.image.nodes().keeps_single_replicas(broker.node) {
-            // This broker is fenced for a hung disk, but still leads its single-replica partitions. List it only for those, or if all are fenced.
+            // A broker that is fenced for a hung disk still leads its single-replica partitions. List it only if it leads one, or if all are fenced.
             let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
             return partitions.any(|partition| partition.leader == Some(broker.node))
                 || self.image.nodes().brokers().all(|other| other.is_fenced);

@@ -1,4 +1,4 @@
-//! The continuous load: one `corelog-perf run` for each topic, each on its own thread.
+//! The load that keeps running while `reproduce` kills and restarts brokers: one `corelog-perf run` for each topic, each on its own thread.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
@@ -54,7 +54,7 @@ impl Loads {
         self.runs.iter().any(|(_, run)| run.is_finished())
     }
 
-    /// Ends the loads and waits for their audits.
+    /// Ends the loads and waits for their audits, which check that no acknowledged record was lost.
     pub fn end(self) -> Vec<(&'static str, Outcome)> {
         self.embedding.ends_load.store(true, Relaxed);
         let join = |(label, run): (&'static str, JoinHandle<Outcome>)| {
@@ -69,7 +69,7 @@ impl Loads {
     }
 }
 
-/// Builds the `corelog-perf run` arguments for one topic. Batches linger until full, so that they have the size used for the unit costs.
+/// Builds the `corelog-perf run` arguments for one topic. Batches linger until full, so that they have the size that the prediction assumes.
 pub fn arguments(
     flags: &ReproduceArgs,
     topic: &TopicPlan,

@@ -1,5 +1,5 @@
-//! `corelog-perf reproduce`: runs the load of the reference estimate (see `docs/sizing.md`) on an existing cluster, and compares each
-//! broker's predicted and measured resource use.
+//! `corelog-perf reproduce`: runs the load of the reference estimate (the sizing example of 1 GB/s on six brokers, see `docs/sizing.md`) on an
+//! existing cluster, and compares each broker's predicted and measured resource use.
 //! It has two parts: the full-load runs, and the prediction check, which is one continuous load at `--rate` during which brokers are killed.
 //!
 //! Owns: the order of the steps, the topics that it creates, the prediction and the report. Must never know: how to reach a broker's

@@ -1,10 +1,10 @@
-//! The reference estimate's load, scaled to a rate and a number of brokers.
+//! The load of the reference estimate (the sizing example of 1 GB/s on six brokers), scaled to a given rate and number of brokers.
 
 use serde::Serialize;
 
 pub const REFERENCE_BYTES_PER_S: f64 = 1e9;
 pub const REFERENCE_BROKERS: f64 = 6.0;
-/// The rate at which each broker of the reference estimate writes to disk, receives, and sends (to followers and one consumer).
+/// The rate at which each broker writes to disk, receives, and sends (to followers and one consumer) when six brokers take 1 GB/s.
 pub const REFERENCE_BROKER_BYTES_PER_S: f64 = 500e6;
 pub const REPLICATION_FACTOR: u16 = 3;
 pub const MESSAGE_BYTES: u64 = 1000;
@@ -46,7 +46,7 @@ pub struct TopicPlan {
 }
 
 impl Plan {
-    /// As in the reference estimate, `clicks` has ten partitions and half of the traffic.
+    /// Plans three topics. As in the reference estimate (`size --reference`), the topic `clicks` has ten partitions and half of the traffic.
     pub fn new(
         bytes_per_s: f64,
         brokers: usize,
@@ -82,7 +82,7 @@ impl Plan {
         self.topics.iter().map(|topic| topic.partitions).sum()
     }
 
-    /// The reference rate divided by this run's.
+    /// The factor from this run's produce rate up to the reference rate of 1 GB/s.
     pub fn scale(&self) -> f64 {
         REFERENCE_BYTES_PER_S / self.bytes_per_s
     }
@@ -96,7 +96,7 @@ impl Plan {
         self.disk_bytes_per_s() * self.seconds
     }
 
-    /// The relative error of a partition's measured rate if the window holds one batch more or less from each producer.
+    /// The measurement resolution: the relative error of a partition's rate if `window_s` seconds count one batch more or less from each producer.
     pub fn resolution(&self, window_s: f64) -> f64 {
         let of_topic = |topic: &TopicPlan| {
             let round_bytes = BATCH_BYTES * u64::from(topic.producers * topic.partitions);

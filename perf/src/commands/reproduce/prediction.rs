@@ -1,4 +1,5 @@
-//! Predicts each broker's load from the unit costs and the replica assignment, without using any measurement of the running load.
+//! Predicts each broker's load from the unit costs (CPU time and bytes per GB produced, measured beforehand) and the replica assignment.
+//! It uses no measurement of the running load.
 
 use std::collections::BTreeMap;
 

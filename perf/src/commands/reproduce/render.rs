@@ -13,7 +13,7 @@ use crate::output::columns::{Column, Columns};
 use crate::output::page;
 use crate::output::page::bars::{Prediction, predicted_against_measured};
 
-/// The success message. None unless the prediction check ran and nothing failed.
+/// The message that the brokers' measured load matched the prediction. None unless that check ran and nothing failed.
 fn success(report: &ReproduceReport) -> Option<String> {
     let cpu = if report.doubts.is_empty() {
         ", and so does its CPU use"
@@ -87,7 +87,7 @@ pub fn text(report: &ReproduceReport, columns: Columns) -> String {
     parts.join("\n")
 }
 
-/// The text report, followed by a repeat of its answer and findings, so that these stay visible in a terminal.
+/// The text report, followed by a repeat of its verdict and findings, so that these stay visible in a terminal.
 pub fn terminal_text(report: &ReproduceReport, columns: Columns) -> String {
     format!(
         "{}\n{}{}",

@@ -15,7 +15,7 @@ use crate::results::report::{AuditReport, Report, WorkerReport};
 const SCHEMA: &str = "corelog-perf-reproduce";
 const SCHEMA_VERSION: u32 = 1;
 
-/// The keys of `ReproduceReport::sizings`: one for the disk rate that the reference estimate assumes, and one for the measured rate.
+/// The keys of `ReproduceReport::sizings`: one for the disk write rate that `size --reference` assumes, and one for the measured rate.
 pub const REFERENCE_DISK: &str = "the text's disk";
 pub const MEASURED_DISK: &str = "this machine's disk";
 
@@ -33,13 +33,13 @@ pub struct ReproduceReport {
     pub partial: Option<String>,
     pub provenance: Provenance,
     pub full_load: Option<FullLoad>,
-    /// Whether the prediction check is part of this run. False with `--full-load only`, in which case `plan` is unused.
+    /// Whether this run compares each broker's predicted and measured load. False with `--full-load only`, in which case `plan` is unused.
     pub checks_prediction: bool,
     pub plan: Plan,
     pub brokers: Vec<BrokerMachine>,
     pub shares_disk: bool,
     pub workers: Vec<WorkerReport>,
-    /// The lines of the reference estimate.
+    /// The steps of the sizing example that `size --reference` prints, each with a name, a value and a unit.
     pub text: Vec<Value>,
     pub replicas: BTreeMap<&'static str, Vec<Vec<i32>>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,7 +57,7 @@ pub struct ReproduceReport {
 pub struct Verdict {
     pub question: &'static str,
     pub answer: Answer,
-    /// The answer as sentences.
+    /// The verdict in words, for the top of the report.
     pub summary: String,
     pub measured: Vec<String>,
     pub extrapolated: Vec<String>,
@@ -73,11 +73,11 @@ pub enum Answer {
     /// The cluster did not have six brokers, but each broker carried the load that it would have in a six-broker cluster at 1 GB/s.
     #[serde(rename = "yes_extrapolated")]
     Extrapolated,
-    /// The full load was carried with only some of the batch sizes.
+    /// The cluster sustained the full load (per broker, a sixth of 1 GB/s) with only some of the batch sizes.
     Partly,
-    /// The full load was offered, and not carried. Faster machines may carry it.
+    /// The cluster did not sustain the full load. Faster machines may.
     NotReached,
-    /// The full load was not offered.
+    /// No run attempted the full load.
     NotTested,
     AuditFailed,
     #[default]
@@ -102,7 +102,7 @@ pub enum Phase {
     RackKilled,
 }
 
-/// The measured part of a phase.
+/// Each broker's predicted and measured load in the measured part of one `Phase`, during which the brokers in `down` were down.
 #[derive(Clone, Debug, Serialize)]
 pub struct Window {
     pub down: Vec<i32>,

@@ -1,4 +1,4 @@
-//! The report's sections about the prediction check and the brokers.
+//! The report's sections that describe the brokers and compare their predicted and measured load.
 
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ use super::units::{amount, audit_outcome, bytes, rate};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 
-/// The rounded constants that the reference estimate uses, such as 100,000 s for a day.
+/// The rounded constants of the sizing example that `size --reference` prints, such as 100,000 s for a day.
 const REFERENCE_DAY_S: f64 = 100_000.0;
 const REFERENCE_DAYS: f64 = 7.0;
 const DATABASE_WRITES_PER_S: f64 = 5000.0;
@@ -178,8 +178,8 @@ fn clocks(report: &ReproduceReport) -> Section<'static> {
     section
 }
 
-/// Recomputes the lines of the reference estimate from the brokers' loads. Each has its key (`what` in `size --reference --json`), a
-/// display name and the value.
+/// Recomputes each step of the sizing example of `size --reference` from the brokers' loads. Each entry has the step's key (`what` in that
+/// command's JSON), a display name and the value.
 fn estimate_lines(
     loads: &BrokerLoads,
     framed_per_byte: f64,

@@ -1,4 +1,4 @@
-//! Calls `corelog-perf size` through its flags and its JSON, for the reference estimate and for the brokers needed at full scale.
+//! Calls `corelog-perf size` through its flags and its JSON, to get its sizing example (`--reference`) and the brokers needed for 1 GB/s.
 
 use clap::Parser;
 use serde::Deserialize;
@@ -15,7 +15,7 @@ struct CommandLine {
     flags: SizeArgs,
 }
 
-/// The lines of the reference estimate, each with `what`, `value` and `unit`.
+/// The steps of the sizing example that `size --reference` prints, each with `what`, `value` and `unit`.
 pub fn reference_lines() -> Result<Vec<Value>, String> {
     let sizing = size(vec!["--reference".to_owned()])?;
     let lines = sizing["text"]["in_the_text"].as_array();
@@ -50,7 +50,8 @@ pub fn at_full_scale(costs: &UnitCosts, disk_bytes_per_s: f64) -> Result<Value, 
     size(words)
 }
 
-/// The brokers needed for 1 GB/s on disks of 500 MB/s, with this write factor. All other resources are ample, so only disk bandwidth counts.
+/// The brokers needed for 1 GB/s on disks of 500 MB/s, if a replica writes `write_factor` bytes to disk per payload byte. All other resources
+/// are set high, so only disk bandwidth counts.
 pub fn broker_counts(write_factor: f64) -> Result<BrokerCounts, String> {
     let words = format!(
         "--ingest=1Mmsg/s --message-size=1KB --disk-rate={REFERENCE_BROKER_BYTES_PER_S:.0}B/s --write-factor={:.4} --racks=1 \

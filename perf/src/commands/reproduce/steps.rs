@@ -92,7 +92,7 @@ impl<'a> Steps<'a> {
     ) -> ReproduceReport {
         self.report.full_load = earlier_full_load;
         let measured = self.run_parts(earlier_costs);
-        // Audit before any killed rack is restarted, so that the audit reads only the surviving replicas.
+        // Run the data-loss audit before any killed rack is restarted, so that it reads only the surviving replicas.
         let audited = self.audit();
         // Check for an unexpected broker restart even if a step failed, and list it first, because a crash may explain that failure.
         let outcomes = [self.check_restarts(), measured, audited];
@@ -313,7 +313,8 @@ impl<'a> Steps<'a> {
             Instant::now(),
         );
         self.faults.restart()?;
-        // The restarted broker's disk write counter starts at 0. Use only samples below the bytes that it missed: later ones are past the catch-up.
+        // Measure the catch-up rate from the broker's disk write counter, which restarts at 0. Ignore samples of `bytes` (the amount that the
+        // broker missed) or more, because by then it has caught up.
         let (mut first, mut last, mut first_start_s) = (None, None, None);
         self.poll(&format!("waiting for broker {node} to catch up"), || {
             let metrics = survey.brokers[&node].page.scrape(&security()).ok();

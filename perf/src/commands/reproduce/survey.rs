@@ -233,8 +233,8 @@ pub fn space_problems(
     short.map(problem).collect()
 }
 
-/// Chooses one broker and one rack to kill. Neither may hold half or more of the controller's voters. The broker must be outside the rack,
-/// so that the audit reads a replica that has caught up after its restart.
+/// Chooses one broker and one rack to kill. Neither may hold half or more of the controller quorum's voters. The broker must be outside the
+/// rack, so that the data-loss audit, which runs while the rack is down, also reads the replicas that caught up after that broker's restart.
 pub fn choose_victims(machines: &[BrokerMachine], has_commands: bool) -> (Victims, Vec<String>) {
     if !has_commands {
         let reason = "NOT RUN: killing and restarting a broker, and killing a rack. They need --kill-command and --restart-command.";

@@ -16,7 +16,7 @@ const FULL_LOAD: &str = "the load that one of six has at 1 GB/s";
 /// Rounding tolerance: this fraction of the full load counts as all of it, so that a `--rate` such as 833MB/s for five brokers qualifies.
 const FULL_SHARE_MIN: f64 = 0.999;
 
-/// The results of one load that the verdict depends on. `offered_share` and `reached_share` are fractions of the full load per broker.
+/// The results of one load that the verdict depends on. In `offered_share` and `reached_share`, 1 means a sixth of 1 GB/s per broker.
 struct Trial {
     batches: String,
     brokers: usize,
@@ -112,14 +112,14 @@ fn trials(report: &ReproduceReport) -> Vec<Trial> {
     trials
 }
 
-/// The total rate that was both acknowledged and consumed in the prediction check.
+/// The total rate that was both acknowledged and consumed in the load at `--rate`, over all its topics.
 fn reached_bytes_per_s(report: &ReproduceReport) -> f64 {
     let loads = report.loads.values();
     let rates = loads.map(|load| load.acked_mb_per_s.min(load.consumed_mb_per_s));
     1e6 * rates.sum::<f64>()
 }
 
-/// The verdict for the loads that were carried. It is `Measured` only if all of them ran on six brokers, and otherwise `Extrapolated`.
+/// The verdict for the loads that the cluster sustained. It is `Measured` only if all of them ran on six brokers, and otherwise `Extrapolated`.
 fn success(carried: &[&Trial]) -> (Answer, String) {
     let batches = listed(
         carried
@@ -276,7 +276,7 @@ fn add_prediction_check(verdict: &mut Verdict, report: &ReproduceReport) {
     }
 }
 
-/// Adds to the verdict how the runs differ from the reference estimate: what was extrapolated, and what was not measured.
+/// Adds to the verdict how the runs differ from the sizing example of 1 GB/s on six brokers: what was extrapolated, and what was not measured.
 fn add_gaps(verdict: &mut Verdict, report: &ReproduceReport) {
     let mut full = trials(report);
     full.retain(|trial| trial.offered_share >= FULL_SHARE_MIN);

@@ -9,13 +9,13 @@ use crate::setup::workload::Backlog;
 /// A backlog of at most this many records counts as drained, as in the OpenMessaging Benchmark. Even tailing consumers always lag a little.
 const DRAINED_RECORDS: u64 = 1_000;
 
-/// The step gives up if building or draining the backlog would take longer than this at the current pace.
+/// The step gives up if building or draining the backlog would take longer than this at the rate at which the backlog grows or shrinks.
 const STAGE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The schedule length for a load with a backlog. It is long enough that the backlog logic always ends the load first.
+/// The nominal duration of a load with a backlog. It is so long that `BacklogWatch` always ends the load first.
 pub const LOAD_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The minimum time between two checks of the pace.
+/// The minimum time between two checks of how fast the backlog grows or shrinks.
 const PACE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Tracks the stages of one load step that builds and drains a consumer backlog. Times count from the load's start.
@@ -46,7 +46,7 @@ pub struct BacklogOutcome {
     pub given_up_records: Option<u64>,
 }
 
-/// The last sample of the backlog's size, from which its pace is computed.
+/// The last sample of the backlog's size, to compute how fast the backlog grows or shrinks.
 #[derive(Clone, Copy)]
 struct Pace {
     since_ns: u64,

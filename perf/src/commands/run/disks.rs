@@ -9,7 +9,7 @@ use crate::results::report::provenance::{Broker, Storage};
 use crate::setup::run_flags::RunArgs;
 
 pub struct Disks {
-    /// The directories for the disk baseline, one on each device. Empty for a remote broker without `--baseline-dir`.
+    /// The directories in which to benchmark the disks without a broker, one on each device. Empty for a remote broker without `--baseline-dir`.
     pub baseline_directories: Vec<PathBuf>,
     /// The directories whose device writes are counted, one on each file system. Empty without `--write-factor-dir`.
     pub write_factor_directories: Vec<PathBuf>,
@@ -62,7 +62,7 @@ fn with_siblings<D: Ord>(
     vec![asked.to_owned()]
 }
 
-/// Where to put the baseline's files for the log directory `logs`: in its parent, so that the broker never finds a foreign file among its
+/// Where to put the disk benchmark's files for the log directory `logs`: in its parent, so that the broker never finds a foreign file among its
 /// own. If the parent is on another file system, it returns `logs` itself.
 fn beside(logs: &Path) -> PathBuf {
     let mount_point = |directory: &Path| Storage::of(directory).map(|storage| storage.mount_point);

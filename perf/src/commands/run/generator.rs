@@ -5,13 +5,13 @@ use crate::probe::histogram::LatencySummary;
 use crate::results::report::{GeneratorReport, Loop};
 use crate::setup::offer::LatencyBound;
 
-/// A generator lag below this is always accepted, because it is small compared with a network round trip.
+/// Generator lag (how late the load generator sends) below this is always accepted, because it is small compared with a network round trip.
 const LAG_ALLOWED_MS: f64 = 0.1;
 
 /// The generator's lag may be at most this fraction of the measured latency, at the same quantile.
 const LAG_ALLOWED_SHARE: f64 = 0.1;
 
-/// The advice blames other processes for the lag if they used at least this much of the machine's CPU.
+/// The report blames other processes for the load generator's lag if they used at least this much of the machine's CPU.
 const TAKEN_NOTED_PERCENT: f64 = 10.0;
 
 /// The machine counts as fully busy from this fraction of all cores.
@@ -42,7 +42,8 @@ pub fn judge(
     }
 }
 
-/// For a step that met its latency bound: accepts a lag that is small compared with the bound, even if it is large compared with the latency.
+/// Marks the generator valid if its lag is small compared with `bound`, the `--hold` latency limit, which the step must have met. The lag may
+/// still be large compared with the measured latency.
 pub fn judged_by(bound: LatencyBound, generator: GeneratorReport) -> GeneratorReport {
     let is_little =
         |lag: &LatencySummary| bound.quantile.of_ms(lag) <= bound.max_ms() * LAG_ALLOWED_SHARE;

@@ -71,7 +71,7 @@ pub fn report(
     }
     let all = || groups.values();
     let partitions = || all().flat_map(|group| group.partitions.iter().copied());
-    // Each of these generations is a rebalance: members joined the initial generation before the load, so it is not in the set.
+    // Count one rebalance per group generation. The set leaves out the initial generation, which the members joined before the load.
     let rebalances = all().map(|group| group.generations.len() as u64).sum();
     let report = GroupsReport {
         groups: groups.len(),

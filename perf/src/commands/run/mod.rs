@@ -1,4 +1,5 @@
-//! One run, from the first connection to the report: baselines, topics, each offered rate, read benchmarks, audit, and baselines again.
+//! One run, from the first connection to the report. In order: baselines (benchmarks of the machine without a broker), topic creation, a load
+//! step at each offered rate, read benchmarks, the data-loss audit, and the baselines again.
 //!
 //! This module owns the order of the phases and the topics that it creates, and knows nothing about the wire format. It runs on the main
 //! thread, and the load has its own threads. If the run ends early for any reason, the results so far become the report.
@@ -79,7 +80,7 @@ struct Run<'a> {
     remote_workers: Workers,
     /// The names of the consumer groups of all steps so far.
     groups: BTreeSet<String>,
-    /// How many records those consumer groups received, repeated or skipped.
+    /// How many records the consumer groups in `groups` received, received twice or skipped.
     consumption: Option<Consumption>,
     /// Why records have failed in any step so far.
     produce_errors: BTreeSet<String>,

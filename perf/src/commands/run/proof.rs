@@ -66,10 +66,10 @@ pub fn unprovable(mode: AuditArg, reason: String) -> AuditReport {
     }
 }
 
-/// A worker that was lost during the load.
+/// A remote load-generating worker that failed or disconnected during the load.
 pub struct Loss {
     pub worker: WorkerError,
-    /// The producers whose ledgers were lost with the worker.
+    /// The worker's producers. Their ledgers (lists of sent and acknowledged records) were lost with it.
     producers: BTreeSet<ProducerNumber>,
 }
 
@@ -110,7 +110,8 @@ impl Run<'_> {
             AuditArg::Watermark if advanced < records_acked as i64 => {
                 report.outcome = AuditOutcome::Failed
             }
-            // Also check that no acked offset is beyond the log end. Markers and aborted records use offsets too, so the count alone can hide a loss.
+            // The offsets advanced far enough, but transaction markers and aborted records use offsets too and can hide a loss. So also
+            // check that no acked offset is beyond the log end.
             AuditArg::Watermark => {
                 match produced_topics
                     .iter()

@@ -46,7 +46,7 @@ impl PreparedLoad<'_> {
         }
     }
 
-    /// Runs the load. Returns when all its threads have exited, which needs a call of `release`.
+    /// Runs the load and returns when all its threads have exited. They exit only after `LoadControl::release` says that the consumers may stop.
     pub fn work(
         self,
         start_ns: u64,
@@ -98,7 +98,7 @@ impl LoadControl {
 /// A worker, with its statistics over all steps.
 struct RemoteWorker {
     link: Link,
-    /// The clock offset in the last step.
+    /// The offset of the worker's clock from this process's clock, in the last load step.
     clock: Option<WorkerClock>,
     /// The producers that the worker ran in the last step.
     producers: Vec<ProducerNumber>,

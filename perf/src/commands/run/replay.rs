@@ -1,4 +1,4 @@
-//! A run without producers: measures how fast replay consumers read an existing topic.
+//! A run without producers: measures how fast replay consumers (which re-read old records up to the log end) read an existing topic.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,7 +16,7 @@ use crate::setup::plan::ReplayPlan;
 const TICK: Duration = Duration::from_millis(20);
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// A snapshot of the counters.
+/// The load's counters and the resource use at one instant.
 struct Mark {
     at_ns: u64,
     totals: Totals,

@@ -73,7 +73,8 @@ impl Scanning {
         }
     }
 
-    /// Reads the topics' retention configs again, in case they changed during the run. A deletion is accepted if the old or the new allow it.
+    /// Reads the topics' retention configs again, in case they changed during the run. The audit then accepts deleted records if either the old or
+    /// the new configs explain them.
     pub fn describe_again(&mut self, cluster: &Cluster, topics: &[Arc<Topic>]) {
         for (rules, topic) in self.retention.iter_mut().zip(topics) {
             let now = retention_of(cluster, topic);

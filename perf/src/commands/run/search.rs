@@ -11,7 +11,7 @@ use crate::results::search::{Finding, Judge, Outcome, RateSearch, Trial, WITHIN_
 use crate::setup::offer::{Hold, RateUnit, SearchPlan};
 
 impl Run<'_> {
-    /// Runs the search. Only the final rate becomes a step of the report, whose `search` field lists all trials. A lost worker ends the search.
+    /// Runs the search. The report's `steps` gets only the final rate, and its `search` field lists all trials. Losing a worker ends the search.
     pub(super) fn search(
         &mut self,
         plan: SearchPlan,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::load::thread_group::Sample;
 
-/// The samples that one thread group has reported.
+/// The per-second samples that one thread group (the producers and consumers of one process) has reported.
 #[derive(Default)]
 struct ReportedSamples {
     /// Samples that are not merged yet.

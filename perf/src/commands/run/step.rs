@@ -52,20 +52,20 @@ pub struct StepPlan {
 
 pub struct StepOutcome {
     pub report: StepReport,
-    /// The producers' ledgers, by topic.
+    /// Each producer's ledger (its list of sent, acknowledged and rejected records), by topic.
     pub ledgers: Vec<Vec<Ledger>>,
     pub histograms: StepHistograms,
-    /// Set if a lost worker ended the step. The report then holds the other workers' results.
+    /// Set if the step ended because a remote worker failed or disconnected. The report then holds the other workers' results.
     pub lost: Option<WorkerError>,
-    /// The producers whose ledgers were lost with their worker.
+    /// The producers of that failed worker. Their entries are missing from `ledgers`.
     pub lost_producers: Vec<ProducerNumber>,
 }
 
-/// A step's histograms by name. The caller tags them, because only it knows the step's index in the report.
+/// A step's latency histograms by name. The caller adds the step's index in the report to each name, because only the caller knows that index.
 pub struct StepHistograms {
     seconds: f64,
     by_name: Vec<(&'static str, LatencyHistogram)>,
-    /// The publish latencies of each backlog stage, with the stage's duration in seconds.
+    /// The produce latencies in each stage of a consumer backlog (building, draining, drained), with the stage's duration in seconds.
     by_stage: Vec<(&'static str, f64, LatencyHistogram)>,
 }
 
@@ -155,7 +155,7 @@ impl Run<'_> {
         Ok((step_run, history))
     }
 
-    /// The whole load of one step.
+    /// Describes all producers and consumers of one step, before they are divided among the workers.
     fn load_order(&self, plan: StepPlan, starts: &[Vec<i64>]) -> Result<LoadOrder, ClientError> {
         let window = Window {
             start_ns: plan.warmup.as_nanos() as u64,
@@ -167,7 +167,7 @@ impl Run<'_> {
             .as_nanos() as u64,
         };
         let producer = |(producer, identity)| ProducerOrder {
-            // Every step has new producers, so that no sequence is used twice.
+            // Every step has new producers, so that no two records of a run have the same producer number and sequence number.
             number: ProducerNumber(plan.number as u32 * self.producer_count() + producer),
             identity,
             topic: (producer / self.plan.producers) as usize,

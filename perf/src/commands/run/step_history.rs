@@ -1,4 +1,4 @@
-//! The history of a load step: per second, and per stage of its backlog.
+//! The history of a load step: per second and, if the step builds and drains a consumer backlog, per stage of that backlog.
 
 use super::backlog::BacklogWatch;
 use crate::load::live::Totals;

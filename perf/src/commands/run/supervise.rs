@@ -1,4 +1,5 @@
-//! Supervises a running load step. The main thread watches the clock, the brokers' CPU and the events of the thread groups.
+//! Supervises a running load step. The main thread watches the clock, the brokers' CPU and the events of the thread groups. A thread group is
+//! the producers and consumers of one process: this one, or a remote worker.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -21,7 +22,7 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 
 const TICK: Duration = Duration::from_millis(100);
 
-/// A thread group's message to the main thread.
+/// A message to the main thread from a thread group (the producers and consumers of one process).
 enum ThreadGroupMessage {
     News(LoadEvent),
     Ended(Box<ThreadGroupResult>),
@@ -30,7 +31,7 @@ enum ThreadGroupMessage {
 
 /// The raw results of a load step.
 pub struct StepRun {
-    /// The result of each thread group, or None if its worker was lost.
+    /// The result of each load-generating process, or None for a remote worker that failed or disconnected.
     pub group_results: Vec<Option<ThreadGroupResult>>,
     /// The error of the first lost worker, which ended the step.
     pub lost: Option<WorkerError>,
@@ -232,7 +233,8 @@ impl Watch {
         all
     }
 
-    /// Whether the consumers have read all acknowledged records. Records that they do not read in time are missing from their results.
+    /// Whether the consumers may stop: the producers are done, and all acknowledged records are read, `CATCH_UP` has passed or the step was stopped.
+    /// Records that are still unread then are missing from the consumers' results.
     fn is_caught_up(&mut self, readings: u64) -> bool {
         if !self.catching_up.iter().all(Option::is_some) {
             return false;

@@ -25,7 +25,7 @@ pub struct ProducedTopic {
     /// By partition: this run's records have offsets in `start..end`.
     pub starts: Vec<i64>,
     pub ends: Vec<i64>,
-    /// The ledgers of this topic's producers.
+    /// The ledger (list of sent, acknowledged and rejected records) of each of this topic's producers.
     pub ledgers: Vec<Ledger>,
 }
 
@@ -60,7 +60,7 @@ impl ProducedTopic {
     }
 }
 
-/// A single topic is called `name`. Several topics get a number suffix.
+/// The names of the run's topics: `name` for a single topic, and otherwise `name-0`, `name-1` and so on.
 pub fn names(name: &str, topics: u32) -> Vec<String> {
     match topics {
         1 => vec![name.to_owned()],

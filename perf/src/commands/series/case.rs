@@ -12,7 +12,7 @@ use crate::input::quantity::Rate;
 use crate::setup::plan::{LoadPlan, PlanError};
 use crate::setup::run_flags::{ClientFileUse, RunArgs};
 
-/// Flags that the series sets for each run, so a case must not have them.
+/// Flags that the series sets itself for each run, so a case (a named set of `run` flags) must not have them.
 const OWN_FLAGS: [&str; 6] = [
     "--bootstrap",
     "--out",
@@ -53,7 +53,7 @@ pub struct Case {
     flags_of_b: Vec<String>,
     /// The flags of the case file that the command line replaced, with their values.
     overridden: Vec<String>,
-    /// The earlier case whose warm-up also serves this case.
+    /// The name of an earlier case whose warm-up also serves this case.
     warmed_by: Option<String>,
 }
 
@@ -138,7 +138,7 @@ impl Case {
         self.known_arguments(&[]).plan()
     }
 
-    /// Builds the arguments of one warm-up round: the case's load on `topic`, without machine baselines, read benchmarks or the data-loss audit.
+    /// Builds the arguments of one warm-up round: the case's load on `topic`, without machine benchmarks, read benchmarks or the data-loss audit.
     /// `duration` is the measured part of the round.
     pub fn warm_up_round(
         &self,

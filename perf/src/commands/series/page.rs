@@ -1,4 +1,4 @@
-//! The HTML report of a series: a summary of all cases, then each case with its runs, then ratios and command lines.
+//! The HTML report of a series of runs: a summary of all cases (workloads), then each case with its runs, then ratios and command lines.
 
 use maud::{Markup, html};
 

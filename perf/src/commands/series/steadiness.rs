@@ -15,7 +15,7 @@ const WINDOW_ROUNDS: usize = 12;
 /// A Mann-Kendall score above this counts as a trend. Pure noise exceeds it one time in ten, which usually costs only a few more rounds.
 const TREND_SCORE_MAX: f64 = 1.645;
 
-/// A change across the judged rounds of at most this share of their median always counts as steady.
+/// If the fitted trend changes by at most this share of the median over the judged warm-up rounds, it is too small to count as a trend.
 const CHANGE_MAX: f64 = 0.05;
 
 /// One measured interval of a warm-up.
@@ -65,7 +65,7 @@ fn is_level(values: &[f64]) -> bool {
     let tolerance = CHANGE_MAX * middle;
     let change = slope(values) * earlier.len() as f64;
     let has_trend = change.abs() > tolerance && trend_score(values).abs() > TREND_SCORE_MAX;
-    // The slope ignores a single outlier, but a last round far above the earlier noise may be the start of another rise.
+    // Also reject a last round that is far above all earlier ones: the slope ignores it as an outlier, but it may be the start of another rise.
     let best = earlier.iter().copied().fold(0.0, f64::max);
     let has_jumped = *last > best + tolerance.max(best - middle);
     middle > 0.0 && !has_trend && !has_jumped
@@ -114,7 +114,7 @@ mod tests {
         (0..=rounds.len()).find(|count| steadiness(&rounds[..*count]) == Steadiness::Steady)
     }
 
-    /// Rises from 35 to 94 MB/s over 90 s, in 18 rounds of 5 s, and then stays there.
+    /// The rates of a simulated JIT warm-up: they rise from 35 to 94 MB/s over 18 rounds of 5 s, and then stay there.
     fn jit_ramp() -> impl Iterator<Item = f64> {
         (0..40).map(|round| 35.0 + 59.0 * (f64::from(round) / 18.0).min(1.0))
     }
@@ -202,7 +202,7 @@ mod tests {
         assert!(count > 900, "{count}");
     }
 
-    /// MB/s of the warm-up rounds in the stored `versus-kafka` reports of 2026-12-26 and 2026-12-27.
+    /// Parses warm-up rounds from a list of MB/s. The tests' lists come from the stored `versus-kafka` reports of 2026-12-26 and 2026-12-27.
     fn recorded(rates: &str) -> Vec<Round> {
         at_rates(rates.split(' ').map(|rate| rate.parse().expect("a number")))
     }

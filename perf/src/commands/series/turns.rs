@@ -25,7 +25,7 @@ use crate::results::report::{
 };
 use crate::setup::run_flags::RunArgs;
 
-/// Guards against a typo in `--runs`.
+/// The highest accepted `--runs`, to catch a typo.
 const RUNS_MAX: u32 = 1_000;
 
 /// One of the clusters that a series measures.
@@ -70,7 +70,7 @@ pub struct Series {
     runs: u32,
     /// The limits of each warm-up. None for `run --runs`, which has no separate warm-up.
     warm_up: Option<WarmUpLimits>,
-    /// Extra warm-up of the first cluster in the first case.
+    /// Extra warm-up time for the first cluster in the first case (`--warm-first-a`), for a JVM that has just started.
     warm_first_a: Duration,
     lagged_latencies: LaggedLatencies,
     notes: Vec<String>,

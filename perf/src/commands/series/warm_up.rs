@@ -20,7 +20,7 @@ pub struct WarmUpLimits {
     pub max: Duration,
     /// The measured part of a round. An unmeasured quarter of that comes first, in which the clients connect.
     pub round: Duration,
-    /// The topic is replaced once its replicas hold this much payload.
+    /// The warm-up topic is deleted and created anew once its replicas hold this much payload, to bound disk usage.
     pub topic_bytes: u64,
 }
 
@@ -139,7 +139,7 @@ impl fmt::Display for Round {
 trait Target {
     /// Runs a round, creating a topic if there is none. Also returns the payload bytes written, summed over all replicas.
     fn round(&mut self) -> Result<(Round, u64), WarmUpError>;
-    /// Does nothing if there is no topic.
+    /// Deletes the warm-up topic, if there is one.
     fn delete_topic(&mut self) -> Result<(), WarmUpError>;
     fn elapsed(&self) -> Duration;
 }
@@ -215,7 +215,7 @@ struct LoadedCluster<'a> {
     interrupt: &'a Interrupt,
     round: Duration,
     started: Instant,
-    /// The name given to `--topic`. A case with several topics numbers them.
+    /// The name passed to `--topic`. A case with several topics appends a number to it for each topic.
     topic: Option<String>,
 }
 
@@ -274,7 +274,7 @@ mod tests {
 
     const ROUND_BYTES: u64 = 1_000;
 
-    /// Each round takes 5 s. A round after the last rate fails.
+    /// A fake cluster that reaches the next of `rates` in each 5 s round. A round after the last rate fails.
     #[derive(Default)]
     struct Scripted {
         rates: Vec<f64>,

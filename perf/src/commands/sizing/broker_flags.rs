@@ -215,7 +215,7 @@ impl BrokerArgs {
             known(flag.map(per_mb), measured)
                 .unwrap_or(Sourced::new(per_mb(demand.framing_factor.value), source))
         };
-        // The model derives the write factor from Corelog's write path, which another product does not have.
+        // The write factor (disk bytes per payload byte) is derived from Corelog's write path, so for another product it is only a default.
         let written_source = if measured.is_other_product {
             Source::Default
         } else {
@@ -268,7 +268,8 @@ impl BrokerArgs {
                 &measured.written_bytes_per_mb,
                 written_source,
             ),
-            // 0 turns off the check of the write factor against the ack buffer's write size, because only Corelog has an ack buffer.
+            // The model checks that a measured write factor came from disk writes of about the planned size. 0 turns that check off for other
+            // products, because it models Corelog's ack buffer (a page-cache file in which log bytes accumulate before they are written).
             measured_gather_bytes: if measured.is_other_product {
                 0
             } else {

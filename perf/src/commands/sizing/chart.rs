@@ -17,7 +17,7 @@ const INGEST_FACTOR: u64 = 2;
 pub struct Curve<'a> {
     pub series: Series,
     pub brokers: Box<dyn Fn(u64) -> u64 + 'a>,
-    /// True for a recommended broker count, false for a single constraint.
+    /// True for the curve of the recommended broker count, false for the count that one resource alone needs.
     pub bold: bool,
 }
 

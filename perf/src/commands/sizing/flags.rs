@@ -14,7 +14,7 @@ use crate::input::quantity::{self, Percent};
 /// The flags for the reference estimate (the worked example of `size --reference`), with disks that are large enough for three brokers.
 pub const REFERENCE_FLAGS: &str = "--ingest 1GB/s --disk-space 1000TB";
 
-/// `--headroom` is the share that may be used. A value below this (50 %) was probably meant as the share that stays free.
+/// `--headroom` is the share of a resource that may be used. With a value below this (50 %), the user probably meant the share that stays free.
 const HEADROOM_DOUBTFUL_MAX: Percent = Percent { hundredths: 5_000 };
 
 #[derive(Args)]

@@ -99,7 +99,7 @@ fn of_sides(sides: &Sides) -> Markup {
     figure("The fullest broker of each cluster", &groups, headroom)
 }
 
-/// Draws the chart for the reference estimate without measured inputs. It models only disk bandwidth, spread evenly over the brokers.
+/// Draws the chart for `size --reference` without `--from` reports. That example models only disk bandwidth, spread evenly over the brokers.
 fn of_assumptions(reference: &Walkthrough) -> Markup {
     let (part, load) = (&reference.text, walkthrough::demand(1));
     let stored = (load.ingest_bytes_per_s.value * load.replication_factor.value) as f64;

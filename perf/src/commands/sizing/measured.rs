@@ -185,7 +185,8 @@ fn missing(measured: &Measured) -> Vec<String> {
         .collect()
 }
 
-/// Extracts the inputs from unit-cost reports. They take precedence over run reports, whose per-byte costs include the per-request costs.
+/// Extracts the sizing inputs from `unit-costs` reports. They take precedence over run reports, which cannot separate the cost per byte from the
+/// cost per request.
 fn unit_costs(units: &[(PathBuf, UnitCostReport)], demand: &Demand) -> Measured {
     let request_bytes = demand.sized_request_bytes();
     let of_segment = |what: &str, segments: fn(&Costs) -> &[Segment], of: fn(&Segment) -> f64| {

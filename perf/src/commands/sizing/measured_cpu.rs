@@ -16,7 +16,8 @@ use crate::results::report::LimitKind;
 /// The output gets a remark if the broker spent at least this share of its CPU time on pre-faulting memory after its start.
 const START_UP_SHARE_MIN: f64 = 0.05;
 
-/// A CPU-limited broker that used less than this share of its cores was limited by one thread. The plan is then capped at its measured byte rate.
+/// A CPU-limited broker that used less than this share of its cores was limited by one thread. More cores would not help, so sizing then caps each
+/// broker at the measured byte rate.
 const ALL_CPU_MIN: f64 = 0.85;
 
 /// Fractions are scaled by this factor, because `median` returns whole numbers.
@@ -29,7 +30,7 @@ pub fn add_quota(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     measured.cpu_quota_millicores = median(runs, what, 1e3, RunReport::quota_cores);
 }
 
-/// Estimates the replication costs from the produce and fetch costs, if they were not measured, as in a run with replication factor 1.
+/// Estimates the CPU costs of replication from the produce and fetch costs. It does so only if no report measured them, as with replication factor 1.
 pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunReport)]) {
     if measured.follow_ns_per_gb.is_some() {
         return;
@@ -45,7 +46,7 @@ pub fn add_replication_costs(measured: &mut Measured, runs: &[(PathBuf, RunRepor
     measured.send_ns_per_gb = part(&measured.fetch_ns_per_gb, Batches::send_share);
 }
 
-/// The CPU that a broker has for the planned load, in millicores. None unless the broker used nearly all its CPU in every run.
+/// The CPU that a saturated broker can spend on the planned load, in millicores. None unless the broker used nearly all its CPU in every run.
 fn saturated_millicores(runs: &[(PathBuf, RunReport)], demand: &Demand) -> Option<u64> {
     let is_limit = |run: &RunReport| {
         let limit = run.limit.as_ref();

@@ -10,10 +10,11 @@ use super::run_report::RunReport;
 
 pub struct MeasuredLoad {
     pub message_bytes: Option<Sourced<u64>>,
-    /// None if the runs had no compression. The ratio already accounts for record framing, so `framing_factor` is then 1.
+    /// None if the runs had no compression. If set, the ratio already accounts for record framing, so `framing_factor` is 1.
     pub compression_ratio: Option<Sourced<f64>>,
     pub framing_factor: Option<Sourced<f64>>,
-    /// How batches reached the disk. None unless a config or transactions made them bypass the default path, the ack buffer.
+    /// How batches reached the disk. None for the default path, in which they wait in the ack buffer (a page-cache file) and are written once.
+    /// Configs or transactions can force another path.
     pub write_path: Option<Sourced<WritePath>>,
 }
 

@@ -13,7 +13,8 @@ use crate::commands::unit_costs::{DISK_WRITES_MESSAGE_BYTES, WriteFactor};
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
 
-/// Runs below this rate per broker give no write factor: checkpoints and the kernel's write-back of the ack buffer files distort it.
+/// Ignore the write factor of runs below this rate per broker. At such a low rate it is distorted by checkpoints, and by the kernel's write-back of
+/// the ack buffer (a page-cache file that holds unwritten log bytes).
 const STORED_MB_PER_S_MIN: f64 = 5.0;
 
 /// Sets the write factor from `reports`. A measured factor includes its own run's record framing, so it is rescaled to the framing of `demand`.
@@ -72,7 +73,8 @@ pub fn add_write_factor(measured: &mut Measured, reports: &Reported, demand: &De
     measured.written_bytes_per_mb = of_table.or_else(|| match &demand.batch_bytes {
         Some(size) => of_run(what, &|run| run.write_factor(size.value)),
         None => of_cluster().or_else(|| match batch_bytes {
-            // Without an ack buffer, smaller requests than the run's may be written twice (journal and segment). `write_factor` rejects such a run.
+            // On these write paths, small batches are written twice: to the journal (write-ahead log) and to the segment. A run with larger
+            // batches than planned would understate that, so use `write_factor`, which rejects such a run.
             Some(size) if planned != WritePath::AckBuffer => {
                 of_run(what, &|run| run.write_factor(size))
             }

@@ -59,7 +59,7 @@ impl Sizing {
         Summary::of(self).text(columns)
     }
 
-    /// The broker counts and the first warning of the reference estimate (`size --reference`), one per line. None for any other result.
+    /// The broker counts and the first warning of the 1 GB/s sizing example (`size --reference`), one per line. None for any other result.
     pub fn reference_lines(&self) -> Option<String> {
         match self {
             Self::Walkthrough(walkthrough) => summary::reference_lines(walkthrough),
@@ -67,7 +67,7 @@ impl Sizing {
         }
     }
 
-    /// The short text, and then the derivation.
+    /// The whole text report: the summary, and then the detailed calculation.
     pub fn text(&self, columns: Columns) -> String {
         let derivation = match self {
             Self::Estimate(estimate) => print::estimate(estimate, columns),
@@ -231,7 +231,7 @@ fn reference(
     let tiering = tiering.expect("the local retention has a default");
     let flags = SizeArgs::of_reference();
     let (demand, measured) = inputs(&flags, reports)?;
-    // Hardware values that the reports lack take their defaults, as in the reference estimate without reports.
+    // Hardware values that the reports lack take their defaults, as in `size --reference` without reports.
     let with_reports = reports.first_path().map(|_| {
         let broker = flags.broker.capacity(&measured, &demand);
         (

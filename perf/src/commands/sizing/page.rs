@@ -24,7 +24,7 @@ use crate::output::page::series::{Known, Series};
 use crate::output::page::{answer, charts, page, remarks, row};
 use crate::output::plural::counted;
 
-/// The number of constraints that the chart shows in addition to the recommended count. It picks those that need the most brokers.
+/// How many per-resource curves the chart shows in addition to the recommended broker count. It picks the resources that need the most brokers.
 const CONSTRAINT_CURVES: usize = 4;
 
 /// The cost chart shows at most this many machine types, because a cloud's price list has hundreds.
@@ -60,7 +60,7 @@ fn body(sizing: &Sizing) -> Markup {
         },
     };
     let details = html! { ul { @for detail in &summary.details { li { (detail) } } } };
-    // Put the details above the chart if the headline alone lacks the broker counts, or the advice for a load that cannot be sized.
+    // Put the details above the chart if the headline is not enough: the broker counts, or the advice on an unsizable load, are in the details.
     let details_first = match sizing {
         Sizing::Estimate(estimate) => estimate.answer.problem.is_some(),
         Sizing::Sides(_) | Sizing::Walkthrough(_) => true,
@@ -239,7 +239,7 @@ fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Markup {
     }
 }
 
-/// Returns the recommended count, then the constraints that need the most brokers. Constraints with equal needs share a curve.
+/// The chart's curves: the recommended broker count, then the resources that need the most brokers. Resources that need the same count share a curve.
 fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     let at = |ingest| constraints_at(estimate, ingest);
     let mut curves = vec![needed_curve(estimate, "brokers needed")];

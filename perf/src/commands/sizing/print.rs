@@ -289,7 +289,7 @@ pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
     rows
 }
 
-/// The consequences of the chosen broker count. Each row has a name, a value and a remark.
+/// What follows from the chosen broker count, such as cross-rack traffic and the time to rebuild a broker. Each row has a name, a value and a remark.
 pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
     let rebuild = &estimate.rebuild;
     let group = &estimate.consumer_group;

@@ -71,7 +71,8 @@ impl Provenance {
             .is_some_and(|settings| !settings.is_empty() && !settings.contains_key(CORELOG_CONFIG))
     }
 
-    /// Whether the broker had an ack buffer. None for a release before the ack buffer, or if the report lacks the broker's configs.
+    /// Whether the broker used an ack buffer (a page-cache file that holds acknowledged log bytes until they are written to their segment).
+    /// None for a release without that feature, or if the report lacks the broker's configs.
     pub fn has_ack_buffer(&self) -> Option<bool> {
         let size = self
             .broker
@@ -82,14 +83,15 @@ impl Provenance {
         Some(size != "0")
     }
 
-    /// The total size of the ack buffers of all shards.
+    /// The total size of one broker's ack buffers (page-cache files for unwritten log bytes). Each shard has one.
     pub fn ack_buffers_bytes(&self) -> Option<f64> {
         let settings = self.broker.as_ref()?.settings.as_ref()?;
         let number = |name: &str| settings.get(name)?.as_str()?.parse::<f64>().ok();
         Some(number("log.ack.buffer.bytes")? * number("shard.count")?)
     }
 
-    /// How the broker wrote batches that need no sync: through the ack buffer or the journal. None unless the report has a Corelog broker's configs.
+    /// Where the broker first put batches that need no sync: in the ack buffer (a page-cache file) or in the journal (its write-ahead log).
+    /// None unless the report has a Corelog broker's configs.
     pub fn write_path(&self) -> Option<WritePath> {
         self.broker
             .as_ref()?

@@ -81,7 +81,7 @@ impl Reported {
     }
 }
 
-/// The median over the reports that have the value, in `unit`s. Values of 0 or less are skipped as too small to measure.
+/// The median of `value_of` over the reports, multiplied by `unit` and rounded. Values of 0 or less are skipped as too small to measure.
 pub fn median<R>(
     reports: &[(PathBuf, R)],
     what: &str,

@@ -21,7 +21,7 @@ const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
 /// The Corelog broker thread that pre-faults new memory. It works only while the cache grows after a start.
 const START_UP_THREAD: &str = "page-toucher";
 
-/// A journal write is padded to this size.
+/// A write to the journal (Corelog's write-ahead log) is padded to this size.
 const PAGE_BYTES: f64 = 4096.0;
 
 /// Disk reads count as having a separate bandwidth limit if writes kept this share of the disk's write rate while reads ran at
@@ -84,7 +84,7 @@ struct MeasuredDisk {
 #[derive(Deserialize)]
 struct Write {
     mb_per_s: f64,
-    /// The result of each disk. Empty unless the baseline wrote to several disks at once.
+    /// The result of each disk. Empty unless the disk benchmark wrote to several disks at once.
     #[serde(default)]
     disks: Vec<Write>,
 }
@@ -106,7 +106,8 @@ struct Step {
     produce_requests_per_s: Option<f64>,
     seconds: Option<f64>,
     consumed_mb_per_s: f64,
-    /// These three fields reveal replays, backlogs and transactions. Those add to the broker's CPU time, and their share cannot be separated.
+    /// These three fields show whether the step had replay consumers, a consumer backlog or transactions. Each adds broker CPU time that cannot be
+    /// separated from the cost of producing.
     replay_mb_per_s: Option<f64>,
     backlog: Option<IgnoredAny>,
     transactions: Option<IgnoredAny>,
@@ -170,7 +171,7 @@ impl Cpu {
     }
 }
 
-/// Rates and costs count payload after compression, unless they say otherwise.
+/// The rates and costs of these methods count payload after compression, unless their comment says otherwise.
 impl RunReport {
     pub fn read(report: &StoredReport) -> Result<Self, StoredError> {
         Ok(Self {
@@ -179,7 +180,7 @@ impl RunReport {
         })
     }
 
-    /// What one broker stored at the run's highest rate, as leader and follower together.
+    /// The MB/s that one broker stored at the run's highest rate, as leader and follower together.
     pub fn stored_mb_per_s(&self) -> Option<f64> {
         let stored = self.busiest_step()?.acked_mb_per_s * self.compressed_share();
         Some(stored * self.workload.replication_factor as f64 / self.used_brokers() as f64)
@@ -250,7 +251,7 @@ impl RunReport {
         })
     }
 
-    /// The bytes that a partition accumulated in the ack buffer before each disk write, at the highest rate.
+    /// The bytes that a partition accumulated in the ack buffer (a page-cache file for unwritten log bytes) per disk write, at the highest rate.
     pub fn gathered_bytes(&self) -> Option<f64> {
         let replicas = (self.partitions()? * self.workload.replication_factor) as f64;
         let replicas = replicas / self.used_brokers() as f64;
@@ -328,8 +329,8 @@ impl RunReport {
         (written >= WRITE_SHARE_MIN * disk && read >= READ_SHARE_MIN * disk).then_some(read)
     }
 
-    /// One disk's write rate without a broker, averaged over the baselines before and after the load: the sustained rate, or else the best burst.
-    /// None without O_DIRECT, because the baseline then measured the page cache, and for a remote broker, whose disk it did not measure.
+    /// One disk's write rate without a broker, averaged over the benchmarks before and after the load: the sustained rate, or else the best burst.
+    /// None without O_DIRECT, because the benchmark then measured the page cache, and for a remote broker, whose disk it did not measure.
     fn baseline_mb_per_s(&self) -> Option<f64> {
         if self.provenance.is_remote() {
             return None;
@@ -358,7 +359,7 @@ impl RunReport {
         Some(step.acked_mb_per_s * 1e6 / requests_per_s)
     }
 
-    /// Bytes that one replica wrote per stored byte during the run. None if not all writes were visible.
+    /// The write amplification: bytes that one replica wrote to disk per stored byte. None if below 1, which means that writes were not counted.
     pub fn written_per_byte(&self) -> Option<f64> {
         let per_replica =
             self.busiest_step()?.write_amplification? / self.workload.replication_factor as f64;
@@ -368,7 +369,7 @@ impl RunReport {
     /// Like `written_per_byte`, for a plan with batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would
     /// then be too low.
     ///
-    /// Without an ack buffer, a run misses the segment writes that happen after its end, so an upper bound for those pending bytes is added.
+    /// If batches go through the journal (the write-ahead log), some reach their segments only after the run, so an upper bound for those is added.
     pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {
         let config = &self.workload.producer_config;
         let run_batch_bytes: u64 = config.get("batch.size")?.parse().ok()?;
@@ -401,8 +402,8 @@ impl RunReport {
         Some(cost / self.compressed_share())
     }
 
-    /// CPU-s per uncompressed GB of producing, at the highest rate of the run: a broker with little to do spends more on each GB.
-    /// The cost of consumers beside the producers is subtracted, if the run has measured it.
+    /// The CPU-s per uncompressed GB of producing. It uses the run's highest rate, because a broker with little to do spends more on each GB.
+    /// The cost of serving concurrent consumers is subtracted, if the run has measured it.
     pub fn lead_s_per_gb(&self) -> Option<f64> {
         let (whole, readers) = self.whole_cost().filter(|_| !self.is_replicated())?;
         if readers <= 0.0 {
@@ -441,7 +442,7 @@ impl RunReport {
         self.chosen_write_path().or(self.provenance.write_path())
     }
 
-    /// The write path that the run's configs or transactions forced instead of the default ack buffer, if any.
+    /// The write path that the run's configs or transactions forced. None for the default path, through the ack buffer (a page-cache file).
     pub fn chosen_write_path(&self) -> Option<WritePath> {
         self.provenance.write_path()?;
         let durability = self.workload.durability.as_ref();

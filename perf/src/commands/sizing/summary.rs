@@ -171,7 +171,7 @@ impl Summary {
     }
 }
 
-/// A compact summary of the reference estimate, to print among other results: two broker counts and only the first warning.
+/// A compact summary of the 1 GB/s sizing example (`size --reference`), to print among other results: two broker counts and only the first warning.
 /// None without measured inputs.
 pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
     let part = walkthrough.measured.as_ref()?;

@@ -44,7 +44,8 @@ pub struct Costs {
     pub fetch: Vec<Segment>,
 }
 
-/// The cost per GB and per request, for requests of at least `request_bytes_min`. Lists are sorted from large to small requests.
+/// One piece of the piecewise linear cost model (not a log segment): the cost per GB and per request, for requests of at least
+/// `request_bytes_min`. Lists of pieces are sorted from large to small requests.
 #[derive(Deserialize)]
 pub struct Segment {
     request_bytes_min: u64,

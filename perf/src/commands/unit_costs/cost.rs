@@ -55,7 +55,7 @@ fn segment_of(segments: &[Segment], bytes_per_request: f64) -> Segment {
     })
 }
 
-/// One term of a prediction.
+/// One term of the predicted CPU use: the cores for one kind of work.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Part {
     pub what: &'static str,
@@ -128,7 +128,7 @@ impl Check {
 
 pub const BYTES_DIFFERENCE_ALLOWED: f64 = 0.03;
 
-/// Like `Check`, but for bytes per payload byte.
+/// Like `Check`, but it compares the predicted and measured disk or network bytes per payload byte.
 #[derive(Clone, Debug, Serialize)]
 pub struct ByteCheck {
     pub what: &'static str,

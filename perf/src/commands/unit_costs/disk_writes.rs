@@ -28,9 +28,9 @@ const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;
 /// Fits the default `message.max.bytes`, and exceeds the 512 KiB at which a broker always writes a partition's pending batches to its segment.
 const FLUSH_BATCH_BYTES_MAX: u64 = 1_000_000;
 const FLUSH_DURATION_MIN: Duration = Duration::from_millis(200);
-/// How long to wait for the broker to write its ack buffers to disk: the default `flush.ms`.
+/// How long to wait for the broker to write the log bytes that it still holds in its ack buffers (page-cache files): the default `flush.ms`.
 const ACK_BUFFER_WAIT: Duration = Duration::from_secs(1);
-/// A flush is repeated up to this many times, because it can miss a partition whose leader is slower than the others.
+/// The run that forces each partition's pending batches to disk is tried up to this many times, because it can miss a partition with a slow leader.
 const FLUSH_ATTEMPTS_MAX: usize = 5;
 
 pub struct DiskWrites<'a> {
@@ -109,7 +109,8 @@ impl DiskWrites<'_> {
         Ok((table, measurements))
     }
 
-    /// The parameters of a flush run: one large batch for each partition, and one more because the last batch of a run may not be full.
+    /// The parameters of a flush run, which forces each partition's pending batches to disk by producing one large batch to it. One batch is added,
+    /// because the last batch of a run may not be full.
     fn flush_shape(&self, topic: &str, batch_bytes: u64) -> Shape {
         let bytes = (u64::from(self.partitions() + 1) * batch_bytes) as f64;
         let duration =
@@ -179,7 +180,7 @@ fn factor(written_bytes: u64, flush_bytes: u64, payload_bytes: u64) -> f64 {
     }
 }
 
-/// Turns an incomplete flush into missing write factors instead of an error, so that the other measured costs are still reported.
+/// Turns a `FlushIncomplete` error into missing write factors, so that the other measured costs are still reported.
 fn outcome(
     measured: Result<(Vec<WriteFactor>, Vec<Measurement>), UnitCostsError>,
 ) -> Result<(WriteFactors, Vec<Measurement>), UnitCostsError> {

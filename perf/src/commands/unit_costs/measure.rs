@@ -23,7 +23,7 @@ use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::{ReadKind, ReadReport, Report};
 
-/// The batch sizes of the fitted runs, from large to small. Their differences reveal the cost per request.
+/// The batch sizes of the runs to which the cost model is fitted, from large to small. Comparing their CPU use gives the cost per request.
 const BATCH_BYTES: [u64; 3] = [1_000_000, 131_072, 32_768];
 /// The batch size of the validation run, which is not used for fitting.
 const CHECK_BATCH_BYTES: u64 = 65_536;
@@ -308,7 +308,7 @@ fn segments(
         .collect()
 }
 
-/// Fits the part of the runs' cost that `known` does not explain.
+/// Fits a cost per GB and a cost per request to the CPU use that remains in each run after subtracting the `known` costs.
 fn fit_over(
     known: &Costs,
     what: &str,

@@ -21,15 +21,15 @@ const RATE_MET: f64 = 0.97;
 /// One stall of the disk can make a short run miss its rate. After this many misses the command fails with `RateMissed`.
 const RATE_ATTEMPTS_MAX: usize = 5;
 
-/// The record size of the write-factor runs. One such record with its framing fits a batch of 1 KiB.
+/// The record size of the runs that measure disk writes per payload byte. One such record with its framing fits a batch of 1 KiB.
 pub const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
 /// The purpose of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Measures {
-    /// Each request carries one batch, and the run must reach its rate.
+    /// Measures CPU cost. Each request carries one batch, and the run must reach its rate.
     Cpu,
-    /// A request may carry batches for several partitions. The whole run counts, at whatever rate it reaches, so it has no warm-up.
+    /// Measures disk writes. A request may carry batches for several partitions. The whole run counts, at any rate, so it has no warm-up.
     DiskWrites,
 }
 
@@ -97,7 +97,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     for url in &flags.broker_metrics {
         flag("broker-metrics", url.to_string());
     }
-    // Write-factor runs use one producer, because their final flush (see `disk_writes`) relies on it writing to every partition in turn.
+    // Runs that measure disk writes use one producer, because their final flush (see `disk_writes`) needs one large batch per partition in turn.
     let client_count = match shape.measures {
         Measures::Cpu => flags.workers.len().clamp(1, shape.partitions as usize),
         Measures::DiskWrites => 1,

@@ -15,7 +15,7 @@ use crate::setup::run_flags::RunArgs;
 /// The wait between creating the partitions and measuring them, so that the broker finishes the creation first.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// Small enough that every partition gets a batch within a second or two.
+/// The batch size of the run that writes to the idle partitions. It is small, so that every partition gets a batch within a second or two.
 const BATCH_BYTES: u64 = 16_384;
 
 pub struct Partitions<'a> {

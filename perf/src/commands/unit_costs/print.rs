@@ -197,7 +197,7 @@ fn within(holds: bool) -> &'static str {
     if holds { "within" } else { "NOT within" }
 }
 
-/// Measured against predicted, in one sentence.
+/// Describes the validation run's measured and predicted CPU use in one sentence.
 pub fn verdict(check: &Check) -> String {
     format!(
         "predicted {} cores, measured {}: {:+.1} %, {} the limit of {:.0} %",

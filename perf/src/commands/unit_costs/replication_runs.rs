@@ -1,6 +1,6 @@
 //! Measures the CPU cost of replication: c_send (the leader's cost per follower) and c_follow (each follower's cost). The extra cost of
-//! replication factor 3 over 1, with normal placement, gives their sum. To split that sum, one broker leads all partitions, first alone and
-//! then with two followers. Those brokers are busier than usual and so spend less CPU per byte, which is why only the proportion is used.
+//! replication factor 3 over 1, with leaders spread evenly, gives their sum. To split that sum, one broker leads all partitions, first alone and
+//! then with two followers. Brokers are busier in these two runs and so spend less CPU per byte, so the runs give only the ratio of the two costs.
 
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
@@ -79,7 +79,8 @@ impl<'a> ReplicationRuns<'a> {
         }))
     }
 
-    /// Makes three runs for each shape in `fitted`, from large to small batches, and one for `mixed`. `known` has the costs without replication.
+    /// Measures the replication costs with three runs for each batch size in `fitted` (largest first), and validates them with one run of `mixed`.
+    /// `known` has the costs without replication.
     pub fn measure(
         mut self,
         fitted: &[Shape],

@@ -34,7 +34,7 @@ pub struct UnitCostsReport {
     pub replication: Option<ReplicationCosts>,
     /// Measured only with `--tls-bootstrap`.
     pub tls: Option<TlsCost>,
-    /// The disk bytes per payload byte, from small batches to large ones. Empty if the brokers' disk writes could not be measured.
+    /// The disk bytes per payload byte, for each batch size from small to large. Empty if the brokers' disk writes could not be measured.
     pub write_factors: Vec<WriteFactor>,
     pub absent: Vec<Absent>,
     pub fits: Fits,

@@ -41,7 +41,7 @@ pub fn split(
     Ok((plaintext, Some(tls)))
 }
 
-/// `listeners` has the flags for the plaintext listener, then those for the TLS listener.
+/// Measures the CPU cost of TLS. `listeners` has the flags for the plaintext listener, then those for the TLS listener.
 pub fn measure(
     listeners: [&UnitCostsArgs; 2],
     shape: &Shape,

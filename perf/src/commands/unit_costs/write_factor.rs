@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WriteFactor {
     pub batch_bytes: u64,
-    /// Includes the writes after the ack, record framing, padding and any journal writes.
+    /// Disk bytes per payload byte. Includes the writes after the ack, record framing, padding and any writes to the journal (the write-ahead log).
     pub written_per_byte: f64,
     pub partitions: u32,
     pub produced_mb_per_s: f64,
 }
 
 impl WriteFactor {
-    /// The row to plan with: of the two measured sizes around `batch_bytes`, the one with the higher factor. Interpolation could
-    /// underestimate, because without an ack buffer the factor drops in one step at the size where batches bypass the journal.
+    /// The row to plan with: of the two measured sizes around `batch_bytes`, the one with the higher factor. Interpolation could underestimate: on a
+    /// broker that writes small batches twice (journal and segment), the factor drops in one step at the size where batches bypass the journal.
     pub fn at(table: &[Self], batch_bytes: u64) -> Option<Self> {
         let below = table
             .iter()

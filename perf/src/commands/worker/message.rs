@@ -74,7 +74,7 @@ pub struct WorkerHost {
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ToWorker {
     Alive,
-    /// Asks for the time.
+    /// Asks for the worker's current time, to measure its clock offset.
     Clock,
     /// Connects the producers of this load. The worker stamps records as if its clock had started at `origin_unix_ns`, so that all workers
     /// use the coordinator's wall clock.
@@ -88,7 +88,7 @@ pub enum ToWorker {
     Begin {
         start_ns: u64,
     },
-    /// Switches the load to another stage.
+    /// Switches the load to another stage, such as building or draining a consumer backlog.
     Enter {
         stage: LoadStage,
     },
@@ -117,7 +117,7 @@ pub enum FromWorker {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Ended {
-    /// The load's results without the audit data (ledgers and scans), which is sent in separate messages.
+    /// The load's results without the audit data (which records were acknowledged and read). That is sent in `Ledger` and `Scan` messages.
     pub load: LoadResult,
     /// None if the worker could not read its own process statistics.
     pub cpu: Option<CpuUse>,

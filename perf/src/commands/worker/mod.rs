@@ -1,4 +1,4 @@
-//! Generates load from other machines. The process of the run is the coordinator, and it sends load orders to workers.
+//! Generates load from other machines. The `corelog-perf run` process is the coordinator, and it tells each worker which load to generate.
 //!
 //! This module has the protocol, the worker's listener and sessions, the coordinator's links and the clock offsets. It knows nothing about
 //! topics, rates or reports. A worker has a thread per connection and one for the running load. The coordinator has a reader thread per link.

@@ -1,4 +1,4 @@
-//! Reserves a worker for one run at a time, or for several runs that share a group id.
+//! Reserves a worker for one run at a time, or for several runs that pass the same `group` number (which is not a consumer group).
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;

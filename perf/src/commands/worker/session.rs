@@ -1,4 +1,4 @@
-//! The worker's side of a connection from a coordinator.
+//! The load-generating worker's side of a connection from a coordinator (a `corelog-perf run` process).
 
 use std::io::Write;
 use std::net::TcpStream;

@@ -51,7 +51,7 @@ pub struct Group {
 
 #[derive(Clone, Copy)]
 pub enum Scale {
-    /// All groups have one unit.
+    /// All groups have the same unit, so their bars share one scale.
     Shared,
     /// Each group has its own unit, and its longest bar has the full width.
     PerGroup,

@@ -14,10 +14,10 @@ const BROWN: RGBColor = RGBColor(150, 100, 70);
 const RED: RGBColor = RGBColor(215, 50, 50);
 const OLIVE: RGBColor = RGBColor(170, 165, 20);
 
-/// For clusters that are neither Corelog nor Kafka.
+/// The colours for clusters that are neither Corelog nor Kafka.
 const CLUSTER_COLOURS: [RGBColor; 6] = [VIOLET, TEAL, MAGENTA, OLIVE, BROWN, ORANGE];
 
-/// The hues of ordered series, from violet over green to yellow.
+/// The range of hues for `Series::ordered`, from violet through green to yellow.
 const HUE_FIRST: f64 = 0.78;
 const HUE_LAST: f64 = 0.14;
 

@@ -25,9 +25,9 @@ const SCHEMAS: [Schema; 5] = [Schema::RUN, UNIT_COSTS, COMMITS, SERIES, REPRODUC
 
 const REPORT: &str = "report.json";
 
-/// The case of a `reproduce` report that has its unit costs.
+/// The name of the case (sub-report) that holds the unit costs in a `reproduce` report.
 pub const UNIT_COSTS_CASE: &str = "unit-costs";
-/// The name prefix of the cases in a `reproduce` report that run a broker at full load.
+/// The name prefix of the cases (sub-reports) in a `reproduce` report in which each broker gets a sixth of 1 GB/s.
 pub const FULL_LOAD_CASES: &str = "full-load";
 
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ pub struct Case {
 #[derive(Deserialize)]
 pub struct Contender {
     pub name: String,
-    /// Paths for [`read`].
+    /// The paths of this cluster's run reports. Open them with [`read`], because they may be inside an archive.
     pub reports: Vec<PathBuf>,
 }
 
@@ -204,7 +204,7 @@ pub fn command_line(path: &Path) -> Option<Vec<String>> {
     Vec::deserialize(argv).ok()
 }
 
-/// The text that was written beside a report.
+/// The text or Markdown version of a report, as stored beside its JSON file.
 pub fn stored_text(path: &Path) -> Option<String> {
     let file = file_of(path);
     let beside = ["txt", "md"].map(|suffix| file.with_extension(suffix));

@@ -10,7 +10,7 @@ use crate::output::page::charts::{Line, latency_against_throughput};
 use crate::output::page::series::Series;
 use crate::results::report::number;
 
-/// If a side's name is longer than this, as a list of paths is, all sides are called by their letters (A, B) instead.
+/// If any compared side (cluster or set of runs) has a longer name than this, such as a list of paths, all sides are called A, B and so on instead.
 const NAME_CHARS_MAX: usize = 24;
 
 impl Comparison {
@@ -112,7 +112,7 @@ impl Comparison {
         })
     }
 
-    /// One bar for each side that measured the row.
+    /// The bar group for one metric: a bar with the median of each compared side that measured it.
     pub fn group(&self, label: String, row: &Row) -> Group {
         let cells = self.series().into_iter().zip(&row.cells);
         let bars = cells.filter_map(|(series, cell)| {

@@ -7,7 +7,7 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 use super::comparison::{Comparison, Difference, Verdict};
 use crate::output::page::charts::GRID;
 
-/// Narrow enough to be read on a phone.
+/// The chart's width: narrow enough to be read on a phone.
 const WIDTH: u32 = 440;
 const ROW_HEIGHT: u32 = 20;
 const AXIS_HEIGHT: u32 = 24;

@@ -20,7 +20,7 @@ pub enum Check {
     ConsumersKeptUp,
     /// The cache was already evicting: before the measured window began, the average broker had received more than its cache holds.
     CacheReused,
-    /// The busiest partition passed a multiple of `segment.bytes` within the window.
+    /// A segment rolled in the measured window: the size of the busiest partition passed a multiple of `segment.bytes`.
     SegmentsRolled,
 }
 

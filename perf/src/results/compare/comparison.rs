@@ -43,7 +43,7 @@ pub struct Row {
     pub phase: String,
     pub metric: Metric,
     pub unit: &'static str,
-    /// One cell per side.
+    /// One cell per compared side (cluster or set of runs). None if that side did not measure the metric.
     pub cells: Vec<Option<Cell>>,
 }
 
@@ -73,7 +73,7 @@ pub struct Difference {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The difference does not exceed the spread between the runs of one side.
+    /// The difference is noise: it does not exceed the spread between repeated runs of the same side.
     WithinSpread,
     Better,
     Worse,
@@ -262,7 +262,7 @@ impl Cell {
 }
 
 impl Difference {
-    /// Formats the verdict and, if the sides ran alternately, the lowest and highest ratio between two adjacent runs.
+    /// Formats the verdict. If the two clusters ran alternately, it adds the lowest and highest ratio between their back-to-back runs.
     pub fn in_words(&self) -> String {
         let verdict = self.verdict.in_words();
         match self.pairs {

@@ -1,10 +1,10 @@
-//! The values of one metric over the runs of one side.
+//! The values of one metric over the runs of one side (cluster or set of runs) of a comparison.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// Two runs can agree by chance, so a spread needs at least three.
+/// The fewest runs from which the run-to-run spread is computed. Two are not enough, because they can agree by chance.
 pub const SPREAD_RUNS_MIN: usize = 3;
 
 /// One value for each run.

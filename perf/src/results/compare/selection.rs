@@ -1,4 +1,4 @@
-//! Turns the arguments of `compare` into sides.
+//! Turns the arguments of `compare` into sides: the clusters, or sets of runs, to compare.
 
 use std::path::Path;
 

@@ -18,19 +18,19 @@ use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
 pub enum Phase {
     Step(usize),
     Read(String),
-    /// A part of a report of `unit-costs` or `commits`.
+    /// A section of a `unit-costs` or `commits` report, by name.
     Named(String),
     Baseline,
 }
 
-/// What happens to the latencies of a step whose load generator lagged. They include that lag, so they are upper bounds.
+/// Whether a comparison uses the latencies of a step whose load generator sent late. They include that delay, so they are only upper bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LaggedLatencies {
     Exclude,
     Keep,
 }
 
-/// Where a report has the disk's sustained write rate.
+/// The JSON pointers at which a report may have the disk's sustained write rate.
 const DISK_WRITE_RATES: [&str; 3] = [
     "/baseline_write/mb_per_s",
     "/baseline_before/disk/measured/sustained_write/mb_per_s",
@@ -56,7 +56,7 @@ pub struct Side {
     limits: BTreeMap<usize, BTreeMap<LimitKind, usize>>,
     /// The pair number of the run that is being added, if the sides ran alternately. Pair N is the Nth run of each side.
     pair: Option<u32>,
-    /// The conditions in which this side's runs differ from each other.
+    /// The test conditions (hardware, workload, configs) in which this side's runs differ from each other.
     pub unlike: Vec<Unlike>,
     /// The first run's conditions, which must match for results to be comparable.
     conditions: BTreeMap<&'static str, Value>,
@@ -381,7 +381,7 @@ pub struct Disparity {
     pub values: [String; 2],
 }
 
-/// For a condition with several parts, returns only the parts that differ.
+/// Lists how two values of the test condition `name` differ. If they are JSON objects, it lists only the fields that differ.
 fn disparities(name: &str, one: &Value, other: &Value) -> Vec<Disparity> {
     if one == other {
         return Vec::new();

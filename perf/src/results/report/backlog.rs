@@ -38,7 +38,7 @@ fn given_up(backlog: &BacklogReport) -> String {
     })
 }
 
-/// A quantile of a latency.
+/// Selects one quantile, such as p99, from a latency summary.
 pub type Quantile = fn(&LatencySummary) -> f64;
 
 pub const QUANTILES: [(&str, Quantile); 4] = [
@@ -48,7 +48,7 @@ pub const QUANTILES: [(&str, Quantile); 4] = [
     ("max", |latency| latency.max_ms),
 ];
 
-/// Writes the summary and each stage. A closed loop's latency is omitted, because it is not comparable.
+/// Writes the backlog's summary and a row per stage. Latency is omitted at `--rate max` (closed loop), because it hides queueing delay there.
 pub fn write(out: &mut String, step: &StepReport, columns: Columns) -> std::fmt::Result {
     let Some(backlog) = &step.backlog else {
         return Ok(());

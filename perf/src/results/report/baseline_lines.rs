@@ -9,7 +9,7 @@ use crate::baseline::disk::DiskBaseline;
 use crate::baseline::{Baseline, DiskOutcome, NullLoadOutcome};
 use crate::probe::histogram::LatencySummary;
 
-/// One set of baselines, for a terminal or a page.
+/// Displays the results of one round of disk and network benchmarks, for a terminal or an HTML page.
 pub struct BaselineLines<'a> {
     of: &'a Baseline,
 }

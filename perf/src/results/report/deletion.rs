@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::AuditReport;
 use crate::output::plural::counted;
 
-/// Who verified records during the load.
+/// Which readers verified the records during the load, before retention could delete them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verifier {
@@ -22,7 +22,7 @@ impl AuditReport {
         findings.map_or(0, |findings| findings.records_deleted_unverified)
     }
 
-    /// Sentences to show after the audit's outcome. Empty if the audit only read a complete log back.
+    /// Sentences about deleted records, to show after the audit's outcome. Empty if the audit simply read a complete log back.
     pub fn deletion_remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         let is_compacted = self.retention.is_some_and(|rules| rules.is_compacted);

@@ -24,7 +24,7 @@ pub struct WriteError {
     source: io::Error,
 }
 
-/// One histogram of the run under a name without spaces.
+/// One latency histogram of the run. `tag` is its name in `latency.hlog`, and must have no spaces.
 pub struct RawHistogram {
     pub tag: String,
     pub seconds: f64,

@@ -14,10 +14,10 @@ use crate::probe::histogram::LatencySummary;
 pub struct GroupsReport {
     pub groups: usize,
     pub members: usize,
-    /// The smallest and largest assignment at the end of the step.
+    /// The fewest and the most partitions that a group member was assigned at the end of the step.
     pub partitions_per_member_min: usize,
     pub partitions_per_member_max: usize,
-    /// Generations that groups entered during the load.
+    /// The number of rebalances during the load, counted as new group generations and summed over all groups.
     pub rebalances: u64,
     /// The time from giving up partitions in a rebalance to reading again.
     pub rebalance_pause: Option<LatencySummary>,

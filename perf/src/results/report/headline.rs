@@ -1,4 +1,4 @@
-//! The headline results, each with the machine's baseline from the same run.
+//! The headline results. Each has a baseline from the same run: what the machine's disk, network or CPU achieves without a real broker.
 
 use serde::Serialize;
 
@@ -103,12 +103,12 @@ impl Ratio {
 pub struct Headline {
     #[serde(rename = "figures")]
     pub results: Vec<Ratio>,
-    /// How much the disk's write baseline changed over the run: 0.1 is 10 % faster afterwards.
+    /// How much the disk's write rate without a broker changed from before the load to after it: 0.1 is 10 % faster afterwards.
     pub disk_drift: Option<f64>,
     pub network_drift: Option<f64>,
 }
 
-/// Averages the baselines from before and after the load, or uses the only one that exists.
+/// The benchmarks of the machine from before and after the load. Their values are averaged if both exist.
 struct Baselines<'a> {
     before: Option<&'a Baseline>,
     after: Option<&'a Baseline>,
@@ -124,7 +124,7 @@ impl Baselines<'_> {
         (!taken.is_empty()).then(|| taken.iter().sum::<f64>() / taken.len() as f64)
     }
 
-    /// Says which rate `disk_write` returns.
+    /// The display name of the rate that `disk_write` returns: the sustained write rate if that was measured, or else the best burst.
     fn disk_write_name(&self) -> &'static str {
         let sustained = |baseline: &Baseline| {
             Some(baseline.disk.measured()?.sustained_write.as_ref()?.mb_per_s)
@@ -157,7 +157,7 @@ fn loopback(baseline: &Baseline) -> Option<f64> {
 pub struct HeadlineRow<'a> {
     /// The name of the step or read, only in its first row.
     pub phase: Option<&'a str>,
-    /// The metric's name, minus a prefix that repeats the previous row's name. None if the row shows the previous metric against another baseline.
+    /// The metric's name, minus a prefix that repeats the previous row's name. None if the row compares the same metric with another baseline.
     pub metric: Option<String>,
     pub ratio: &'a Ratio,
 }
@@ -243,7 +243,7 @@ impl Headline {
                     null_broker(|null| null.mb_per_s),
                 ));
             }
-            // A closed loop's latency is omitted, because it is not comparable.
+            // Omit the latency at `--rate max` (closed loop), because it hides queueing delay.
             if let (Loop::Open, Some(latency)) = (step.load, &step.publish_latency) {
                 let quantiles: [(&str, Quantile); 5] = [
                     ("p50", |of| of.p50_ms),

@@ -80,13 +80,13 @@ pub struct Report {
     pub search: Option<SearchReport>,
     pub reads: Vec<ReadReport>,
     pub audit: AuditReport,
-    /// The main results, each against this run's baseline.
+    /// The main results, each compared with what the machine achieved without a broker in the same run.
     pub headline: Headline,
     /// The bottleneck at the highest rate. `with_limits` fills in this field and the `limit` of each step.
     pub limit: Option<Limit>,
 }
 
-/// The load, under the OpenMessaging Benchmark's names where it has them.
+/// The settings of the load. Fields use the OpenMessaging Benchmark's names where it has them.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadReport {
@@ -223,7 +223,7 @@ pub struct StepReport {
     pub resent: BTreeMap<String, u64>,
     /// Records that were due in the window but never sent, because the broker did not keep up.
     pub unsent_records: u64,
-    /// The replay consumers' rate, counted in stored batch bytes. Absent without replay consumers.
+    /// The rate of the `--replay-consumers`, which re-read old records during the load, counted in stored batch bytes. Absent without them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_mb_per_s: Option<f64>,
     /// How often a replay consumer reached the log end.
@@ -298,7 +298,7 @@ pub struct GeneratorReport {
     pub valid: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Advice for the user if the generator is not valid.
+    /// Advice on how to reduce the generator's lag, if `valid` is false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
 }
@@ -372,11 +372,11 @@ pub struct ReadReport {
     pub records: u64,
     pub mb_per_s: f64,
     pub fetches: u64,
-    /// False if time was up before the end of the log.
+    /// Whether the read benchmark reached the log end before its time was up.
     pub reached_end: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Present only for a replay, whose rate counts stored batch bytes.
+    /// Present only for `ReadKind::Replay`, whose rate counts stored batch bytes instead of payload.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub replay: Option<ReplayReport>,
     pub cpu: CpuReport,

@@ -22,10 +22,10 @@ pub struct Provenance {
     /// The workers that generated the load, if any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workers: Vec<WorkerReport>,
-    /// The storage under the disk baseline's directory.
+    /// The device and file system of the directory in which the disk was benchmarked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// The storage under the disk baseline's other directories, if the broker has several disks.
+    /// The same for the other benchmarked disks, if the broker has several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_storage: Vec<Storage>,
     pub broker: Broker,
@@ -141,7 +141,7 @@ impl Storage {
 
 /// Finds the mount of `directory`. The result's `scheduler` temporarily holds the device number, which the caller resolves.
 ///
-/// A line: `36 35 98:0 /root /mount/point options [optional ...] - type device super-options`.
+/// A line of `mountinfo` looks like `36 35 98:0 /root /mount/point options [optional ...] - type device super-options`.
 fn mount_of(directory: &Path, mountinfo: &str) -> Option<Storage> {
     let mount = |line: &str| {
         let (fields, behind) = line.split_once(" - ")?;
@@ -186,7 +186,7 @@ pub struct Broker {
     pub security_protocol: Option<&'static str>,
     /// Whether the bootstrap broker is on another machine. `Provenance::machine` then describes only the load generator.
     pub is_remote: bool,
-    /// From the `--broker-metrics` pages that describe their machine, in the order of that flag.
+    /// The brokers' machines, from those `--broker-metrics` endpoints that describe theirs, in the order of that flag.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machines: Vec<BrokerMachine>,
     /// The process of the bootstrap broker, if it is on this machine.
@@ -223,7 +223,7 @@ pub fn without_secret(word: &str) -> String {
     }
 }
 
-/// Replaces a secret in a stored command line.
+/// The placeholder that stands for a secret in a stored command line.
 pub const HIDDEN: &str = "[hidden]";
 
 impl BrokerProcess {

@@ -15,7 +15,7 @@ use crate::probe::cpu::MachineShare;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::provenance::{Broker, Machine, Provenance, Tool};
 
-/// A closed-loop step, then open-loop steps of 10 and 20 MB/s, without baselines.
+/// A report with a step at the maximum rate (closed loop), then steps at 10 and 20 MB/s. It has no benchmarks of the machine.
 pub fn report() -> (Report, Vec<RawHistogram>) {
     let mut latency = LatencyHistogram::new();
     for us in 1..=10_000 {

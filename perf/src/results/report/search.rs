@@ -16,7 +16,7 @@ pub struct SearchReport {
     pub hold: Hold,
     /// The search's precision: the lowest failed rate is at most this far above the found rate.
     pub within_percent: f64,
-    /// The warm-up and duration of each trial, except for the full-length runs.
+    /// The warm-up and duration of each short trial. The trials that verify the found rate use the run's full duration instead.
     pub try_warmup_seconds: f64,
     pub try_duration_seconds: f64,
     /// None if no rate passed. `reason` then says why.
@@ -44,7 +44,7 @@ pub enum TryKind {
 pub struct TryReport {
     pub kind: TryKind,
     pub rate: Rate,
-    /// Whether the trial passed. None for a closed loop, or for a step that ended early.
+    /// Whether the trial met the `--hold` condition. None for the trial at the maximum rate (closed loop), or for a trial that ended early.
     pub held: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -77,7 +77,7 @@ impl TryReport {
             offered_mb_per_s: step.offered_mb_per_s,
             acked_mb_per_s: step.acked_mb_per_s,
             consumed_mb_per_s: step.consumed_mb_per_s,
-            // A closed loop's latency is omitted, because it is not comparable.
+            // Omit the latency of the trial at the maximum rate (closed loop), because it hides queueing delay.
             publish_latency: step.publish_latency.filter(|_| step.load == Loop::Open),
             unsent_records: step.unsent_records,
             generator_valid: step.generator.valid,

@@ -24,10 +24,10 @@ pub struct WorkerReport {
     pub lag: Option<LatencySummary>,
 }
 
-/// The offset of a worker's clock from the coordinator's clock, measured before and after the last load step.
+/// The offset of a worker's clock from that of the `corelog-perf run` process, measured before and after the last load step.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct ClockReport {
-    /// How far the worker's wall clock was ahead. The records' stamps are corrected for this offset.
+    /// How far the worker's wall clock was ahead. The send times in its records are corrected for this offset.
     pub wall_clock_ahead_ms: f64,
     /// The largest possible error of that offset during the step.
     pub uncertainty_ms: f64,

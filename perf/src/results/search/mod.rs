@@ -3,7 +3,8 @@
 //! This module chooses the rates and decides when to stop. It never blocks, and does not know how a step is run or shown. A rate "holds" if
 //! its step meets the `--hold` condition.
 //!
-//! A closed loop gives a rough limit. The trials start at half of that, and rise or fall until one rate holds and a higher rate does not.
+//! A trial at the maximum rate (closed loop) gives a rough upper bound. The fixed-rate trials start at half of that, and rise or fall until one
+//! rate holds and a higher rate does not.
 //! The search then bisects the gap until it is narrow, and verifies the highest rate that held in a full-length step. A short trial may hold
 //! by luck, so if the verification fails, the search verifies a slightly lower rate.
 
@@ -34,11 +35,11 @@ const REPEATS_MAX: u32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Trial {
-    /// A short closed loop.
+    /// A short step at the maximum rate, to find a starting rate.
     ClosedLoop,
-    /// A short open-loop step.
+    /// A short step at this fixed rate.
     Try(Rate),
-    /// A full-length open-loop step, which verifies the rate.
+    /// A full-length step at this fixed rate, which verifies that the rate is sustainable.
     Confirm(Rate),
 }
 

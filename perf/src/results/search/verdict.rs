@@ -7,7 +7,7 @@ use crate::output::plural::counted;
 use crate::results::report::{StepReport, number};
 use crate::setup::offer::{Hold, LatencyBound};
 
-/// The fraction of the offered load that may still be outstanding at the end of the window.
+/// A step still counts as keeping up if its acks, or its consumers, fall short by this fraction over the measured window.
 const BEHIND_SHARE: f64 = 0.01;
 
 /// Why a load step failed the `--hold` condition.
@@ -82,7 +82,7 @@ pub struct Judge {
     pub hold: Hold,
     /// The producers' `linger.ms`. It adds tolerance, because that much load may still wait in unsent batches when the measured window ends.
     pub linger: Duration,
-    /// The number of subscriptions that have consumers.
+    /// The number of subscriptions (sets of consumers that each read every record). 0 if the load has no consumers.
     pub subscriptions: u32,
     /// Set if records have mixed sizes. The rate is then judged by record count, because a few large records can shift a trial's bytes by 1 %.
     pub mean_record_bytes: Option<f64>,

@@ -41,7 +41,7 @@ pub const COMMON: Catalogue = &[
 pub const PRODUCER: Catalogue = &[
     ("key.serializer", NoEffect),
     ("value.serializer", NoEffect),
-    // The load generator's send schedule never blocks for buffer space.
+    // No effect, because the load generator never blocks for buffer space.
     ("max.block.ms", NoEffect),
     ("buffer.memory", NotApplied),
     ("delivery.timeout.ms", NotApplied),
@@ -70,7 +70,7 @@ pub const CONSUMER: Catalogue = &[
     // Consumers start before the first record, so the earliest and latest offsets are equal.
     ("auto.offset.reset", Only(&["earliest", "latest"])),
     ("check.crcs", NotApplied),
-    // Producers and consumers use the same cluster, which commonConfig names.
+    // A consumer cannot have its own `bootstrap.servers`: it uses the producers' cluster, which the driver file's `commonConfig` names.
     ("bootstrap.servers", NotSupported),
     ("group.instance.id", NotSupported),
 ];

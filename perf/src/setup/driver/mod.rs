@@ -54,7 +54,7 @@ pub struct Driver {
     /// One address or several, separated by commas.
     pub bootstrap: Option<String>,
     pub replication_factor: Option<u16>,
-    /// Passed to the broker unchanged, because only the broker knows which configs it supports.
+    /// The topic configs. They are passed on unchecked, because only the broker knows which configs it supports.
     pub topic_config: BTreeMap<String, String>,
     /// The number of records per transaction. `None` if the file does not use transactions.
     pub transaction_records: Option<u32>,
@@ -198,7 +198,7 @@ fn check_class(file: &SettingsFile) -> Result<(), FileError> {
 }
 
 /// The number of records per transaction, or `None` without transactions. Redpanda's fork of the benchmark enables transactions with a
-/// driver class, and other forks with `useTransactions`. Both count calls of `send`, so their counts are records.
+/// driver class, and other forks with `useTransactions`. Their keys speak of requests or batches, but both count `send` calls, that is, records.
 fn transaction_records(file: &SettingsFile) -> Result<Option<u32>, FileError> {
     let key = if file
         .text("driverClass")?

@@ -17,13 +17,13 @@ pub struct Properties<'a> {
     block: &'static str,
     catalogue: Catalogue,
     entries: BTreeMap<String, String>,
-    /// The names that come from commonConfig alone.
+    /// The names of the properties that only the driver file's `commonConfig` sets, not this block.
     inherited: Vec<String>,
     taken: Vec<&'static str>,
 }
 
 impl<'a> Properties<'a> {
-    /// `own` overrides `common`, as producerConfig overrides commonConfig.
+    /// Merges the block's `own` properties over the `common` ones, as a driver file's `producerConfig` overrides its `commonConfig`.
     pub fn new(
         file: &'a str,
         block: &'static str,
@@ -95,7 +95,8 @@ impl<'a> Properties<'a> {
         })
     }
 
-    /// Accepts the assignor's protocol name or Kafka class. In a list, the first entry applies, as it would if all members had that list.
+    /// Takes `partition.assignment.strategy`, as a protocol name or a Kafka class. Of a list, the first entry applies, as it would in Kafka if all
+    /// group members had that list.
     pub fn assignor(&mut self) -> Result<Option<Assignor>, FileError> {
         let expected = "range or roundrobin (RangeAssignor, RoundRobinAssignor)";
         self.take(

@@ -1,4 +1,4 @@
-//! The `--hold` condition of a search: the broker keeps up, optionally within a latency bound.
+//! The `--hold` condition that each trial of a rate search must meet: the broker keeps up, optionally within a latency bound.
 
 use std::fmt;
 use std::str::FromStr;

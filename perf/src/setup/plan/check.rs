@@ -11,11 +11,11 @@ use crate::load::record::STAMP_BYTES;
 
 /// Kafka remembers the last five batches of an idempotent producer, which limits its requests in flight.
 pub const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
-/// With a larger exponent, nearly every record would have the first key.
+/// The highest accepted `--zipf-exponent`. With a larger one, nearly every record would have the same key.
 pub const ZIPF_EXPONENT_MAX: f64 = 10.0;
 const PARTITIONS_MAX: u64 = 100_000;
 const CLIENTS_MAX: u64 = 1_000;
-/// A longer linger time would make the load meaningless.
+/// The highest accepted `linger.ms`. A longer one would make the load meaningless.
 const LINGER_MAX: Duration = Duration::from_secs(3600);
 
 impl LoadPlan {

@@ -52,7 +52,7 @@ impl LoadPlan {
         lines
     }
 
-    /// The settings of `clients` that this load has no use for, each with the reason. `merged` has the settings of all files.
+    /// The client properties in `clients` (one file's) that do not apply to this load, each with the reason. `merged` has those of all files.
     pub(super) fn unused_settings(
         &self,
         clients: &Clients,
@@ -164,7 +164,8 @@ impl RunArgs {
             let name = "bootstrap.servers (a flag overrides it)";
             config.not_applied.push(name.to_owned());
         }
-        // With the consumer protocol, drop classic-only properties. If the same file sets group.protocol, keep them so that it is rejected later.
+        // With `group.protocol=consumer` (KIP-848), drop the properties of the classic protocol. But if the client properties set `group.protocol`
+        // themselves, keep them, so that a contradiction within those properties is reported as an error later.
         let is_consumer_protocol = self.group_protocol == Some(GroupProtocolArg::Consumer)
             || (self.group_protocol.is_none()
                 && (self.group_assignment == Some(GroupAssignmentArg::Uniform)

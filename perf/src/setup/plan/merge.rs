@@ -156,7 +156,7 @@ impl RunArgs {
             },
             request_timeout: self.request_timeout(clients.producer.request_timeout)?,
         };
-        // As in the Java client, a conflicting property turns the default off and is an error only if idempotence was asked for.
+        // As in the Java client, a property that conflicts with idempotence turns it off if it is only on by default, and is otherwise an error.
         let allows_idempotence = acks == Acks::All
             && in_flight_max <= IDEMPOTENT_IN_FLIGHT_MAX
             && retry.retries != Retries::Never;

@@ -140,7 +140,7 @@ impl LoadPlan {
                     .filter_map(|(name, limit)| Some((name.to_owned(), limit?.to_string()))),
             );
         }
-        // List `request.timeout.ms` and `retries` only if they apply, which takes a driver file or a client property.
+        // List `request.timeout.ms` and `retries` only if the load applies them, which it does only with a driver file or a client property.
         if let Some(timeout) = self.retry.request_timeout {
             settings.extend(named([(
                 "request.timeout.ms",

@@ -27,7 +27,8 @@ struct Clients(u32, u32, u32);
 const ONE: Clients = Clients(1, 1, 1);
 const FOUR: Clients = Clients(4, 1, 4);
 
-/// The maximum rate. It replaces both the OpenMessaging Benchmark's unreachable 10,000,000 messages per second and its 0, which asks for a search.
+/// The maximum rate. Built-in workloads use it where the OpenMessaging Benchmark has an unreachable 10,000,000 messages per second, or the rate 0,
+/// which there asks for a rate search.
 const MAX: Rate = Rate::Max;
 
 const fn one_topic(

@@ -54,7 +54,7 @@ pub struct Workload {
     pub test_duration: Option<Duration>,
     /// The backlog to build and drain, if any.
     pub backlog: Option<Backlog>,
-    /// The usual batch size of a built-in workload. In the OpenMessaging Benchmark, the driver sets this.
+    /// The default batch size of a built-in workload. None for a workload file: in the OpenMessaging Benchmark, the driver file sets `batch.size`.
     pub batch_bytes: Option<u64>,
     /// Keys of the file that the load does not follow.
     pub not_applied: Vec<String>,

@@ -6,8 +6,8 @@ use crate::load::size_mix::{SizeMix, WeightedSize};
 
 pub const KEY: &str = "messageSizeDistribution";
 
-/// Reads `messageSizeDistribution`; `None` if it is absent or empty. A size that is too small for the stamp that the audit puts in each record
-/// is raised, with an entry in `not_applied`.
+/// Reads `messageSizeDistribution`; `None` if it is absent or empty. Each record must hold the identifying bytes that the data-loss audit checks,
+/// so a smaller size is raised to fit them, with an entry in `not_applied`.
 pub fn read(
     file: &SettingsFile,
     not_applied: &mut Vec<String>,

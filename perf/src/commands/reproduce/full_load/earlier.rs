@@ -1,4 +1,4 @@
-//! The full-load results of an earlier report, for `--full-load-from`.
+//! Reads the results of the full-load runs (each broker at its share of 1 GB/s) from an earlier `reproduce` report, for `--full-load-from`.
 
 use std::path::Path;
 

@@ -28,7 +28,7 @@ pub const RETENTION_CHECK: TimeConfig = TimeConfig {
     default: Duration::from_secs(300),
 };
 
-/// The broker config that delays freeing a deleted topic's files. The topic's own `file.delete.delay.ms` does not apply to that.
+/// The broker config that delays freeing a deleted topic's files. The topic's `file.delete.delay.ms` has no effect when the whole topic is deleted.
 pub const DELETE_DELAY: TimeConfig = TimeConfig {
     name: "log.segment.delete.delay.ms",
     default: Duration::from_secs(60),
@@ -137,8 +137,8 @@ impl FullLoadPlan {
         (retained + overdue).min(bytes_per_s * (WARMUP_S + self.seconds))
     }
 
-    /// Builds the `corelog-perf run` arguments for one batch size. The disk baseline runs only if all brokers share a disk, which is then
-    /// assumed to be this machine's.
+    /// Builds the `corelog-perf run` arguments for one batch size. The disk baseline (a benchmark of the disk without a broker) runs only if all
+    /// brokers share a disk, which is then assumed to be this machine's.
     pub fn arguments(
         &self,
         flags: &ReproduceArgs,

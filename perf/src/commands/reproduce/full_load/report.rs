@@ -8,7 +8,8 @@ use crate::kafka::client::failure::Failure;
 use crate::probe::cpu::CpuUse;
 use crate::results::report::{AuditOutcome, Limit, Report, StepReport};
 
-/// The full load counts as carried at this fraction of the offered rate. The margin is for records in flight at the measurement's edges.
+/// A run counts as having sustained the full load if it reached this fraction of the offered rate. The margin allows for records that are in
+/// flight when the measurement starts or ends.
 const CARRIED_SHARE_MIN: f64 = 0.99;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,7 +37,7 @@ pub struct FullLoadRun {
     pub audit: Audit,
     pub limit: Option<Limit>,
     pub broker: BrokerUse,
-    /// The broker counts that `corelog-perf size` gives for 1 GB/s, with this run's write factor and disks of 500 MB/s.
+    /// The broker counts that `corelog-perf size` gives for 1 GB/s, with this run's write factor (write amplification) and disks of 500 MB/s.
     pub sized: Option<BrokerCounts>,
     pub argv: Vec<String>,
 }
@@ -121,7 +122,8 @@ impl FullLoadRun {
             && self.audit.records_verified >= self.audit.records_acked
     }
 
-    /// What the busiest broker would use at the full load, if its use is proportional to the rate. None if nothing was acknowledged.
+    /// Extrapolates the busiest broker's resource use linearly to the full load, which is one broker's share of 1 GB/s on six brokers.
+    /// None if nothing was acknowledged.
     pub fn broker_at_full_load(&self, brokers: usize) -> Option<BrokerUse> {
         let acked_by_broker = self.acked_bytes_per_s / brokers as f64;
         let factor = REFERENCE_BYTES_PER_S / REFERENCE_BROKERS / acked_by_broker;

@@ -87,7 +87,7 @@ struct Loopback {
 #[serde(default)]
 struct Rate {
     mb_per_s: f64,
-    /// The rate of each disk. Empty unless the baseline wrote to several disks at once. `mb_per_s` is then their sum.
+    /// The rate of each disk, if the disk benchmark wrote to several at once. `mb_per_s` is then their sum. Empty with a single disk.
     disks: Vec<DeviceRate>,
 }
 
@@ -204,7 +204,7 @@ pub struct Second {
 }
 
 impl Run {
-    /// The baseline write rate per disk: the sustained rate, or else the best burst. None for a remote broker, whose disk was not measured.
+    /// One disk's write rate without a broker: the sustained rate, or else the best burst. None for a remote broker, whose disk was not measured.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
         let each = |write: &Rate| write.mb_per_s / write.disks.len().max(1) as f64;
         mean(self.sustained_writes().map(each))
@@ -212,7 +212,7 @@ impl Run {
             .filter(|_| !self.provenance.broker.is_remote)
     }
 
-    /// The baseline write rate of `device`. None unless the baseline wrote to several disks at once, including this one.
+    /// The write rate of `device` without a broker. None unless the disk benchmark wrote to several disks at once, including this one.
     pub fn device_mb_per_s(&self, device: &str) -> Option<f64> {
         let disks = self.sustained_writes().flat_map(|write| &write.disks);
         let named = disks.filter(|disk| disk.device.as_deref() == Some(device));
@@ -224,7 +224,7 @@ impl Run {
         of_baselines.chain(&self.baseline_write)
     }
 
-    /// The disk baselines that used O_DIRECT. The others measured the page cache.
+    /// The disk benchmarks that used O_DIRECT. The others are ignored, because they measured the page cache.
     fn disks(&self) -> impl Iterator<Item = &MeasuredDisk> {
         let disks = self
             .baselines()

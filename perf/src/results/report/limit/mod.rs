@@ -37,7 +37,7 @@ pub enum LimitKind {
     Disk,
     /// Requests queued in the broker for something other than CPU, and the disk was not measured.
     BrokerQueue,
-    /// The interface of the load generator's machine.
+    /// The network interface of the load generator's machine was saturated.
     Network,
     Failures,
     Unknown,
@@ -126,7 +126,8 @@ impl Limit {
         Self::of_highest_rate(rates.zip(Self::of_steps(report)).collect())
     }
 
-    /// Picks the run's limit from pairs of acknowledged rate and limit. Among steps near the highest rate, it prefers one that saturated the broker.
+    /// Picks the run's bottleneck from each step's acknowledged rate and bottleneck. Among steps near the highest rate, it prefers one that
+    /// saturated the broker.
     fn of_highest_rate(limits: Vec<(f64, Self)>) -> Option<Self> {
         let highest = limits.iter().map(|(rate, _)| *rate).fold(0.0, f64::max);
         let rank = |(rate, limit): &(f64, Self)| {
@@ -165,7 +166,8 @@ impl fmt::Display for Limit {
     }
 }
 
-/// The measurements of a rate search's trial. They are kept because its limit can be computed only after the run's last baseline.
+/// The measurements of one trial of a rate search. They are kept because the trial's bottleneck can be computed only once the machine has been
+/// benchmarked again at the end of the run.
 #[derive(Clone, Debug, Default)]
 pub struct StepMeasurements(measured::Step);
 
@@ -184,7 +186,7 @@ fn json(part: &impl Serialize) -> Value {
 }
 
 impl Report {
-    /// Fills in every `limit` field. Call it only after all baselines were measured.
+    /// Fills in every `limit` (bottleneck) field. Call it only after the final disk and network benchmarks, whose results it uses.
     pub fn with_limits(mut self) -> Self {
         let stored = json(&self);
         for (step, limit) in self.steps.iter_mut().zip(Limit::of_steps(&stored)) {
@@ -204,7 +206,7 @@ impl Report {
         self
     }
 
-    /// The trial of a rate search whose limit was chosen as the limit of the whole run.
+    /// The trial of a rate search whose bottleneck is reported as that of the whole run.
     pub(super) fn limiting_trial(&self) -> Option<&TryReport> {
         let mut tries = self.search.iter().flat_map(|search| &search.tries);
         tries.find(|tried| tried.limit == self.limit)

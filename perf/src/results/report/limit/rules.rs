@@ -1,5 +1,6 @@
 //! Decides what limited a load step. The first rule that applies wins, so the rules are ordered by the strength of their evidence. Reaching
-//! a hard limit is conclusive even on a busy machine. Reaching a baseline is not, because the other work may have lowered the baseline.
+//! a hard limit, such as a CPU quota, is conclusive even on a busy machine. Reaching the disk's benchmarked rate is not, because other processes
+//! may have slowed the benchmark.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +13,15 @@ use crate::output::plural::counted;
 /// A step that acknowledges this share of the offered rate kept up.
 const OFFER_MET: f64 = 0.99;
 
-/// A step also kept up if it sent every record and its shortfall is within this share and `EDGE_S_MAX`. Records that are in flight at the ends
-/// of a short measured window explain such a gap.
+/// A step also kept up if it sent every record, and the acks fell short by at most this share and at most `EDGE_S_MAX` seconds of load. Records
+/// that are in flight at the ends of a short measured window explain such a gap.
 const EDGE_SHARE_MAX: f64 = 0.1;
 const EDGE_S_MAX: f64 = 1.0;
 
-/// If this share of the records failed, the acknowledged rate leaves out much of the broker's work.
+/// If this share of the records failed, failures count as the bottleneck: the acknowledged rate then leaves out much of the broker's work.
 const FAILED_SHARE_MIN: f64 = 0.05;
 
-/// Other processes count as a cause from this share of all cores. A smaller share can be the kernel's own work for the load.
+/// Other processes can be blamed for the rate if they used at least this share of all cores. Less can be the kernel's own work for the load.
 const OTHERS_MIN: f64 = 0.2;
 
 /// A thread that waits for a core this share of the time is slowed by it.
@@ -32,18 +33,19 @@ const NEEDS_CORE: f64 = 0.9;
 /// A device must write this much more than its brokers before other processes are blamed. A smaller excess can be the file system's journal.
 const OTHER_WRITES_MB_PER_S_MIN: f64 = 20.0;
 
-/// With fewer requests or bytes than this in flight to a broker, the round-trip time sets the rate, and a disk can be busy but not saturated.
+/// With fewer requests or bytes than this in flight to a broker, the round-trip time sets the rate. The producers are then the bottleneck, even
+/// if the disk looks busy.
 const WINDOW_REQUESTS_MIN: f64 = 3.0;
 const WINDOW_BYTES_MIN: f64 = 2e6;
 
-/// This many requests keep a broker's queue filled, however small they are.
+/// This many requests in flight are always enough to keep a broker busy, however small they are.
 const WINDOW_REQUESTS_ENOUGH: f64 = 16.0;
 
-/// The producers count as being at their in-flight limit from this share of it. The share is low because requests are sampled only once a
-/// second, and with a limit of one request a sample often shows none.
+/// The producers count as waiting at their in-flight limit if the mean number of requests in flight reaches this share of that limit. The share is
+/// low because requests are sampled only once a second, and with a limit of one request a sample often shows none.
 const WINDOW_FULL: f64 = 0.3;
 
-/// No round trip on one machine takes this long, so such a request waited in the broker.
+/// If requests to a local broker take this long on average, they queued in the broker: no round trip on one machine is that slow.
 const QUEUED_S_MIN: f64 = 0.1;
 
 /// If a broker has this many disk writes in progress per request, the requests spend most of their time at the disk.

@@ -36,8 +36,8 @@ impl Resource {
         }
     }
 
-    /// The utilization from which the resource counts as saturated. It is below 100 % because a broker does not quite reach a sequential
-    /// benchmark's rate, throttling wastes part of each period, and even a limiting disk idles while responses and new requests travel.
+    /// The utilization from which the resource counts as saturated. It is below 100 % because a broker does not quite reach a sequential benchmark's
+    /// rate, cgroup throttling wastes part of each period, and even a saturated disk idles while responses and new requests are in transit.
     fn saturated_share(self) -> f64 {
         match self {
             Self::BrokerQuota | Self::DiskThrottle | Self::DiskBandwidth | Self::Network => 0.85,
@@ -52,7 +52,7 @@ impl Resource {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Usage {
     pub resource: Resource,
-    /// The utilization, where 1 is 100 %. It can exceed 1 if the capacity comes from a measured baseline.
+    /// The utilization, where 1 is 100 %. It can exceed 1 if the capacity comes from a benchmark that the broker outperformed.
     pub share: f64,
     /// The measurement, as a phrase for the report.
     pub evidence: String,
@@ -207,7 +207,7 @@ pub(super) fn is_disk_shared(step: &Step) -> Option<bool> {
     (!devices.is_empty() || brokers.len() == 1).then_some(is_shared)
 }
 
-/// Compares the brokers' disk writes with the disk baseline. It counts all bytes written, including replicas, journal writes and padding.
+/// Compares the brokers' disk writes with the disk's benchmarked rate. It counts all bytes written, including replicas, journal writes and padding.
 fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
     let Some(baseline) = run.disk_mb_per_s() else {
         return Vec::new();
@@ -234,7 +234,8 @@ fn disk_bandwidth(run: &Run, step: &Step) -> Vec<Usage> {
         .collect()
 }
 
-/// The bandwidth utilization of each disk. A process has one write counter for all its disks, so it is split in proportion to the devices' counters.
+/// The bandwidth utilization of each disk. A process has one write counter for all its disks, so that count is split among them in proportion to
+/// the devices' own write counters.
 fn bandwidth_of_each_disk(run: &Run, step: &Step, mean_baseline: f64) -> Vec<Usage> {
     let mut by_device = BTreeMap::<&str, f64>::new();
     for broker in step.cpu.brokers() {

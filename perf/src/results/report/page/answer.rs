@@ -120,7 +120,7 @@ fn latency_chart(report: &Report) -> Option<Markup> {
         .then(|| latency_against_throughput("Latency against throughput", "offered MB/s", &lines))
 }
 
-/// The chart's points, sorted by offered rate. A rate search contributes only its trials, because its one step repeats the last trial.
+/// The chart's points, sorted by offered rate. For a rate search, only the trials are used, because the report's single step is also a trial.
 fn load_points(report: &Report) -> Vec<LoadPoint> {
     let tries = report.search.iter().flat_map(|search| &search.tries);
     let tries = tries.filter_map(|tried| {

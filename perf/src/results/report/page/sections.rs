@@ -117,7 +117,7 @@ pub fn summary(report: &Report) -> Markup {
     }
 }
 
-/// The headline results, each with its baseline.
+/// The table of the headline results, each compared with what the machine achieves without a broker.
 pub fn headline_table(report: &Report) -> Markup {
     html! {
         h2 { "Ratios to the baselines" }

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::output::plural::counted;
 use crate::results::report::{Report, number};
 
-/// Returns empty markup for a run without workers.
+/// Renders the table of workers. Returns empty markup for a run without workers.
 pub fn workers(report: &Report) -> Markup {
     let workers = &report.provenance.workers;
     if workers.is_empty() {

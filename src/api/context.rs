@@ -1,4 +1,4 @@
-//! The context that every handler receives, with access to the connection's shard and to the controller.
+//! The context that every request handler receives. It gives access to the controller, and to the shard (per-core thread) of the connection.
 
 use std::cell::Cell;
 use std::net::IpAddr;

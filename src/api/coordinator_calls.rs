@@ -6,7 +6,7 @@ use crate::owners::ByOwner;
 use corelog_shard::call::ReplyTo;
 use corelog_shard::command::{Command, CoordinatorItem};
 
-/// Clones `request` for each partition of `topic` that this broker leads.
+/// Addresses a clone of `request` to every coordinator on this broker: one for each partition of the internal `topic` that the broker leads.
 pub fn items_of_all<R: Clone>(
     context: &ApiContext,
     topic: &str,

@@ -36,13 +36,13 @@ use crate::transactions::{
 };
 use corelog_base::protocol::request::Request;
 
-/// A dispatched request. Its order relative to the connection's later requests is fixed.
+/// A request whose handler has been called. From then on, later requests of the same connection cannot overtake it.
 pub struct Dispatch {
     pub reply: PendingReply,
     /// The connection must not dispatch its next request until this request has completed.
     pub is_exclusive: bool,
     /// Whether the request's size counts against the limit on in-flight request bytes until the response is ready. False for a request that may
-    /// wait for other clients: its handler keeps none of the bytes, and counting them could stop the broker from reading those clients' requests.
+    /// wait for other clients, because counting it could stop the broker from reading their requests. Its handler keeps none of the request's bytes.
     pub holds_bytes: bool,
 }
 
@@ -79,8 +79,8 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::ShareGroupDescribe
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => ReplySize::OfState,
-        // JoinGroup is in this class although the group leader's response carries all members' metadata. Two members may share a connection,
-        // so one JoinGroup must not have to wait for another.
+        // JoinGroup belongs here although the group leader's response carries all members' metadata. A connection may have only one `OfState`
+        // request in flight, and two group members that share a connection must be able to join at the same time.
         _ => ReplySize::OfRequest,
     }
 }

@@ -19,7 +19,7 @@ use corelog_shard::share_command::{AcknowledgeError, ShareError};
 use corelog_shard::share_sessions::SessionError;
 use corelog_shard::verification::VerifyRefusal;
 
-/// The controller is stopping together with this broker. This code makes the client find another controller and retry.
+/// The error for a command that the controller dropped because this node is stopping. NOT_CONTROLLER makes the client retry at another node.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;
 
 pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
@@ -32,7 +32,7 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
         CreateTopicError::Exists(_) => ResponseError::TopicAlreadyExists,
         CreateTopicError::Twice(_) => ResponseError::InvalidRequest,
         CreateTopicError::Layout(error) => of_layout(error),
-        // The AlterConfigs APIs return INVALID_REQUEST for the same error.
+        // CreateTopics rejects a config without a value with INVALID_CONFIG, whereas the AlterConfigs APIs use INVALID_REQUEST.
         CreateTopicError::Config(ConfigError::NoValue(_)) => ResponseError::InvalidConfig,
         CreateTopicError::Config(error) => of_config(error),
         CreateTopicError::NotStored(error) => of_not_stored(error),
@@ -77,7 +77,8 @@ pub fn of_alter_config(error: &AlterConfigError) -> ResponseError {
     }
 }
 
-/// COORDINATOR_LOAD_IN_PROGRESS is one of the few codes that make producers retry. Kafka also returns it when it has no producer ids left.
+/// Maps a failure to allocate a producer id. COORDINATOR_LOAD_IN_PROGRESS is one of the few codes that make producers retry. Kafka also
+/// returns it when it has no producer ids left.
 pub fn of_producer_id(error: &ProducerIdError) -> ResponseError {
     match error {
         ProducerIdError::NotStored(_) | ProducerIdError::Exhausted => {
@@ -200,7 +201,8 @@ fn of_not_stored(error: &NotStored) -> ResponseError {
     }
 }
 
-/// Maps a metadata change that was committed but has not taken full effect on this broker. A retry finds the topic already created or deleted.
+/// The error code for a metadata change that is committed, but that this broker's shards have not fully applied. A client that retries finds
+/// the topic already created or deleted.
 fn of_not_followed(error: &NotFollowed) -> ResponseError {
     match error {
         NotFollowed::Unopened { .. } => ResponseError::KafkaStorageError,

@@ -7,7 +7,7 @@
 //! After a crash: nothing here survives.
 //!
 //! A request is **dispatched** when its handler returns. The handler has then sent its operations to the shards that own the partitions,
-//! which fixes their order relative to later requests. A request is **completed** when the future that the handler returned completes.
+//! so later requests cannot overtake them. A request is **completed** when the future that the handler returned completes.
 
 pub mod admin_context;
 mod cluster;

@@ -1,4 +1,4 @@
-//! Splits a request by the shards that own its partitions, and reassembles the results in request order.
+//! Splits a request by the shards (per-core threads) that own its partitions, and reassembles the results in request order.
 
 use std::sync::Arc;
 

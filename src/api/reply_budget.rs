@@ -11,8 +11,8 @@
 //! further state-dependent response is built. The data that requests collect from other shards before building their responses has a
 //! separate limit, equal to the shard's limit for responses.
 //!
-//! A connection may hold at most as many bytes as remain free on the shard. So `n` greedy connections each hold `1 / (n + 1)` of the
-//! shard's budget, and the same amount remains for all others. It takes hundreds of greedy connections to make the others wait.
+//! A connection may hold at most as many bytes as remain free in the shard's budget. So if `n` connections take all they can, each holds
+//! `1 / (n + 1)` of the budget, and the same amount remains for all others. It takes hundreds of such connections to make the others wait.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -44,7 +44,7 @@ pub struct ShardReplies {
     account: Rc<Account>,
     /// The bytes reserved for data that requests collect from the shards to build their responses. Each such request holds a [`Collection`].
     collected: Rc<Account>,
-    /// The number of unsent `OfState` responses that exceed their estimate, `REPLY_GRANT_BYTES_MIN`.
+    /// The number of unsent responses whose size depends on the broker's state (`OfState`) and exceeds the estimate, `REPLY_GRANT_BYTES_MIN`.
     oversized_count: Rc<Cell<usize>>,
     connection_bytes_max: usize,
     shard_bytes_max: usize,
@@ -67,7 +67,7 @@ pub struct ReplyBudget {
 #[derive(Debug, Default)]
 struct Account {
     bytes: Cell<usize>,
-    /// A request with an `OfState` response is in flight.
+    /// Whether a request whose response size depends on the broker's state (`OfState`) is in flight. A connection may have only one.
     has_state_reply_in_flight: Cell<bool>,
     released: Event,
 }
@@ -122,7 +122,8 @@ impl ReplyBudget {
         self.polls_ended.wait()
     }
 
-    /// Returns `None` if a request with this kind of response may be dispatched. Otherwise, await the returned future and call this again.
+    /// Checks whether the budget has enough free memory to dispatch a request with this kind of response. Returns `None` if so. Otherwise, await
+    /// the returned future and call this again.
     pub fn lack(&self, size: ReplySize) -> Option<impl Future<Output = ()> + use<>> {
         let (own_bytes, shard) = (self.used_bytes(), &self.shard);
         let is_own_lack = match size {
@@ -204,11 +205,11 @@ pub struct HeldReply {
 }
 
 impl HeldReply {
-    /// Releases the previous grant, and returns how many of `asked_bytes` the fetch may read. Returns `None` if unsent responses fill the
-    /// shard's budget.
+    /// Reserves memory for a fetch's read, in place of the previous reservation. Returns how many of `asked_bytes` the fetch may read, or `None`
+    /// if unsent responses fill the shard's budget.
     ///
-    /// The connection's own limit can block a request only at dispatch. Responses leave in order, so the oldest request must be able to
-    /// complete no matter how many bytes the later requests hold.
+    /// The per-connection limit never causes `None`: it blocks a request only at dispatch. Responses leave in order, so the oldest request must
+    /// be able to complete no matter how many bytes the later requests hold.
     pub fn grant(&mut self, asked_bytes: usize) -> Option<usize> {
         self.count(0);
         let ReplyBudget { own, shard, .. } = &self.budget;
@@ -216,7 +217,7 @@ impl HeldReply {
             return None;
         }
         let share_bytes = match shard.used_bytes() {
-            // Even the only fetch gets just half: its client may read slowly, and requests that arrive meanwhile need the other half.
+            // Even a lone fetch gets only half of the shard's budget: its client may read slowly, and later requests need the other half.
             0 => shard.shard_bytes_max / 2,
             _ => shard.free_bytes() / GRANT_DIVISOR,
         };
@@ -232,11 +233,12 @@ impl HeldReply {
         Some(granted_bytes)
     }
 
-    /// Returns `None` if the response may be built. Otherwise, await the returned future and call this again.
+    /// Checks whether the response may be built now, and returns `None` if so. An `OfState` response must wait while an oversized one keeps the
+    /// shard over its memory limit. In that case, await the returned future and call this again.
     #[doc(hidden)]
     pub fn lack_to_build(&self) -> Option<impl Future<Output = ()> + use<>> {
         let shard = &self.budget.shard;
-        // An oversized reply is already being sent, so the wait ends when its client reads it or is disconnected.
+        // This wait cannot deadlock: the oversized response is already being sent, and is freed when its client reads it or is disconnected.
         let must_wait = self.is_of_state
             && shard.oversized_count.get() > 0
             && shard.used_bytes() > shard.shard_bytes_max;

@@ -1,8 +1,8 @@
 //! Enforces the produce and fetch quotas on one connection (KIP-13, KIP-219).
 //!
 //! A request that exceeds the quota is answered at once, with the throttle time. The connection is then muted for that time, so the quota
-//! also holds for a client that ignores the throttle time. Connections with the same quota entity share a *budget*, and its *debt* is the
-//! time until their rate is back within the quota. A connection that has not yet used a budget first waits for that budget's debt.
+//! also holds for a client that ignores the throttle time. Connections with the same quota entity share one rate tracker, called a *budget*.
+//! Its *debt* is the time until their combined rate is back within the quota. A connection's first produce or fetch waits out that debt.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -132,7 +132,7 @@ impl Throttle {
         if may_wait {
             self.unmuted(shard, user).await;
         }
-        // If the quota changed during the wait, `look_up` replaced the `Limit` with one whose `is_used` is false, and `debt` no longer applies.
+        // If the quota changed during the wait, the throttle time in `debt` no longer applies. A change resets `is_used` to false (see `look_up`).
         let is_unchanged = self.with_limit(direction, |limit| limit.is_used) == Some(true);
         if direction == Direction::Produce && is_unchanged && !debt.is_zero() {
             shard.metrics().count(Counter::ProduceThrottles, 1);
@@ -207,7 +207,7 @@ impl Throttle {
             .map(work)
     }
 
-    /// Brings `limits` up to date with the metadata and the client id.
+    /// Sets `self.limits` to the produce and fetch quotas that the newest metadata has for `user` and `client_id`.
     fn look_up(&self, shard: &Shard, user: &Principal, client_id: &str) {
         let (image, mut limits) = (shard.newest_image(), self.limits.borrow_mut());
         let quotas = image.client_quotas();

@@ -1,4 +1,4 @@
-//! The vocabulary that all other crates share.
+//! The basic types and formats that all other crates share.
 //!
 //! Owns: ids, offsets and limits (`model`), config definitions, metrics, record batches, Kafka's framing (`protocol`), and the parser
 //! for free-form JSON. Each of the other modules imports only `model`.

@@ -20,8 +20,8 @@ pub struct SharedBootstrapName {
     other: IpAddr,
 }
 
-/// Fails if the only bootstrap server resolves both to this node and to another address. For a node that has no metadata yet and whose peer
-/// listener is bound at `bound`. Blocks while the name is resolved.
+/// Fails if the only bootstrap server resolves both to this node and to another address. Call this on a node that has no metadata yet.
+/// `bound` is the address of its peer listener. Blocks while the name is resolved.
 pub(super) fn check(cluster: &ClusterConfig, bound: SocketAddr) -> Result<(), SharedBootstrapName> {
     let [server] = cluster.bootstrap_servers.as_slice() else {
         return Ok(());

@@ -1,5 +1,6 @@
-//! Runs the controller on its executor. The executor performs the actions that the controller requests, and feeds it peer events, completed
-//! writes of the metadata log, commands and the time. The controller never waits for a shard. Only its replies to commands do.
+//! Runs the controller's state machine on its own executor (event loop thread). The executor performs the actions that the controller
+//! requests, and feeds it peer events, completed writes of the metadata log, commands and the time. The controller never waits for a shard,
+//! although the reply to a command may be delayed until the shards have applied the change.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::{Rc, Weak};

@@ -40,7 +40,7 @@ impl CorePlan {
             return Ok((plan, None));
         };
         let shortage = format!("{resource} is too low for {} shards", plan.shards.len());
-        // Do not pin the reduced set of shards: as under a CPU quota, the process probably shares the machine's cores with others.
+        // Do not pin the shards. A process whose memory or open file limit is this low probably shares the machine's cores with others.
         let reduced = Self {
             shards: vec![Core::Unpinned; count],
             controller: Core::Unpinned,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! effective limit (RLIMIT_NOFILE, with the soft limit raised to the hard limit)
-//! | open at startup | reserve: metadata, rings, listeners, indexes, recovery | admin | connections | segment files, for each shard |
+//! | open at startup | reserve: metadata, io_urings, listeners, indexes, recovery | admin | connections | segment files, for each shard |
 //! ```
 //!
 //! Connections and segment files are counted against their own shares, so neither can take descriptors from the other. The reserve is sized
@@ -31,14 +31,14 @@ const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 /// keeps open after its partition log has released it.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
-/// One shard's two files in a log directory: its journal (write-ahead log) ring file and its ack buffer.
+/// One shard's two files in a log directory: its journal (write-ahead log), and its ack buffer (a page-cache file for unwritten log bytes).
 const JOURNAL_DESCRIPTORS: u64 = 2;
 
 /// Each shard's descriptors for the source and destination files of two replica moves between log directories.
 const MOVE_DESCRIPTORS: u64 = 4;
 
-/// The replication connections reserved per shard, enough for 33 brokers with equal shard counts. Further connections use descriptors that
-/// other parts of the budget leave free.
+/// The descriptors reserved per shard for replication connections, enough for 33 brokers with equal shard counts. Further connections use
+/// descriptors that other parts of the budget leave free.
 const STREAMS_PER_SHARD: usize = 64;
 
 /// The fewest open segment files per shard. The log cleaner holds two at a time, and clients must still be able to read and write.
@@ -136,15 +136,15 @@ impl Demand {
     }
 }
 
-/// The number of file descriptors that the process has open, or 0 if /proc is missing. The reserve is large enough to cover those
-/// inherited from a shell in that case.
+/// The number of file descriptors that the process has open, or 0 if /proc is missing. Returning 0 is safe, because the budget's fixed reserve
+/// covers the few descriptors inherited from a shell.
 pub(crate) fn already_open() -> u64 {
     let count = OpenDescriptors::new().and_then(|open| open.count());
     count.unwrap_or_default()
 }
 
 impl DescriptorBudget {
-    /// Raises this process's limit as far as allowed, and divides it. Call this before the process opens many files.
+    /// Raises the process's open file limit as far as allowed, and divides it among the uses. Call this before the process opens many files.
     pub fn of_process(
         config: &BrokerConfig,
         shard_count: usize,

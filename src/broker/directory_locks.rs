@@ -41,8 +41,8 @@ impl DirectoryLocks {
         Ok(locks)
     }
 
-    /// Also locks the directories that this startup has formatted. Then registers all locks with each executor's io_uring, so that the locks
-    /// outlast any write in flight.
+    /// Also locks the directories that this startup has formatted. Then registers all lock files with every io_uring, so that even after a crash
+    /// the kernel keeps the locks until this process's in-flight writes have finished.
     pub fn complete(mut self, online: &[PathBuf]) -> Result<Vec<DirLock>, DirLockError> {
         for path in online {
             self.add(path)?;

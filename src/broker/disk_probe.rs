@@ -20,8 +20,8 @@ const PROBES_PER_TIMEOUT: u32 = 5;
 
 pub struct DiskProbe {
     path: PathBuf,
-    /// The probed log directory, and the name under which the disk watchdog times its operations. `None` for the home directory, which holds
-    /// the metadata log.
+    /// The probed log directory, and the name under which hang detection (`DiskHealth`) times its operations. `None` if the probe is for the
+    /// directory that holds the metadata log.
     log_dir: Option<(LogDir, String)>,
     interval: Duration,
     cluster: ClusterWatch,
@@ -75,7 +75,8 @@ impl DiskProbe {
                 .view()
                 .is_some_and(|view| view.image.nodes().members().count() > 1);
             let idle_for = clock.monotonic().since(health.written_at_in(&name));
-            // Skip the probe only after a very recent write. If an older write counted too, a hang would be noticed a whole interval later.
+            // A write of log data shows that the disk works, so skip the probe after one, but only if it was very recent. Otherwise a hang could be
+            // noticed a whole interval later.
             if !is_in_cluster || idle_for < interval / 4 {
                 continue;
             }

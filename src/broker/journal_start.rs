@@ -1,5 +1,6 @@
 //! The startup steps of the journal (each shard's write-ahead log). They run after the partitions are recovered and synced: report lost
-//! records, invalidate the replayed entries, and prepare an empty journal ring file and ack buffer for each shard.
+//! records, invalidate the replayed entries, and prepare two empty files for each shard. These are the journal's circular (ring) file, and
+//! the ack buffer, a page-cache file that holds log bytes until they are written.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +18,8 @@ use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal}
 /// The most partitions that one log line names.
 const NAMES_PER_LINE: usize = 2_000;
 
-/// Returns the replicas that may have lost records because a journal ring file is damaged. Affected partitions with no other replica are
-/// not returned, but logged by name.
+/// Returns the replicas that may have lost records because a file of the journal (write-ahead log) is damaged. Affected partitions with no
+/// other replica are not returned, but logged by name.
 pub fn report_losses(
     journal: &StoredJournal,
     image: &MetadataImage,
@@ -63,8 +64,8 @@ pub fn report_cached_writes(recovered: &RecoveredAll) {
     }
 }
 
-/// Invalidates the journal entries of the previous process, and prepares an empty journal ring file for each shard. Returns no ring files if
-/// this log directory must run without a journal. Does blocking I/O.
+/// Invalidates the journal (write-ahead log) entries of the previous process, and prepares an empty journal file for each shard. Returns no
+/// files if this log directory must run without a journal. Does blocking I/O.
 pub fn restart(
     log_dir: &LogDir,
     unopened: &BTreeSet<TopicPartition>,

@@ -128,7 +128,7 @@ fn rename_if_stray(
         Identity::WithoutId(None) => true,
         // The files contradict each other about which partition this is. A crash cannot cause that, so leave them for the operator.
         Identity::Contradictory => false,
-        // Nothing shows that the directory belongs to a partition.
+        // Leave the directory alone, because nothing shows that it belongs to a partition.
         Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
     };
     if !is_stray {

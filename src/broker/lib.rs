@@ -118,7 +118,7 @@ pub struct Broker {
     readiness: Arc<Readiness>,
     node: Node,
     admin_address: SocketAddr,
-    /// What `wait` needs to wait for the shutdown. The first call of `wait` takes it and leaves `None`.
+    /// The parts of the running broker that the `wait` method needs. Its first call takes them and leaves `None`.
     running: Mutex<Option<Running>>,
     shard_count: usize,
     _memory_watch: Option<PeriodicThread>,
@@ -260,7 +260,7 @@ impl Broker {
         })
     }
 
-    /// Makes `/readyz` report that the broker is ready. Call this once the caller can forward a stop signal to the broker.
+    /// Makes `/readyz` report that the broker is ready. Call this only once the caller handles stop signals, such as SIGTERM.
     pub fn show_ready(&self) {
         self.readiness.advance(Phase::Ready);
     }
@@ -323,8 +323,8 @@ pub fn shard_count(config: &BrokerConfig) -> usize {
     CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
 }
 
-/// Starts the admin listener, on a free port if the default port is in use. Kafka's properties files set no `admin.listener`, and several
-/// nodes may share a machine.
+/// Starts the admin (metrics and health) listener. If its default port is in use, it takes a free port, so that several nodes can share a
+/// machine with unchanged Kafka properties files, which set no `admin.listener`.
 fn start_admin(
     config: &mut BrokerConfig,
     start: impl Fn(&HostPort) -> Result<AdminServer, AdminError>,

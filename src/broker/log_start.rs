@@ -106,8 +106,8 @@ impl LogStart<'_> {
             return Err(LogDirsError::all_offline(log_dirs.all()).into());
         }
 
-        // `started.surplus` lists duplicates of replicas in other log directories. Remove a duplicate only if the current replica is open
-        // and has not lost its whole log.
+        // A replica can have directories in several log directories, and `started.surplus` lists the ones that are not in use. Remove such a
+        // duplicate only if the directory in use is open and has not lost its whole log.
         doubtful.extend(recovered.doubtful());
         let lost = doubtful
             .iter()
@@ -116,8 +116,8 @@ impl LogStart<'_> {
         let unsound: BTreeSet<_> = lost.map(|(id, _)| *id).chain(unopened).collect();
         for copy in started.surplus {
             let log_dir = log_dirs.get(copy.log_dir);
-            // If this startup placed the replica in the duplicate's log directory, the duplicate was already moved aside. The path now belongs to the
-            // live replica and must not be removed.
+            // Do not remove the path if this startup has assigned the replica to the duplicate's log directory. The duplicate was then already
+            // renamed, and the path belongs to the live replica.
             let is_replica = log_dirs.index_of(copy.id) == Some(copy.log_dir);
             if !is_replica && !unsound.contains(&copy.id) && log_dir.failure().is_none() {
                 match copy.remove() {
@@ -158,7 +158,7 @@ impl LogStart<'_> {
             all.found.extend(strays.found);
             all.earlier.extend(strays.earlier);
         }
-        // Log the stray directories now, before anything can fail this startup, because the next startup removes them.
+        // Warn about the stray partition directories now, before anything can fail this startup, because the next startup deletes them.
         log_stray_directories(&all.found);
         all
     }

@@ -9,8 +9,8 @@
 //! first, from up to two thirds of the memory above the minimums. If the other preferred sizes do not all fit into the rest, it is divided
 //! proportionally. On a large machine every component therefore gets its preferred size, and in a small container all components shrink.
 //!
-//! Four components refuse clients at their limits: requests, groups, decompression and connections. They are rarely full, so they may use
-//! more than their shares: as much as they would get if nothing were cached. The cache then shrinks (`memory_watch`).
+//! Four components refuse clients at their limits: requests, groups, decompression and connections. They are rarely full, so their limits
+//! are higher than their shares: as high as if the cache used no memory. If they do use that much, `memory_watch` shrinks the cache.
 
 use std::path::PathBuf;
 
@@ -37,7 +37,7 @@ const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 16 * 1024 * 1024;
 const CACHE_PART: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
-/// The most memory per shard for records that await write-back to their segment files. With many partitions, more memory means larger writes.
+/// The most memory per shard for records that are not yet written to their segment files. With many partitions, more memory means larger writes.
 const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
 
 /// The most bytes of free receive buffers that one shard keeps for reuse.
@@ -47,7 +47,7 @@ const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 /// window. That minimum is outside this budget, because a single broker needs no such memory.
 const REPLICATION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 
-/// Replicated bytes count twice, because the buffer (chunk) that holds them may be up to twice as large as its content.
+/// Each in-flight replication byte costs this many bytes of the memory budget, because its buffer may be up to twice as large as its content.
 const REPLICATION_COST: usize = 2;
 
 const MIB: u64 = 1024 * 1024;
@@ -70,11 +70,12 @@ const DECOMPRESSION_WINDOW_BYTES_MIN: u64 = 2 * MIB;
 /// Decompression gets at most 1/8 of the memory limit.
 const DECOMPRESSION_PART: u64 = 8;
 
-/// Request bytes count twice: a received request is in a buffer of up to twice its size, and its batches are copied once before they are written.
+/// Each request byte costs this many bytes of the memory budget: a received request is in a buffer of up to twice its size, and its batches
+/// are copied once before they are written.
 const REQUEST_COST: u64 = 2;
 
-/// The metric labels of the components in [`Requirements::elastic`], in the same order. The first `CACHING_PART_COUNT` components only make
-/// the broker faster.
+/// The metric labels of the components in [`Requirements::elastic`], in the same order. The first `CACHING_PART_COUNT` components are only
+/// optimizations, so, like the cache, they are ignored when the limits that refuse clients are computed.
 const ELASTIC_NAMES: [&str; 14] = [
     "parked_pages",
     "write_back",
@@ -179,7 +180,7 @@ impl MemoryBudget {
         Ok(budget)
     }
 
-    /// The part of `limit_bytes` that a broker takes if every component has its minimum size.
+    /// The least memory that a broker needs, with every component at its minimum size. The safety margin in it depends on `limit_bytes`.
     pub(crate) fn needed_bytes(config: &BrokerConfig, shard_count: usize, limit_bytes: u64) -> u64 {
         let demand = Self::demand(config, shard_count, config.connections_max as usize);
         Requirements::of(limit_bytes, demand).needed_bytes()
@@ -303,7 +304,7 @@ impl MemoryBudget {
     pub fn summary(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
-            // Translate the part names for display. They cannot be renamed at the source, because they are also released metric labels.
+            // Translate the component names for display. They cannot be renamed at the source, because they are also public metric labels.
             let name = match *name {
                 "tail_cache" => "cache".to_owned(),
                 "read_blocks" => "disk reads".to_owned(),
@@ -376,8 +377,8 @@ impl Requirements {
                 8 * MIB,
                 reserve_bytes.clamp(PREFAULT_BYTES_MIN as u64, PREFAULT_BYTES_MAX as u64),
             ),
-            // Compaction's key buffer gets at least 1/16 of the limit as its preferred size, because `log.cleaner.dedupe.buffer.size` can be raised
-            // while the broker runs.
+            // The log cleaner's dedupe buffer asks for at least 1/16 of the memory limit, even if `log.cleaner.dedupe.buffer.size` is lower,
+            // because that config can be raised while the broker runs.
             of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
             of_shards(
                 REQUEST_COST * 8 * MIB,
@@ -401,7 +402,8 @@ impl Requirements {
         self.margin_bytes + self.fixed_bytes + self.cache.least_bytes + least_bytes
     }
 
-    /// Returns the lowest memory limit with which a broker starts. The margin grows with the limit, but more slowly, so the loop converges.
+    /// Returns the lowest memory limit with which a broker starts. The needed memory includes a safety margin that grows with the limit, but
+    /// more slowly, so the loop converges.
     fn lowest_limit(demand: Demand) -> u64 {
         let mut limit_bytes = 0;
         loop {
@@ -537,7 +539,7 @@ mod tests {
 
     #[test]
     fn a_larger_cache_does_not_lower_the_limits_that_refuse_clients() {
-        // The expected values are the connections and group memory that a broker gets if its cache is only 1/16 of the limit.
+        // For each memory limit: the connection limit and the group coordinators' memory that a broker would get with a cache of only 1/16 of it.
         for (gib, connections, group_mib) in [(1, 1_620, 38), (2, 3_470, 122), (4, 6_130, 406)] {
             let asking = Demand {
                 connections_max: 10_000,

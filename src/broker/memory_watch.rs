@@ -13,7 +13,8 @@ use corelog_storage::cache::CacheBudget;
 /// The cache's limit never falls below this, however short memory is.
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
-/// The assumed worst-case allocation rate. The next check comes before a process that allocates this fast could start using up the reserve.
+/// The assumed worst-case allocation rate. It sets the time until the next check, which must come before a process that allocates this fast
+/// could push the available memory below `Targets::reserve_bytes`.
 const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
 const INTERVAL_MS_MIN: u64 = 10;
 const INTERVAL_MS_MAX: u64 = 500;

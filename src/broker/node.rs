@@ -44,8 +44,8 @@ use super::shard_executor::{self, ShardInputs};
 use super::shard_queues::ShardQueues;
 use super::{StartError, StopError, disk_probe, initial_users};
 
-/// The capacity of a shard's command queue: the metadata updates in flight, one `PreviewMetadata`, and one command each for start, leadership
-/// transfer, stop and exit.
+/// The capacity of a shard's command queue, sized for everything that can be queued at once: the metadata updates in flight, one
+/// `PreviewMetadata`, and one command each for start, leadership transfer, stop and exit.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
 
 /// The capacity of the controller's command queue. At the limit, senders wait.
@@ -78,7 +78,8 @@ pub struct JoiningNode {
     directory: DirectoryId,
     /// Whether the node has, or has had, several directories, and so keeps a table of which log directory holds each replica.
     has_table: bool,
-    /// The controller and the shards must share one monotonic clock, because the expiry of the broker's lease is a time on that clock.
+    /// The controller and the shards must share one monotonic clock, because they exchange times on it: the expiry of the broker's lease (the
+    /// period in which the broker cannot be fenced).
     clock: Clock,
     parts: NodeParts,
     /// The client listeners' sockets, kept from startup only if a listener has port 0, so that the chosen port is not lost. Otherwise they are
@@ -110,7 +111,7 @@ pub struct Node {
     executors: Vec<ExecutorThread<()>>,
 }
 
-/// The remaining events in a node's lifecycle.
+/// Futures for the two events that follow a node's recovery: it starts to serve clients, and it stops.
 pub struct NodeEvents {
     /// Completes when the node is unfenced and serves clients.
     pub serving: Answer<Result<(), ControllerError>>,

@@ -1,7 +1,7 @@
 //! Drives a node's lifecycle from startup to shutdown. This is the main task of the controller's executor.
 //!
 //! ```text
-//! join the cluster -> register as fenced -> (the process recovers the logs) -> withdraw replicas that may have lost records
+//! join the cluster -> register as fenced -> (the process recovers the logs) -> remove replicas that may have lost records from ISR and ELR
 //!   -> get unfenced -> serve -> transfer leadership -> get fenced -> stop the shards -> mark the shutdown as clean
 //! ```
 
@@ -42,8 +42,9 @@ use super::shard_queues::ShardQueues;
 const FENCING_AWAITED: Duration = Duration::from_secs(2);
 const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 
-/// How much longer a stopping broker waits to be dropped from the ELR of partitions that meet `min.insync.replicas` without it. If its exit
-/// leaves the controller quorum without a majority, a partition that still lists it as eligible could commit no more records.
+/// How much longer a stopping broker waits to be dropped from the eligible leader replicas (ELR) of partitions that meet `min.insync.replicas`
+/// without it. The wait matters if the broker's exit costs the controller quorum its majority: the ELR can then no longer change, and a
+/// partition that still lists the broker there could commit no more records.
 const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 
 /// How long a broker that was just unfenced delays accepting clients while its shards create the directories of new topics. The wait is
@@ -111,7 +112,7 @@ impl NodeLifecycle {
             for queue in shards.iter().flat_map(|shards| shards.queues.iter()) {
                 queue.send(Message::Start).await;
             }
-            // Part of a bug planted for the simulation tests: sleep as long as a slow disk could delay the next metadata update.
+            // Only in simulation tests that inject a bug on purpose: sleep as long as a slow disk could delay the next metadata update.
             executor::sleep(Duration::from_secs(1)).await;
         }
         if let Some(shards) = &shards
@@ -210,8 +211,8 @@ async fn join(
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
     shards.log_dirs.clear_stale_marks();
-    // Save the log directory table without the marks on stale replicas. If this fails, a shard saves it later. A restart before then would only
-    // report the same replicas to the controller once more.
+    // The controller now knows which replicas may lack synced records, so save the table of replica locations without those marks. If this
+    // fails, a shard saves it later. A restart before then would only report the same replicas to the controller once more.
     let _repeated_later = shards.log_dirs.save().await;
     mark(controller, LifecycleState::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
@@ -258,7 +259,8 @@ async fn publish(publisher: &Rc<MetadataPublisher>, image: &Arc<MetadataImage>) 
     drop(followed.await);
 }
 
-/// Reports the replicas that may have lost records to the controller. Returns an image in which no partition relies on those records.
+/// Asks the controller to remove this broker's replicas that may have lost records from the ISR and the eligible leader replicas (ELR).
+/// Returns a metadata image in which no partition relies on those records.
 async fn withdraw(
     controller: &ControllerExecutor,
     doubtful: &[(TopicPartition, Loss)],
@@ -358,7 +360,7 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
     })
 }
 
-/// Records `life` in the metadata log. Completes when that state is synced, or the sync has failed.
+/// Records the node's lifecycle state (running or cleanly stopped) in its metadata log. Completes when that is synced, or the sync has failed.
 async fn mark(controller: &ControllerExecutor, life: LifecycleState) {
     controller.update(|it, _| it.set_lifecycle_state(life));
     controller

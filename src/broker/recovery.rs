@@ -175,8 +175,8 @@ fn open<'a>(
         Err(why) => return leave_unopened(why),
     };
     let opened = to_open.open(log_dir, topic_config, 0, &mut found.displaced);
-    // Restore the high watermark now, not after all partitions are open. Each partition keeps its transaction changes above the high watermark
-    // in memory, and those of all partitions must not pile up.
+    // Restore the high watermark now, not after all partitions are open, to limit memory use: until then, a partition keeps the transaction
+    // state changes above its high watermark in memory.
     let opened = opened.and_then(|mut recovered| {
         recovered.restore_high_watermark(log_dir)?;
         Ok(recovered)

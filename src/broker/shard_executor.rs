@@ -55,7 +55,8 @@ pub struct ShardInputs {
     pub config: Arc<BrokerConfig>,
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
-    /// This shard's journal ring file and ack buffer in each log directory, in the order of `log_dirs`. `None`: it has no journal there.
+    /// This shard's journal (write-ahead log) file and ack buffer (a page-cache file for unwritten log bytes) in each log directory, in the order
+    /// of `log_dirs`. `None` if the shard has no journal in that directory.
     pub journals: Vec<Option<(PreparedRing, Option<PreparedAckBuffer>)>>,
     /// One socket per listener, in the order of the config.
     pub listeners: Vec<BoundListener>,
@@ -115,7 +116,8 @@ pub async fn run(inputs: ShardInputs) {
         .set_gauge(Gauge::DirectIo, are_all_direct.into());
     let shard = Shard::start_in(setup, log_dirs, inputs.budgets, inputs.partitions);
     for (index, _) in shard.log_dirs().in_use() {
-        // Spread the disk probes over the shards, because a probe of a hung disk occupies one of its shard's threads for blocking calls.
+        // Spread the log directories' disk probes (periodic test writes) over the shards. On a hung disk, a probe occupies one of the few threads
+        // that its shard has for blocking calls.
         if index.position() % usize::from(inputs.shard_count) == inputs.shard.index()
             && let Some(probe) = DiskProbe::of_log_dir(&shard, index, inputs.cluster.clone())
         {

@@ -9,7 +9,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_io::descriptors;
 use corelog_io::memory_limit::MemoryLimit;
 
-/// Up to this many shards may use all of the memory or open file limit instead of two thirds, so that a small machine uses both of its cores.
+/// Up to this many shards may need all of the memory or open file limit instead of two thirds, so that a small two-core machine uses both cores.
 const SHARDS_WITHOUT_HEADROOM: usize = 2;
 
 #[derive(Debug, PartialEq, Eq)]

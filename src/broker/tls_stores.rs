@@ -73,7 +73,7 @@ fn needs_other_nodes(config: &BrokerConfig) -> bool {
         || !cluster.bootstrap_servers.is_empty()
 }
 
-/// Starts the thread that reloads changed stores. Returns `None` on a node without TLS.
+/// Starts the thread that reloads the TLS key and trust stores when they change. Returns `None` on a node without TLS.
 pub(super) fn watch(
     config: &BrokerConfig,
     cluster: &ClusterWatch,

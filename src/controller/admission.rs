@@ -1,4 +1,5 @@
-//! Decides how a node joins or forms a cluster, based on the answers and refusals of its configured voters.
+//! Decides whether a node joins an existing cluster or forms a new one. It depends on how the configured voters answer the node's
+//! heartbeats, and on whether they refuse its connection, for example because it has another cluster's id or a duplicate node id.
 //!
 //! An empty node (one without a metadata image) does not take part in Raft. It either receives an image that lists it as a member, or
 //! creates the cluster's first image. It creates that image only if it is the voter with the lowest id and all other voters have just
@@ -22,8 +23,8 @@ use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterId, MetadataImage, QuorumRole};
 use corelog_peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
-/// How long another node's answer to a heartbeat, or its refusal of this node, stays valid. A node that could form a cluster alone first waits
-/// this long for a refusal.
+/// How long this node remembers another node's answer to a heartbeat, or its refusal of this node's connection. A node that could form a
+/// cluster alone first waits this long, in case another node refuses it.
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
@@ -33,12 +34,13 @@ pub(super) struct Admission {
     bootstrap_servers: BTreeMap<HostPort, BootstrapServer>,
     /// The addresses of the voters or bootstrap servers, excluding this node's own.
     addresses: Vec<HostPort>,
-    /// Until this time, the node waits for other nodes to refuse it before it proceeds alone. A node without any cluster config does not wait.
+    /// Until this time, the node does not proceed alone, so that other nodes have time to refuse its connection, for example for a duplicate
+    /// node id. A node without any cluster config does not wait.
     listens_until: Monotonic,
-    /// A node of an existing cluster has contacted this node as if it were a member.
+    /// Whether a node of an existing cluster has contacted this node as part of that cluster. If so, this node must not form a new cluster.
     is_called: bool,
     empty_voters: BTreeMap<NodeId, (Identity, Monotonic)>,
-    /// The latest refusal from each address. Holds at most `MEMBERS_MAX` entries.
+    /// The latest reason for which the node at each address refused this node's connection. Holds at most `MEMBERS_MAX` entries.
     refusals: BTreeMap<HostPort, Refused>,
 }
 
@@ -63,7 +65,7 @@ pub(super) struct Standing {
     /// This node has no metadata yet, or is the only voter of its cluster.
     pub is_alone: bool,
     pub follows_leader: bool,
-    /// The number of voters in this node's image.
+    /// The number of controller quorum voters in this node's metadata image.
     pub voter_count: usize,
 }
 
@@ -146,7 +148,7 @@ impl Admission {
         let voters: Option<BTreeSet<NodeId>> =
             named.chain([me.may_vote.then_some(me.node)]).collect();
         self.voters = voters.into_iter().flatten().collect();
-        // Forget which voters answered that they are empty, because those answers were for a different set of voters.
+        // Forget which voters have answered that they have no metadata yet, because those answers were for a different set of voters.
         self.empty_voters.clear();
     }
 
@@ -205,8 +207,8 @@ impl Admission {
         }
     }
 
-    /// Handles contact from a member of an existing cluster. If this empty node's config names no other voter, it asks the caller for admission
-    /// instead of forming a new cluster. It may have been the first node of a cluster that has grown since.
+    /// Handles a message from a node of an existing cluster while this node has no metadata. If this node's config names no other voter, it asks
+    /// `caller` for admission instead of forming a new cluster. This node may have been the first of a cluster that has grown since.
     pub fn on_called_by_cluster(&mut self, caller: &Identity) {
         if self.voters.len() == 1
             && self.addresses.len() < MEMBERS_MAX
@@ -224,7 +226,8 @@ impl Admission {
         }
     }
 
-    /// Returns the other voters that have not recently answered that they are empty and have the same voters configured.
+    /// Returns the other voters that still block forming a cluster: they have not recently answered that they have no metadata and expect the
+    /// same voters.
     fn missing(&self, me: &Identity, now: Monotonic) -> Vec<NodeId> {
         let has_answered = |node: &NodeId| {
             self.empty_voters
@@ -238,8 +241,8 @@ impl Admission {
             .collect()
     }
 
-    /// Returns the first metadata image of a new cluster, if this empty node should form the cluster now. The cluster starts at the highest
-    /// cluster level (metadata version) that all voters support and that no voter's config holds back.
+    /// Returns the first metadata image of a new cluster, if this node, which has no metadata yet, should form the cluster now. The cluster starts
+    /// at the highest cluster level (metadata version) that all voters support and that their `cluster.level.pin` allows.
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
         let has_asked = self.voters.len() > 1
             || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
@@ -261,14 +264,14 @@ impl Admission {
         .ok()
     }
 
-    /// Whether the configured nodes have had time to refuse this node, and none of them currently refuses it.
+    /// Whether the other configured nodes have had time to refuse this node's connection, and none of them currently refuses it.
     pub fn is_unopposed(&self, now: Monotonic) -> bool {
         self.addresses.is_empty()
             || now >= self.listens_until && self.current_refusals(now).count() == 0
     }
 
-    /// Records that the node at `by` has refused this node's connection, and returns an error if this node must exit. A single stray node at a
-    /// voter's address does not prevent the members of a cluster from starting.
+    /// Records that the node at `by` has refused this node's connection, and returns an error if this node must exit. A single node of another
+    /// cluster that listens at one voter's address cannot keep the nodes of an existing multi-voter cluster from starting.
     pub fn on_refused(
         &mut self,
         by: &HostPort,
@@ -295,8 +298,8 @@ impl Admission {
             },
         );
         let ends = match refusal {
-            // Two processes use this node id. Other nodes may disagree on which one is the member, so exit only once the refusal has lasted for
-            // `PRESENCE`.
+            // Two processes use this node id, and other nodes may briefly disagree on which one is legitimate. So exit only once the refusal has
+            // lasted for `PRESENCE`, the time for which a silent process keeps its node id.
             Refusal::NodeIdInUse { .. } => {
                 now.since(since) > PRESENCE && (standing.is_starting || !standing.is_alone)
             }
@@ -338,7 +341,7 @@ mod tests {
     use corelog_base::model::BrokerEpoch;
     use corelog_metadata::{DirectoryId, LevelSupport};
 
-    /// An empty node whose port equals its node id.
+    /// A test node without metadata, whose port equals its node id.
     struct EmptyNode {
         me: Identity,
         admission: Admission,

@@ -1,7 +1,7 @@
 //! Decides which fault the active controller records for each broker.
 //!
-//! A disk fault lasts as long as the broker reports it. A broker is in a crash loop from its third start after a crash without a stable run
-//! in between, until its next stable run.
+//! A disk fault lasts as long as the broker reports it. A broker is in a crash loop once it has restarted after three crashes with no stable
+//! run (10 to 30 seconds unfenced) in between. The crash loop ends with its next stable run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(super) struct BrokerFaults {
 struct Runs {
     epoch: BrokerEpoch,
     serves_since: Option<Monotonic>,
-    /// The number of crashes since the last stable run.
+    /// The number of crashes since the broker last stayed unfenced long enough to count as stable (see `STABLE_RUN_MIN`).
     crash_count: u32,
 }
 
@@ -38,8 +38,8 @@ impl BrokerFaults {
         healing_delay: Duration,
         now: Monotonic,
     ) -> Vec<NodeRecord> {
-        // Record no faults below the cluster level that has these records, or in a single-node cluster. A single node has no use for them, and
-        // its faulty disk would have to store them.
+        // Record no faults if the cluster level (metadata version) is too low for fault records, or in a single-node cluster. A single node has no
+        // use for them, and its faulty disk would have to store them.
         if !nodes.level().allows(ClusterLevel::DiskFaults) || nodes.members().count() == 1 {
             return Vec::new();
         }
@@ -80,8 +80,8 @@ impl Runs {
     }
 }
 
-/// The disk fault that `broker` currently reports. A hung disk counts only once the broker has asked to be fenced. That never happens while all
-/// disks hang, when a new metadata entry would leave every broker with outdated metadata.
+/// The disk fault that `broker` currently reports. A hung disk counts only once the broker has asked to be fenced, which no broker does while
+/// all disks hang. Recording a fault then would leave every broker with outdated metadata, because none could store the new entry.
 fn disk_fault(broker: &Registration, contacts: &Contacts, now: Monotonic) -> Option<BrokerFault> {
     let contact = contacts.get(broker.node);
     let contact = contact.filter(|contact| contact.identity.incarnation == broker.incarnation)?;
@@ -98,7 +98,7 @@ mod tests {
 
     const NODE: NodeId = NodeId(1);
 
-    /// Broker 1 starts after each `ending`, and then serves for some seconds. Returns its fault at the end of each run.
+    /// Runs broker 1 once per entry: how its previous process ended, and how many seconds it then serves. Returns its fault after each run.
     fn faults_after(runs: &[(Ending, u64)], is_controller_new: bool) -> Vec<Option<BrokerFault>> {
         let apply = |image: &MetadataImage, records: Vec<NodeRecord>| {
             let records: Vec<_> = records.into_iter().map(MetadataRecord::from).collect();

@@ -25,8 +25,8 @@ pub struct ControllerClient {
 pub struct ControllerGone;
 
 impl ControllerClient {
-    /// Wraps the function that enqueues commands. The number of client connections also bounds the commands in flight, because each connection
-    /// has at most one admin request in flight.
+    /// Creates a client from the function that enqueues commands. It needs no limit of its own on commands in flight, because each client
+    /// connection has at most one admin request in flight.
     pub fn new(
         send: impl Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>> + 'static,
     ) -> Self {

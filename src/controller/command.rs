@@ -65,8 +65,8 @@ pub enum ControllerCommand {
         petitions: Vec<PartitionRequest>,
         reply: Reply<()>,
     },
-    /// Tiered storage requests: record a partition's new manifest, or the end of a deletion from the remote store. The reply carries no result:
-    /// the sender reads that from the metadata.
+    /// Tiered storage requests: record a partition's new manifest (list of remote segments), or that a topic's deletion from the remote store
+    /// has finished. The reply carries no result: the sender sees the outcome in the metadata.
     #[doc(hidden)]
     ChangeRemoteLogs {
         requests: Vec<RemoteRequest>,
@@ -111,8 +111,8 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: SecurityReply<()>,
     },
-    /// Catches up with the active controller, and records `identity` (the cluster's claim on its remote store) if it is a valid successor of the
-    /// recorded one. The reply is the resulting metadata image, or `None` if the outcome is unknown.
+    /// Catches up with the active controller's metadata. Also stores `identity`, the record that proves which remote store belongs to this
+    /// cluster, if it is a valid successor of the stored one. The reply is the resulting metadata image, or `None` if the outcome is unknown.
     #[doc(hidden)]
     UpdateStoreIdentity {
         identity: Option<Box<StoreIdentity>>,
@@ -222,8 +222,8 @@ impl ControllerCommand {
 pub enum Election {
     /// Asks the leader to transfer leadership to the preferred leader.
     Preferred,
-    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR. If its leader is read-only after an
-    /// unclean shutdown until a second replica returns, ends that wait.
+    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR. After an unclean shutdown, a leader
+    /// may be read-only until it can compare its log with a second replica. This election also ends that wait.
     Unclean,
     /// Makes the next replica in the ISR the leader immediately, in a new leader epoch.
     Next,
@@ -241,7 +241,7 @@ pub struct Reassignment {
     pub may_replace: bool,
 }
 
-/// A membership change that an operator requests. A voter is identified by its node id and directory id (KIP-853).
+/// An operator's change to the controller quorum's voters or to the cluster's nodes. A voter is identified by node id and directory id (KIP-853).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     AddVoter(DirectoryId),
@@ -265,7 +265,7 @@ pub struct NewTopic {
 pub struct RestoredTopic {
     pub topic: NewTopic,
     pub id: TopicId,
-    /// The manifest and offset range of each partition's remote log. Each partition index must be below the topic's partition count.
+    /// For each partition, a reference to its manifest (list of remote segments) and its offset range. Each index must be below the partition count.
     pub pointers: Vec<(PartitionIndex, RemotePointer)>,
 }
 
@@ -326,7 +326,8 @@ pub struct ScramChange {
     pub user: String,
     /// The new credential for each mechanism. `None` deletes the credential, which must exist.
     pub credentials: Vec<(ScramMechanism, Option<ScramCredential>)>,
-    /// Set for a bootstrap user. The change then does nothing if the cluster has ever had a SCRAM credential, so a deleted user stays deleted.
+    /// Set for a user of `sasl.scram.initial.users.file`. The change then does nothing if the cluster has ever had a SCRAM credential, so a
+    /// deleted user stays deleted.
     pub is_initial: bool,
 }
 

@@ -16,10 +16,10 @@ pub(super) const PRESENCE: Duration = Duration::from_secs(2);
 /// Two processes with the same node id must overlap for this long before the second is refused, because the first may have just exited.
 const DUPLICATE_OVERLAP_MIN: Duration = Duration::from_millis(500);
 
-/// At this limit, the contact that has been silent longest is evicted.
+/// The most other processes that this node tracks. At the limit, it forgets the one that has been silent longest.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
 
-/// The minimum interval between two `Welcome` messages to the same node. Each carries a whole metadata image.
+/// The minimum interval between two `Welcome` messages to the same node. They are rate-limited because each carries a whole metadata image.
 const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -91,7 +91,7 @@ impl Contact {
 
 impl Contacts {
     /// Records a message from the process `new`, and returns whether to handle the message. While another process with the same node id may be
-    /// running, `new` is first ignored and later refused. `nodes` is the membership in this node's metadata image.
+    /// running, `new` is first ignored, and refused after `DUPLICATE_OVERLAP_MIN`. `nodes` lists the cluster's nodes according to the metadata.
     pub fn hear(
         &mut self,
         new: &Identity,
@@ -150,7 +150,7 @@ impl Contacts {
         Ok(true)
     }
 
-    /// Records this node's own heartbeat. A node is one of its own contacts and never counts as silent.
+    /// Records this node's own heartbeat. A node tracks itself like any other node, and so never counts as silent.
     pub fn hear_self(&mut self, me: &Identity, heartbeat: Heartbeat, now: Monotonic) {
         let own = self
             .by_node
@@ -192,7 +192,7 @@ impl Contacts {
         }
     }
 
-    /// Records which incarnation listens at `address`, or that none does. Marks any other process with that address as gone.
+    /// Records which process (incarnation) accepts connections at `address`, or that none does. Marks any other process with that address as exited.
     pub fn note_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {
         self.listeners.remove(address);
         if self.listeners.len() >= CONTACTS_MAX {
@@ -226,7 +226,7 @@ impl Contacts {
         self.by_node.get(&node)
     }
 
-    /// Returns the contact with the member's node id, but only if the directory id matches too.
+    /// Returns what is known about the process that runs the cluster node `member`. Both the node id and the directory id must match.
     pub fn of_member(&self, member: &Member) -> Option<&Contact> {
         self.get(member.node)
             .filter(|it| it.identity.directory == member.directory)
@@ -236,8 +236,8 @@ impl Contacts {
         self.by_node.values()
     }
 
-    /// Returns the node id and address for `raft_id`. What a running node reports about itself takes precedence over the image, which may
-    /// be stale or may not list the node.
+    /// Returns the node id and address for `raft_id`, which is derived from a directory id. What a running node reports about itself takes
+    /// precedence over the metadata (`nodes`), which may be stale or may not list the node.
     pub fn find<'a>(
         &'a self,
         raft_id: u64,

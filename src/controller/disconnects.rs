@@ -1,7 +1,7 @@
 //! Tracks brokers to which this node has just lost a connection. If such a broker has died, the controller is about to fence it.
 //!
-//! This is only a hint for responses to clients, which notice a broker's death at the same moment. Elections and leases do not depend on
-//! it.
+//! Clients notice a broker's death at the same moment and ask for metadata, so this hint lets the response wait for the new leaders.
+//! Elections and fencing do not depend on it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +19,7 @@ pub const ELECTION_EXPECTED_WITHIN: Duration = Duration::from_millis(750);
 pub struct Disconnects(Arc<Mutex<BTreeMap<NodeId, (BrokerEpoch, Monotonic)>>>);
 
 impl Disconnects {
-    /// Records a disconnect from an unfenced broker. Its other connections close too, but those do not restart the `ELECTION_EXPECTED_WITHIN` period.
+    /// Records a lost connection to an unfenced broker. Further disconnects from it within `ELECTION_EXPECTED_WITHIN` do not restart that period.
     pub fn on_disconnected(&self, node: NodeId, epoch: BrokerEpoch, now: Monotonic) {
         let mut all = self.lock();
         let is_new = all.get(&node).is_none_or(|(known, since)| {

@@ -4,7 +4,8 @@
 //! Rules:
 //! - Every shard receives the same updates, in version order.
 //! - Changes that cannot be sent yet are merged into one update, so a stuck shard does not cause memory use to grow.
-//! - Meanwhile the shards receive previews (the newest image, for roles only), one at a time, so leader changes never wait for directory operations.
+//! - While updates are blocked, the shards receive previews, one at a time, so that leader changes never wait for directory operations.
+//! - A preview is the newest image, from which a shard takes only its leader and follower roles.
 //! - A topic is held back while a shard may still have a deleted topic of the same name, because both use the same directory paths.
 //! - A reply is sent when every shard has applied an image that contains its change, or after `FOLLOW_METADATA_MS`.
 
@@ -33,9 +34,9 @@ pub struct MetadataFeed {
     /// The image in the last update, whose version is `version`.
     sent: Arc<MetadataImage>,
     version: MetadataVersion,
-    /// The image from which `next_preview` last built a preview for the shards.
+    /// The image on which the last preview was based. A preview gives the shards their leader and follower roles while full updates are blocked.
     previewed: Arc<MetadataImage>,
-    /// The number of shards that have not acknowledged the last preview.
+    /// The number of shards that have not acknowledged the last image from `next_preview`.
     preview_missing_count: u16,
     /// Updates that some shard has not applied, oldest first.
     in_flight: VecDeque<InFlight>,
@@ -51,9 +52,9 @@ struct InFlight {
 }
 
 struct WaitingReply {
-    /// The first update that may contain the reply's change.
+    /// The version of the first update to the shards that may contain the change that this reply reports.
     first_version: MetadataVersion,
-    /// The first update that is certain to contain the change. `None` until that update is sent.
+    /// The version of the first update that is certain to contain that change. `None` until that update is sent.
     version: Option<MetadataVersion>,
     /// The new topics, created before this reply was queued, that are still withheld from the shards because a deleted topic of the same name
     /// may still exist there. `None` until the first attempt to send an update.
@@ -122,7 +123,7 @@ impl MetadataFeed {
             // Withhold the new topics that reuse the name of a topic that is still being deleted. Send all other changes now.
             image = without_topics(&image, held.iter().copied());
             delta = image.delta_since(&self.sent);
-            // Send the update even if only the image version changed, because a shard's lease depends on that version.
+            // Send the update even if only the image version changed: a shard may need that version to renew its lease (its right to lead).
             let is_same_version = image.version() == self.sent.version();
             if is_same_version && delta.topics.is_empty() && !delta.broker_settings_changed {
                 self.note_sent_but(&held);

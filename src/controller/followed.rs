@@ -1,4 +1,4 @@
-//! The result of waiting for the shards to apply a stored change.
+//! The result of waiting for the shards to apply a metadata change that is already stored in the metadata log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl Followed {
         self.is_late = true;
     }
 
-    /// Checks that the change to `topic` is in effect.
+    /// Checks that every shard has applied the metadata change in time, and has opened its new partitions of `topic`.
     pub fn check(&self, topic: TopicId) -> Result<(), NotFollowed> {
         if let Some((partition_count, why)) = self.unopened.get(&topic) {
             return Err(NotFollowed::Unopened {

@@ -31,7 +31,8 @@ pub fn dispatch(
     request: DescribeLogDirsRequest,
 ) -> PendingReply {
     let wants_fault = request.unknown_tagged_fields.contains_key(&STORE_FAULT);
-    // A health check sends the `STORE_FAULT` tag and an empty topic list. Do not ask the shards for sizes then, because one may be stuck.
+    // A request with Corelog's `STORE_FAULT` tag and an empty topic list is a health check of the remote store. Do not ask the shards for log
+    // sizes then, because a stuck shard would block the response.
     let wants_sizes = !wants_fault
         || request
             .topics

@@ -47,7 +47,7 @@ pub async fn handle(
         .expect("a serving broker has joined the cluster");
     let disk_health = context.cluster.disk_health();
     if let Some(image) = disk_health.relayed_image() {
-        // This node's disk hangs, so its own Raft state is stale. Report the active controller, which sends it the metadata image directly.
+        // This node's disk hangs, so its own Raft state is stale. Answer from the metadata image that the active controller has sent it directly.
         let view = Arc::make_mut(&mut view);
         (view.leader, view.image_age) = (image.nodes().controller(), Duration::ZERO);
         view.image = image;

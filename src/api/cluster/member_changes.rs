@@ -14,7 +14,7 @@ use corelog_base::model::NodeId;
 use corelog_controller::{ControllerCommand, MemberChange};
 use corelog_metadata::DirectoryId;
 
-/// Ignores the request's listeners, because each node registers its own address with the cluster.
+/// Handles AddRaftVoter. The request's listeners are ignored, because each node registers its own address with the cluster.
 pub async fn add_voter(
     context: impl AdminContext,
     request: AddRaftVoterRequest,
@@ -68,7 +68,8 @@ pub async fn unregister(
         .with_error_message(why)
 }
 
-/// Sends a membership change to the controller, and returns an error code and its message. Code 0 means that the metadata log committed it.
+/// Asks the controller to add or remove a voter, or to unregister a node. Returns an error code and its message. Code 0 means that the change
+/// is committed in the metadata log.
 async fn ask(
     context: &impl AdminContext,
     cluster: Option<StrBytes>,

@@ -50,7 +50,7 @@ const TOPIC_OPERATIONS_FROM: i16 = 8;
 /// From this version on clients know LISTENER_NOT_FOUND.
 const LISTENER_ERROR_FROM: i16 = 6;
 
-/// How often a delayed response checks whether the leader election has finished.
+/// How often a Metadata response that `await_elections` delays checks whether the partition leader election has finished.
 const ELECTION_POLL: Duration = Duration::from_millis(5);
 
 pub async fn handle(
@@ -58,7 +58,7 @@ pub async fn handle(
     mut request: MetadataRequest,
     version: i16,
 ) -> MetadataResponse {
-    // As in Kafka, a repeated topic is answered once. Its description can be much larger than its name.
+    // As in Kafka, a topic that the request repeats is answered once. Otherwise a small request could cause a huge response.
     if let Some(topics) = request.topics.as_mut().filter(|topics| topics.len() > 1) {
         let mut seen = KeyedSet::default();
         topics.retain(|topic| {
@@ -81,7 +81,7 @@ pub async fn handle(
         _ => BTreeMap::new(),
     };
     let replaced = await_elections(&context, asked).await;
-    // Read the image after creating topics: the controller responds only once every shard has applied the creation.
+    // Read the metadata image only now, so that it has the auto-created topics: the controller responds once every shard has applied them.
     let image = context.image();
     let answer = TopicAnswer {
         gate: &context,

@@ -204,7 +204,7 @@ mod tests {
                     let mut entries = result.configs.iter();
                     let Some(entry) = entries.find(|entry| entry.name.as_str() == setting.name)
                     else {
-                        // Only throttle configs may be missing from the response, because an unset throttle is not described.
+                        // Only the replication throttle configs may be missing, because DescribeConfigs omits them while they are unset.
                         assert!(
                             setting.name.ends_with(".throttled.rate")
                                 || setting.name.starts_with("replica.alter.log.dirs."),

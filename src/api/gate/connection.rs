@@ -32,8 +32,8 @@ const LOGGED_NAME_CHARS_MAX: usize = 249;
 pub struct GateState {
     /// The cached topic permissions and the rate limit for logging denials. `None` on a broker without an authorizer.
     remembered: Option<Rc<Remembered>>,
-    /// The last consumer group member that left on this connection. Only `dispatch` uses it, on the connection's own context, so clones need
-    /// not share it.
+    /// Identifies the consumer group member that last left its group over this connection. Clones of the context need not share this field,
+    /// because only `dispatch` uses it, and always on the connection's original context.
     pub(crate) last_leave: LastLeave,
 }
 
@@ -114,7 +114,7 @@ impl ApiContext {
         Err(self.deny(operation, resource))
     }
 
-    /// Points `known` at the ACLs in force, and returns whether they have changed. Always false without an authorizer.
+    /// Returns whether the ACL table has changed since `known` was taken, and points `known` at the current one. Always false without an authorizer.
     pub fn follow_acls(&self, known: &mut Weak<Acls>) -> bool {
         if !self.gate.has_authorizer() {
             return false;

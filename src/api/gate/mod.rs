@@ -1,5 +1,5 @@
-//! The gate authorizes every request before its handler runs. `rules` has one rule for each API. The gate itself answers a request that is
-//! denied as a whole. A handler whose items are denied one by one asks the connection's [`Gate`] about each item.
+//! The gate (the authorization layer) checks every request before its handler runs. `rules` has one rule for each API. The gate itself
+//! answers a request that is denied as a whole. If an API authorizes each topic or group separately, its handler asks the connection's [`Gate`].
 //!
 //! Owns: the rule of each API, the responses to denied requests, and each connection's cached decisions.
 //! Must never know: how a decision follows from the ACLs, or how a client proved its identity.
@@ -31,7 +31,7 @@ pub trait Gate {
         self.rights_on(resource).includes(operation)
     }
 
-    /// Logs and counts a denial, and returns Kafka's error for it.
+    /// Checks that the client may perform `operation` on `resource`. If not, logs and counts the denial and returns Kafka's authorization error.
     fn authorize(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ResponseError> {
         if self.may_quietly(operation, resource) {
             return Ok(());

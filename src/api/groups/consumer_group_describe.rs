@@ -90,8 +90,8 @@ pub fn dispatch(
     })
 }
 
-/// Encodes the response one member at a time, so that the shard can run other tasks in between. 1,000 members take 30 ms, and the
-/// `kafka-protocol` crate cannot yield within a message.
+/// Encodes the response one group member at a time, so that the shard can run other tasks in between. Encoding 1,000 members takes 30 ms,
+/// and the `kafka-protocol` crate cannot yield within a message.
 async fn encode_in_slices(
     id: RequestId,
     image: &MetadataImage,
@@ -182,7 +182,8 @@ fn describe(
     Ok((described, group.members))
 }
 
-/// As in Kafka, the client needs Describe on the topics of all assignments, but not on those that are only subscribed.
+/// Checks that the client has Describe on every topic that is assigned to a member of `group`. As in Kafka, a topic that members only
+/// subscribe to needs no permission.
 pub fn authorize_topics(
     gate: &impl Gate,
     image: &MetadataImage,

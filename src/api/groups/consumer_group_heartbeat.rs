@@ -24,7 +24,7 @@ use corelog_coordinator::group::{
 use corelog_io::{executor, random};
 use corelog_shard::command::GroupReply;
 
-/// From this version on, even a joining member has an id.
+/// From this version on, the client chooses its member id, so even the heartbeat that joins the group must carry one.
 const OWN_MEMBER_ID_FROM: i16 = 1;
 
 /// How long to delay a response with a new assignment after the member changed its topic subscription, so that an application can finish a

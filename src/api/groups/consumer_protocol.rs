@@ -1,7 +1,7 @@
 //! Code shared by the two APIs of the consumer group protocol (KIP-848): whether the broker accepts them, and the form of an assignment.
 //!
 //! As in Kafka, the APIs are always advertised, and answer UNSUPPORTED_VERSION while they are off. Clients keep the result of ApiVersions
-//! for the life of a connection, so they would otherwise miss the end of a rolling upgrade.
+//! for the life of a connection, so they would otherwise not notice when a completed rolling upgrade turns the APIs on.
 
 use crate::admin_context::AdminContext;
 use corelog_base::model::{TopicId, TopicPartition};

@@ -68,14 +68,15 @@ pub fn instance(id: Option<&StrBytes>) -> Option<InstanceId> {
     id.map(|id| InstanceId::new(id))
 }
 
-/// The tagged fields of a described member: Corelog's `HOLDS_UP_REBALANCE` tag if `is_blocking`. Versions without tagged fields omit it.
+/// The tagged fields of a group member in a describe response. If `is_blocking`, they hold Corelog's `HOLDS_UP_REBALANCE` tag, which shows
+/// that the group's rebalance is waiting for this member. Versions without tagged fields omit the tag.
 pub fn blocking_tag(is_blocking: bool) -> BTreeMap<i32, Bytes> {
     let tag = is_blocking.then(|| (HOLDS_UP_REBALANCE, Bytes::new()));
     tag.into_iter().collect()
 }
 
-/// Returns the group id for each name, if the client may perform `operation` on that group. A repeated name is rejected, because a group's
-/// description can be much larger than its name.
+/// Returns the group id for each name, if the client may perform `operation` on that group. A repeated name is rejected, because repeats
+/// would let a small request cause a huge response.
 pub fn allowed_groups<'a>(
     gate: &impl Gate,
     operation: Operation,

@@ -15,7 +15,7 @@ use corelog_coordinator::group::MemberEpoch;
 /// In a heartbeat, this rebalance timeout means no change.
 pub(super) const UNCHANGED_TIMEOUT: i32 = -1;
 
-/// The hash of the group id and the member id of a connection's last leave. A collision only changes an error code.
+/// Remembers which consumer last left its group over a connection, as a hash of group id and member id. A collision only changes an error code.
 #[derive(Clone, Default)]
 pub struct LastLeave(Cell<Option<u64>>);
 
@@ -28,7 +28,7 @@ impl LastLeave {
         }
     }
 
-    /// Whether the member that has left sends epoch 0 in what is otherwise a regular heartbeat.
+    /// Whether `request` is librdkafka's incomplete join: the member that last left sends epoch 0, but omits fields that a join must have.
     pub(super) fn is_incomplete_rejoin(&self, request: &ConsumerGroupHeartbeatRequest) -> bool {
         MemberEpoch(request.member_epoch) == MemberEpoch::JOIN
             && request.rebalance_timeout_ms == UNCHANGED_TIMEOUT

@@ -17,7 +17,7 @@ use corelog_shard::command::GroupReply;
 /// The first version with batched members and one result per member.
 const MEMBERS_FROM: i16 = 3;
 
-/// The coordinator removes at most this many members in one step, which takes about 2 ms. Further members wait for that step's response.
+/// The most group members to remove in one call to the coordinator (a step), which takes about 2 ms. A larger request takes several steps.
 const MEMBERS_PER_STEP_MAX: usize = 128;
 
 /// A member id and its optional group instance id.
@@ -48,7 +48,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: LeaveGroupRequest)
             for step in named.chunks(MEMBERS_PER_STEP_MAX).skip(1) {
                 executor::yield_if_needed().await;
                 let answer = ask(&context, &group, leave_of(&group, step)).await;
-                // Earlier members have left, so an error concerns only this step's members.
+                // The members of earlier steps have already left the group, so report an error only for the members of this step.
                 results.extend(
                     results_in(answer).unwrap_or_else(|error| vec![Err(error); step.len()]),
                 );

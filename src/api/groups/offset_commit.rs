@@ -23,7 +23,7 @@ use corelog_shard::command::GroupReply;
 /// From this version on an offset has a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 6;
 
-/// From this version on the generation may be a member epoch.
+/// From this version on, the request's generation field may hold a member epoch (KIP-848) instead of a generation id.
 const MEMBER_EPOCH_FROM: i16 = 9;
 
 /// One partition of the request. `refusal` is the error if it was rejected here, or `None` if its offset was sent to the coordinator.

@@ -51,7 +51,7 @@ struct Found {
 struct PartitionSlot {
     index: i32,
     committed: Option<Committed>,
-    /// The request requires stable offsets, and an open transaction may change this offset.
+    /// Whether to answer UNSTABLE_OFFSET_COMMIT: the request sets `require_stable`, and an open transaction may change the committed offset.
     is_unstable: bool,
 }
 
@@ -155,8 +155,8 @@ fn partitions(
     FetchPartitions::These(topics.collect())
 }
 
-/// Removes two kinds of committed offsets from `reply`: those of deleted topics, which the coordinator keeps until their tombstones are
-/// committed, and, with `require_stable`, those that an open transaction may still change.
+/// Removes two kinds of committed offsets from `reply`. One is the offsets of deleted topics, which the coordinator keeps until their
+/// tombstones are replicated. The other, only with `require_stable`, is the offsets that an open transaction may still change.
 fn hide(reply: &mut GroupReply, image: &MetadataImage, require_stable: bool) {
     let Ok(GroupAnswer::FetchOffsets(Ok(offsets))) = reply else {
         return;

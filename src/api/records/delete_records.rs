@@ -14,7 +14,7 @@ use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{Offset, PartitionIndex};
 use corelog_shard::command::{Command, DeleteBefore};
 
-/// The offset that stands for the high watermark.
+/// In a request, this offset means: delete all records below the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
 pub fn dispatch(

@@ -32,8 +32,8 @@ use corelog_shard::command::{
 };
 use corelog_shard::long_poll::LongPoll;
 
-/// The bookkeeping memory charged to the reply budget for each piece (buffer slice) of a response. The buffers that the pieces keep alive
-/// are accounted for by the shards that own the partitions.
+/// The bookkeeping memory of each piece (buffer slice) of a response. It is charged to the reply budget, the memory limit for unsent
+/// responses. The record buffers that the pieces point into are charged separately, by the shards that own the partitions.
 pub(crate) const PIECE_OVERHEAD_BYTES: usize = 128;
 
 /// The most buffers in one fetch response. At this limit the response ends after a whole batch, and the client fetches the rest later.
@@ -60,7 +60,7 @@ struct Fetch {
     /// The most record bytes to read, limited by what is free in the reply budget (the memory limit for unsent responses).
     max_bytes: usize,
     max_wait: Duration,
-    /// The response's reservation in the reply budget.
+    /// The memory reserved for this fetch's response in the reply budget.
     held: HeldReply,
 }
 
@@ -76,8 +76,8 @@ pub fn dispatch(
         return Box::pin(future::ready(refusal));
     }
     let mut held = replies.hold(ReplySize::OfGrant);
-    // Listen for `end_long_polls` from now on. A fetch that is still queued after an earlier response then sees the signal too, and does not
-    // begin a long poll afterwards.
+    // Listen for `end_long_polls`, the signal to stop waiting for records, already now. A fetch that is still queued after an earlier response
+    // then sees the signal too, and does not begin a long poll afterwards.
     let poll_ended = replies.long_polls_ended();
     if !context.fetch_session.is_bypassed_by(&request) {
         held.settle(REPLY_GRANT_BYTES_MIN);
@@ -173,16 +173,17 @@ impl Fetch {
             .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
     }
 
-    /// Starts the first read, or returns `None` if the fetch should begin with the long poll because its consumer has caught up (`is_tailing`).
-    /// A read would then probably find nothing, and would wake every owning shard and then this shard. A fetch in a session always reads first,
-    /// because the session selects only the partitions that have changed.
+    /// Starts the first read of the partitions. Returns `None` if the fetch should instead begin with the long poll, because its consumer has
+    /// caught up (`is_tailing`) and a read would probably wake the partitions' shards for nothing. A fetch in a fetch session always reads
+    /// first, because it reads only the partitions that have changed.
     fn first_round(&mut self) -> Option<Round> {
         let waits_first =
             self.session.is_none() && self.context.is_tailing.get() && self.min_bytes == 1;
         (!waits_first).then(|| self.ask(self.enough_bytes()))
     }
 
-    /// Adds the fetch session's partitions that have changed since `selection` was made. Later changes count towards the `min_bytes` of `poll`.
+    /// Extends `self.selection`, the partitions to read, with the fetch session's partitions that have changed since they were last read. Records
+    /// that arrive later in the session's other partitions count towards the `min_bytes` that the long poll `poll` waits for.
     fn select_changed(&mut self, poll: Weak<LongPoll>) {
         if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)
@@ -287,9 +288,10 @@ impl Fetch {
                 self.select_changed(Weak::new());
                 // If unsent responses fill the reply budget, respond without records. The client's next fetch then waits for free budget.
                 if !self.reserve_reply_bytes() {
-                    // Make the next fetch read at once instead of long-polling first, while the budget that was free at its dispatch is still free.
+                    // Make the next fetch read at once. If it long-polled first, the reply budget could be full again by the time it reads.
                     self.context.is_tailing.set(false);
-                    // Query the shards, without reading records, if there was no first read or if the fetch session may have added partitions since.
+                    // The response still needs each partition's offsets and errors. Ask the shards for them, without reading records, if there
+                    // was no first read or if the fetch session may have added partitions since.
                     if !has_asked || self.session.is_some() {
                         self.max_bytes = 0;
                         self.context.shard.router().ready().await;
@@ -325,7 +327,7 @@ impl Fetch {
 
     /// Whether to respond without waiting: `min_bytes` are available, or a partition has a result that the client must see at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
-        // A shard returns records only if they reach `min_bytes`.
+        // Any returned records are enough, because a shard returns records only if they reach `min_bytes`.
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
@@ -390,7 +392,7 @@ impl Fetch {
             if unread.bytes == 0 {
                 continue;
             }
-            // Grant no more than the partition can use, because the later partitions cannot get unused bytes back.
+            // Give this partition no more of `max_bytes` than it can use, because unused bytes are not passed on to the later partitions.
             let usable_bytes = unread.at_once_bytes.min(unread.bytes as usize);
             let mut granted_bytes = left_bytes.min(usable_bytes);
             if is_first {
@@ -407,7 +409,7 @@ impl Fetch {
             };
             by_owner.push(self.context.shard.router(), item.partition, index, granted);
         }
-        // Only the first partition with records may exceed its limit. If it is part of this read, it is the first item of the first shard.
+        // Only the first partition with records may exceed its byte limit (KIP-74). If it is part of this read, it is the first shard's first item.
         let read = self.read(by_owner, 0, |owner| ReadBounds::Granted {
             first_may_exceed: is_first_counted && owner == 0,
         });

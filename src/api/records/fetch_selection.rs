@@ -54,7 +54,7 @@ pub struct TopicSlots {
 
 pub struct Slot {
     pub index: PartitionIndex,
-    /// The error that rejects this partition before any read. With `None`, the partition has an item in `Selection::asked` and gets its result.
+    /// The error that rejects this partition before any read. If `None`, the partition is read, and has an item in `Selection::asked`.
     pub refused: Option<ResponseError>,
 }
 

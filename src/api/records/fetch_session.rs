@@ -1,6 +1,7 @@
 //! The partitions of one incremental fetch session (KIP-227), each with the client's fetch position and the offsets last sent to the client.
 //!
-//! A partition is either *active* or *watched*. A fetch reads only the active partitions, so its cost depends on how many have changed.
+//! A partition is either *active* (the next fetch reads it) or *watched* (the shard that owns it will report its next change). A fetch
+//! reads only the active partitions, so its cost depends on how many have changed.
 //!
 //! ```text
 //!            the client's offset is the high watermark of the last read
@@ -61,7 +62,7 @@ struct Entry {
     position: Position,
     /// The offsets last sent to the client. `None` before the first response and after an error.
     last_sent: Option<PartitionOffsets>,
-    /// Partitions are read in the order of their ranks.
+    /// The partition's place in the session's read order. A fetch reads the partitions with lower ranks first.
     rank: u64,
     /// The request to the owning shard to report this partition's next change. Set just before a read, and cleared when a change is reported.
     watch: Option<Arc<Watch>>,
@@ -85,7 +86,7 @@ pub struct SessionPartitions {
     next_rank: u64,
     changes: SessionChanges,
     fully_checked_at: Monotonic,
-    /// The ACLs under which the watched partitions were last authorized.
+    /// The ACL table under which the partitions were last authorized. If it changes, the next fetch reads and authorizes all partitions again.
     acls: Weak<Acls>,
     room_bytes: u64,
     memory_bytes: usize,
@@ -130,7 +131,7 @@ impl SessionPartitions {
         self.entries.len()
     }
 
-    /// The memory charged for this session. Includes the vacant slots that removed partitions have left in `entries`.
+    /// The memory charged for this session. Includes the unused capacity that removed partitions have left in `entries`.
     pub fn memory_bytes(&self) -> usize {
         let vacant_count = self.entries.capacity().saturating_sub(2 * self.count() + 4);
         self.memory_bytes + vacant_count * size_of::<Entry>()
@@ -162,8 +163,8 @@ impl SessionPartitions {
         self.take_changes(Weak::new());
     }
 
-    /// Activates the partitions whose owning shards have reported a change, and returns whether there were any. Later changes count towards the
-    /// `min_bytes` of `poll`.
+    /// Marks the partitions whose owning shards have reported a change as active, so that the fetch reads them. Returns whether there were any.
+    /// Records that arrive later in watched partitions count towards the `min_bytes` that the long poll `poll` waits for.
     pub fn take_changes(&mut self, poll: Weak<LongPoll>) -> bool {
         let changed = self.changes.take(poll);
         for &key in &changed {
@@ -176,7 +177,7 @@ impl SessionPartitions {
         !changed.is_empty()
     }
 
-    /// The active partitions, in the order in which they are read.
+    /// Returns the partitions that the fetch must read (the active ones), in read order.
     pub fn select(&mut self, context: &ApiContext, version: i16, consumer: Consumer) -> Selection {
         if context.follow_acls(&mut self.acls) {
             self.activate_all();
@@ -213,7 +214,8 @@ impl SessionPartitions {
         by_owner.tell(|owner, watches| shard.tell(owner, Command::WatchChanges(watches)));
     }
 
-    /// Stops watching the partitions that `select` last returned. The long poll waits on them itself, and would otherwise count new bytes twice.
+    /// Cancels the change reports for the partitions that `select` last returned. The long poll registers for those partitions separately, so
+    /// their new bytes would otherwise count twice towards `min_bytes`.
     pub fn unwatch_selected(&mut self) {
         for &key in &self.selected {
             self.entries[key].watch = None;

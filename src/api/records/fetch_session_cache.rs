@@ -38,7 +38,7 @@ const FINAL_EPOCH: i32 = -1;
 /// A session that has not been used for this long may be evicted. Kafka uses the same time.
 const STALE_AFTER: Duration = Duration::from_secs(120);
 
-/// The broker's `max.incremental.fetch.session.cache.slots`. Clones share the slots.
+/// Counts the broker's fetch sessions against `max.incremental.fetch.session.cache.slots`. Clones share the count.
 #[derive(Clone)]
 pub struct SessionSlots(Arc<Slots>);
 
@@ -72,7 +72,7 @@ struct Budget {
 pub struct ConnectionSession {
     cache: Rc<SessionCache>,
     parked: Cell<Option<ParkedKey>>,
-    /// Set when the connection opens its first share session.
+    /// Identifies this connection as the owner of share sessions (KIP-932). Set when the connection opens its first one.
     share_owner: std::cell::OnceCell<SessionOwner>,
 }
 
@@ -192,7 +192,7 @@ impl SessionCache {
         })
     }
 
-    /// Evicts stale sessions until `attempt` succeeds or none is left.
+    /// Calls `attempt` until it returns `Some`. After each failure, evicts a fetch session that has been unused for `STALE_AFTER`, if one is left.
     fn evict_until<T>(&self, now: Monotonic, mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
         loop {
             if let Some(done) = attempt() {
@@ -252,7 +252,7 @@ impl ConnectionSession {
             return Ok(None);
         };
         session.next_epoch = epoch_after(request.session_epoch);
-        // Checked before the update, so that a request of any size cannot take memory beyond what a shard has for sessions.
+        // Check the request's size before applying it, so that a huge request cannot exceed the shard's memory for fetch sessions.
         if memory_bytes_max(request) > self.cache.budget.shard_bytes_max() {
             return Err(self.evict(session));
         }
@@ -261,7 +261,7 @@ impl ConnectionSession {
             session.partitions.count(),
             session.partitions.memory_bytes(),
         );
-        // As in Kafka, a session ends with its last partition.
+        // As in Kafka, close the session when the client has removed its last partition.
         if count == 0 {
             return Ok(None);
         }
@@ -352,7 +352,7 @@ impl Session {
     }
 }
 
-/// Epochs wrap to 1, because 0 and -1 ask for a full fetch.
+/// Returns the next fetch session epoch. Epochs wrap to 1, because 0 and -1 ask for a full fetch.
 fn epoch_after(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }

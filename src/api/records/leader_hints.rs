@@ -35,8 +35,9 @@ impl<'a> LeaderHints<'a> {
         let image = self.context.image();
         let state = image.partition(id)?;
         let broker = image.nodes().broker(state.leader?)?;
-        // A client retries at the hinted leader without a back-off. So this broker names itself only if it will accept the retry: the error is a
-        // stale leader epoch, which the hint corrects, and, for a replicated partition, the broker holds its lease from the controller.
+        // A client retries at the hinted leader without a back-off, so this broker names itself only if it will accept the retry. The error must
+        // be a stale leader epoch, which the hint corrects. For a replicated partition, the broker must also hold its lease (the controller's
+        // promise not to fence it yet).
         if broker.node == self.context.shard.config().node_id
             && (error_code != ResponseError::FencedLeaderEpoch.code()
                 || state.is_replicated() && !self.context.shard.holds_lease())

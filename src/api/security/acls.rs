@@ -171,7 +171,7 @@ fn acl_of(creation: &AclCreation) -> Result<Acl, Refusal> {
     if !acl.principal.contains(':') {
         return Err(invalid("the principal must have the form User:NAME"));
     }
-    // Like Kafka, accept a host that is not an address. It matches no client.
+    // Like Kafka, accept an ACL whose host is not an IP address. Such an ACL matches no client.
     match acl.host.parse::<HostPattern>() {
         Ok(_) | Err(InvalidHost::Address) => Ok(acl),
         Err(error @ InvalidHost::Range) => Err(invalid(error)),

@@ -115,8 +115,8 @@ pub struct Session {
     listener: Arc<ListenerLogin>,
     exchange: Option<Exchange>,
     is_bare: bool,
-    /// The pending SCRAM challenge was built before the metadata log had any user, with a salt from this node's `initial_users`. Meanwhile the
-    /// metadata log may store that user with another node's salt, and the client's proof then fails although its password is right.
+    /// Whether the pending SCRAM challenge took its salt from this node's `initial_users`. The metadata log may meanwhile store that user with
+    /// another node's salt, so that a correct password fails. The broker then closes the connection instead of reporting a wrong password.
     has_initial_salt: bool,
     established: Option<Established>,
     reauthenticated_at: Option<Monotonic>,
@@ -377,9 +377,11 @@ impl Session {
             image.scram_credentials().clone(),
             context.shard.clock().now(),
         );
-        // The seed for the fake SCRAM salts shown for unknown users. The cluster id fits, because a client learns it only after it has logged in.
+        // Unknown users get a fake SCRAM salt, so that a client cannot tell which users exist. The salt's secret seed is the cluster id, which a
+        // client learns only after it has logged in.
         let decoy_seed = image.cluster_id().to_bits().to_be_bytes();
-        // Truncate to one byte over the limit, which every mechanism rejects. The copy keeps a queued check from pinning a receive buffer.
+        // Copy the message, so that a queued check does not pin the receive buffer. Of an oversized message, copy only one byte more than the
+        // limit, which is enough for every mechanism to reject it.
         let message = message[..message.len().min(ServerLogin::MESSAGE_BYTES_MAX + 1)].to_vec();
         let has_stored_users = image.has_had_scram_credential();
         let run = move || {

@@ -21,7 +21,7 @@ use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 use corelog_controller::{ControllerCommand, NotStored, Reassignment};
 use corelog_io::executor;
 
-/// The longest time that the response waits for `await_removals`. Replica removals that take longer continue after the response.
+/// The longest time that the response waits for reassignments that only remove replicas. Slower removals finish after the response.
 const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(1);
 const REMOVAL_POLL: Duration = Duration::from_millis(5);
 

@@ -94,8 +94,8 @@ struct Page {
 }
 
 impl Page {
-    /// Adds as many of the topic's partitions as fit, starting at `first`. If some do not fit, the page is full, and the cursor points to the
-    /// start of the next page.
+    /// Adds as many of the topic's partitions to the response page as fit, starting at index `first`. If some do not fit, sets the cursor to the
+    /// start of the next page and returns false.
     fn add(&mut self, gate: &impl Gate, topic: &Topic, first: i32, nodes: &Nodes) -> bool {
         let remaining = (topic.partition_count() - first).max(0) as usize;
         let taken = remaining.min(self.room);

@@ -23,7 +23,8 @@ const LEADER_EPOCH_MAX: i32 = i32::MAX / 2;
 
 type Refusal = (ResponseError, String);
 
-/// Creates `topic` from the tiered storage manifests that `field` names. The client must already be authorized to create `topic`.
+/// Creates `topic` from segments that are already in tiered storage. `field` is the value of the `RESTORED_MANIFESTS` tag, which names each
+/// partition's manifest (list of remote segments). The client must already be authorized to create `topic`.
 pub(super) async fn restore(
     context: &impl AdminContext,
     topic: NewTopic,
@@ -72,8 +73,8 @@ pub(super) async fn restore(
     result.map_err(|error| (error_code::of_create_topic(&error), error.to_string()))
 }
 
-/// Reads the manifests that `request` names from the remote store, and returns a pointer to each for the metadata. Success also proves that
-/// `corelog topic restore` wrote them to the same store that this broker uses.
+/// Reads the manifests (lists of remote segments) that `request` names, and returns for each partition the reference to store in the cluster
+/// metadata. Success also proves that `corelog topic restore` wrote the manifests to the same remote store that this broker uses.
 async fn read_pointers(
     store: &Store,
     cluster: ClusterId,

@@ -24,7 +24,7 @@ pub fn dispatch(
 ) -> PendingReply {
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
-    // A repeated partition is answered once, because it may have thousands of producers.
+    // Answer a repeated partition once. It may have thousands of producers, so repeats would let a small request cause a huge response.
     let mut seen: BTreeMap<TopicName, BTreeSet<i32>> = BTreeMap::new();
     for mut topic in request.topics {
         let seen = seen.entry(topic.name.clone()).or_default();

@@ -45,7 +45,8 @@ pub fn dispatch(
     })
 }
 
-/// Splits the request. Returns a response in which denied and unknown partitions have their error, and the other partitions' offsets to commit.
+/// Checks each partition of the request. Returns a response in which denied and unknown partitions already have their error code, and the
+/// offsets of the remaining partitions, to send to the group coordinator.
 fn split_commit(
     gate: &impl Gate,
     image: &MetadataImage,

@@ -37,7 +37,7 @@ pub struct DirectorySpace {
     pub free_bytes: u64,
     /// The disk usage at which the broker starts to reject produce requests.
     pub refused_from_bytes: u64,
-    /// Which appends the disk guard (the check against a full disk) accepts. 0: all. 1: only those to internal topics. 2: none.
+    /// Which appends the broker still accepts as the disk fills up. 0: all. 1: only those to internal topics. 2: none.
     pub guard_level: u64,
 }
 

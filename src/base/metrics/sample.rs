@@ -40,8 +40,8 @@ pub struct ReplicaSample {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaderSample {
-    /// `None` while another leader may have reported a higher high watermark: the previous leader, or a newer one that this broker does not
-    /// know of yet.
+    /// `None` while the value could appear to move backwards, because another leader may have reported a higher high watermark: the previous
+    /// leader, or a newer one that this broker does not know of yet.
     pub high_watermark: Option<Offset>,
     pub is_under_replicated: bool,
     pub is_under_min_isr: bool,
@@ -66,10 +66,10 @@ pub struct GroupSample {
     pub blocking_members: Vec<String>,
 }
 
-/// Receives a sample. It runs on the shard's thread, so it must only pass the sample on.
+/// A callback that receives a shard's sample (its topic, replica and group state). It runs on the shard's thread, so it must do no real work.
 pub type SampleReply = Box<dyn FnOnce(Arc<ShardSample>) + Send>;
 
-/// The requests that wait for a shard's next sample.
+/// The queue through which other threads ask a shard for a sample of its topic, replica and group state.
 #[derive(Default)]
 pub(super) struct SampleRequests(Mutex<Queue>);
 

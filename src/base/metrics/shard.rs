@@ -14,7 +14,7 @@ use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
 use crate::model::ShardId;
 
-/// The number of API keys with their own metrics, starting at key 0. Higher and negative keys share the last slot.
+/// The number of API keys with their own metrics, starting at key 0. Higher and negative keys are counted under the last of these keys.
 const API_KEYS_COUNTED_MAX: usize = 128;
 
 /// The metric values of one shard. Any thread may read them.
@@ -104,7 +104,7 @@ pub struct ShardMetrics {
 }
 
 impl ShardMetrics {
-    /// Panics if another thread already writes these metrics, because two writers would lose counts.
+    /// Creates the write handle for the current thread. Panics if another thread already writes these metrics, because two writers would lose counts.
     pub(super) fn new(values: Arc<ShardMetricValues>, directory: Arc<DirectoryMetrics>) -> Self {
         let here = thread::current().id();
         let writer = *values.writer.get_or_init(|| here);
@@ -195,7 +195,7 @@ impl ShardMetrics {
         self.values.gauges[gauge.index()].subtract(amount);
     }
 
-    /// Waits until `request_sample` has been called at least once, and returns the callbacks of all waiting requests.
+    /// Waits until another thread asks for a sample of this shard's state (`request_sample`), and returns the callbacks of all waiting requests.
     pub async fn sample_requests(&self) -> Vec<SampleReply> {
         poll_fn(|context| self.values.sample_requests.poll_take(context)).await
     }

@@ -49,7 +49,8 @@ impl fmt::Display for LeaderEpoch {
 )]
 pub struct BrokerEpoch(pub u64);
 
-/// Distinguishes successive replicas of one partition on one broker. It is the partition epoch in which a reassignment added the replica.
+/// The partition epoch in which a reassignment added a replica to a broker. If the broker had a replica of that partition before, this tells
+/// the new replica from the old one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AssignmentEpoch(pub i32);
 

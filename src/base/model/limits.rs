@@ -15,8 +15,8 @@ pub const SECTOR_BYTES: u64 = 512;
 /// written, cached and sent. When a chunk is full, the log continues in the next chunk.
 pub const CHUNK_BYTES_MAX: usize = 512 * 1024;
 
-/// The lower and upper bound on how much memory a background thread pre-faults for future chunks. Within the bounds, it pre-faults as much
-/// as chunks have used so far. If that memory runs out or the thread gets no CPU, the thread that first uses a page takes the page fault.
+/// The lower and upper bound on how much memory a background thread pre-faults for future chunks (log write buffers). Within the bounds, it
+/// pre-faults as much as chunks have used so far. If it falls behind, the thread that first uses a page takes the page fault.
 pub const PREFAULT_BYTES_MIN: usize = 32 * 1024 * 1024;
 pub const PREFAULT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -55,7 +55,7 @@ pub const RECV_BUF_BYTES_MIN: usize = 64 * 1024;
 /// The interval at which tasks retry work for which no event signals readiness, such as a send into a full queue.
 pub const TICK_MS: u64 = 10;
 
-/// The number of threads per executor for blocking calls. Further calls wait in a queue.
+/// The number of threads that each executor (the event loop of a shard or of the controller) has for blocking calls. Further calls wait in a queue.
 pub const BLOCKING_THREADS_PER_EXECUTOR: usize = 2;
 
 /// The memory that the memory budget sets aside for each executor's disk reads that bypass the cache, such as those of compaction.
@@ -64,30 +64,32 @@ pub const READ_MEMORY_BYTES_PER_EXECUTOR: usize = 8 * 1024 * 1024;
 /// The largest decompressed size of a batch that the broker must decompress. Beyond it, a producer gets MESSAGE_TOO_LARGE and a tool fails.
 pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The size of the buffer between a decoder and the code that reads the records.
+/// The size of the buffer into which a compressed batch is decompressed, piece by piece, while its records are read.
 pub const DECOMPRESS_BUFFER_BYTES: usize = 16 * 1024;
 
-/// Decompression work is measured in decompressed bytes, and each read from a decoder counts as at least this many. Each gzip member or
-/// zstd frame needs its own decoder, which costs several microseconds even if the member is tiny.
+/// The minimum cost of one read from a decompressor, where work is measured in decompressed bytes. It accounts for tiny gzip members or zstd
+/// frames, each of which needs its own decoder and so costs several microseconds.
 pub const DECOMPRESS_READ_WORK_BYTES: usize = 4 * 1024;
 
 /// A large batch is validated in steps. Each step after the first checksums or decompresses about this many bytes. After each step the task
 /// yields if its time slice is over.
 pub const CHECK_STEP_BYTES: usize = 64 * 1024;
 
-/// The most multi-step validations of large batches that one shard runs concurrently. The same limit applies to offset lookups by
-/// timestamp. Each holds a decompression window (the decoder's history buffer), and a lookup also holds its largest record. Further ones
-/// wait, and a waiting validation holds only the received bytes.
+/// The most large batches that one shard validates concurrently, and also the most concurrent offset lookups by timestamp. The limit bounds
+/// memory: each holds a decompression window (the decoder's history buffer), and a lookup also holds its largest record. Further validations
+/// and lookups wait. A waiting validation holds only the received bytes.
 pub const SLOW_CHECKS_PER_SHARD_MAX: usize = 2;
 
 /// The largest decompressed size of a batch that compaction rewrites, as a multiple of the decompression window size. The limit exists because
 /// compaction holds the retained records in memory. A larger batch stays unchanged. With ample memory, no batch exceeds this limit.
 pub const CLEANED_BATCH_WINDOWS: usize = 4;
 
-/// The most memory that decompression uses per shard, as a multiple of the decompression window size. Each of the `SLOW_CHECKS_PER_SHARD_MAX`
-/// validations or lookups gets three windows: a recompression holds two, for its decoder and its encoder, and the third covers the growth of
-/// recompressed batches that are not written yet, which totals at most one window. One compaction gets a window for its decoder, one for its
-/// largest record, and `CLEANED_BATCH_WINDOWS` for its retained records.
+/// The most memory that decompression uses per shard, in decompression windows (a window is a decoder's history buffer).
+///
+/// Each concurrent validation or lookup (`SLOW_CHECKS_PER_SHARD_MAX`) gets three windows. Two are for the decoder and encoder of a
+/// recompression. The third covers the growth of recompressed batches that are not written yet, which totals at most one window.
+///
+/// One compaction gets a window for its decoder, one for its largest record, and `CLEANED_BATCH_WINDOWS` for the records that it retains.
 pub const DECOMPRESS_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 
@@ -129,5 +131,5 @@ pub const PENDING_MEMBER_IDS_PER_GROUP_MAX: usize = 10_000;
 /// metadata. At the limit a request that needs more memory fails (a join with GROUP_MAX_SIZE_REACHED), but existing members continue.
 pub const GROUP_BYTES_PER_PARTITION_MAX: usize = 64 * 1024 * 1024;
 
-/// The most nodes in a cluster. A further node is rejected when it asks to join.
+/// The most nodes (brokers and controllers) in a cluster. A further node is rejected when it asks to join the cluster.
 pub const MEMBERS_MAX: usize = 64;

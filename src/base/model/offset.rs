@@ -59,8 +59,8 @@ impl fmt::Display for FilePosition {
     }
 }
 
-/// A position in a log between two batches: the offset of the next record, and the segment (by base offset) and file position at which that
-/// record's batch starts or will start.
+/// A boundary between two batches of a log. `offset` is the first offset after the boundary. `segment` (a base offset) and `position` give
+/// the file and the byte at which the next batch starts or will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogMark {
     pub segment: Offset,

@@ -16,7 +16,7 @@ const FLEXIBLE_FROM: i16 = 12;
 pub struct FetchResponse<R> {
     pub throttle_time_ms: i32,
     pub error_code: i16,
-    /// 0: no fetch session (KIP-227).
+    /// The fetch session id (KIP-227), or 0 if the fetch has no session.
     pub session_id: i32,
     pub topics: Vec<FetchedTopic<R>>,
     /// The addresses of the brokers that `current_leader` fields name.
@@ -94,7 +94,7 @@ pub struct NodeEndpoint {
     pub rack: Option<StrBytes>,
 }
 
-/// A piece of the encoded response. The pieces are sent in order.
+/// A piece of the encoded response (not a log segment): either encoded fields, or record bytes that were not copied. Pieces are sent in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Segment<R> {
     Head(Bytes),

@@ -1,11 +1,12 @@
 //! The tagged fields (KIP-482) that Corelog adds to Kafka's messages. Other brokers and clients ignore them. The numbers are far above Kafka's own.
 
-/// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is already being reassigned to a different
-/// set of replicas, all partitions of the request are rejected with REASSIGNMENT_IN_PROGRESS.
+/// An empty tagged field of an AlterPartitionReassignments request, which forbids replacing a reassignment in progress. If one of the request's
+/// partitions is already being reassigned to different replicas, all its partitions are rejected with REASSIGNMENT_IN_PROGRESS.
 pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
 
-/// An empty field of a Metadata request. In the response, each partition that is read-only until a second replica reports its log end then
-/// has a field with this tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
+/// An empty tagged field of a Metadata request. After an unclean shutdown, a partition's leader may stay read-only until it can compare log
+/// ends with a second replica. In the response, each such partition has a field with this tag: the node ids of the replicas that it waits
+/// for, each as a big-endian 32-bit integer.
 pub const AWAITED_REPLICAS: i32 = 10_001;
 
 /// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, the offline log directories, and the brokers in a crash loop.
@@ -37,7 +38,7 @@ pub const STORE_FAULT: i32 = 10_015;
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;
 
 /// A field of a partition in a Produce request: an offset, as a big-endian 64-bit integer. The batch is appended only if that offset is the
-/// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Brokers that do not support cluster level 5 ignore the field.
+/// log end offset, and otherwise refused with OFFSET_OUT_OF_RANGE. Releases from before cluster level (metadata version) 5 ignore the field.
 #[doc(hidden)]
 pub const EXPECTED_LOG_END: i32 = 10_030;
 

@@ -11,7 +11,7 @@ pub struct RequestShape {
     pub fields: &'static [Field],
 }
 
-/// One shape for each row of [`super::versions::SERVED`], written by `scripts/generate-message-shapes`.
+/// The field layout of each request in [`super::versions::SERVED`]. `scripts/generate-message-shapes` generates the included file.
 pub const REQUEST_SHAPES: &[RequestShape] = include!("request_shapes.in");
 
 const fn shape(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> RequestShape {

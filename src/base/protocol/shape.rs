@@ -14,8 +14,8 @@ use super::varint;
 /// bounds the memory that a request costs beyond its own size. A request with more closes the connection.
 pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 
-/// The most numbers in all arrays of one request. Most are partition indexes, each of which gets a struct in the response. A request with
-/// more closes the connection.
+/// The most numeric elements in all arrays of one request. Most are partition indexes, each of which gets a struct in the response, so this
+/// bounds the response's size. A request with more closes the connection.
 const REQUEST_NUMBERS_MAX: usize = 500_000;
 
 /// The ways in which a request body can fail to match the schema of the API key and version in its header.

@@ -115,7 +115,7 @@ pub fn served(key: i16) -> Option<&'static ServedApi> {
 pub fn codec_version(key: ApiKey, version: i16) -> i16 {
     match (key, version) {
         (ApiKey::ListOffsets, 11) => 10,
-        // Only the response differs, and its handler adds the new field.
+        // In these two APIs, the newer version only adds a response field, which the handler writes itself.
         (ApiKey::DescribeLogDirs, 5) => 4,
         (ApiKey::DescribeShareGroupOffsets, 1) => 0,
         // The handlers of these two APIs extract the fields that version 2 adds to the request, and encode the response themselves.
@@ -169,7 +169,7 @@ mod tests {
             (Fetch, 10),
             (ListOffsets, 1),
             (InitProducerId, 0),
-            // Without this version, librdkafka silently disables lz4.
+            // librdkafka silently disables lz4 if the broker does not support FindCoordinator version 0.
             (FindCoordinator, 0),
         ] {
             assert!(serves(key, version), "{key:?} {version}");

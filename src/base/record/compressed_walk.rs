@@ -61,7 +61,7 @@ impl<'a> CompressedWalk<'a> {
         })
     }
 
-    /// Continues until the decompressor has done about `work_bytes` more work, or the batch ends.
+    /// Checks further records, until about `work_bytes` more bytes' worth of decompression is done or the batch ends.
     pub fn step(
         &mut self,
         checks: &mut RecordChecks,

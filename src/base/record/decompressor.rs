@@ -10,9 +10,9 @@ use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
 
-/// The most short reads per batch: decoder reads that return fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has space. Each
-/// `DECOMPRESS_READ_WORK_BYTES` of output allows one more. A batch beyond the limit gets CORRUPT_MESSAGE. Short reads come from tiny blocks
-/// or frames, which no client produces, and whose setup would cost thousands of times more than their content.
+/// Rejects a batch that consists of tiny compressed blocks or frames. No client produces those, and their setup costs thousands of times more
+/// than their content. Each shows as a short read, which returns fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has space.
+/// A batch may have this many short reads, plus one per `DECOMPRESS_READ_WORK_BYTES` of output. With more, it gets CORRUPT_MESSAGE.
 const SHORT_READS_MAX: usize = 64;
 
 /// The most reads that an lz4 decoder may make without producing output. The decoder consumes a block at a time, and the largest block is
@@ -79,7 +79,7 @@ impl Source<'_> {
         read.map_err(SourceError::Codec)
     }
 
-    /// The compressed bytes consumed since the last call, for codecs whose input can cost more work than their output shows.
+    /// The compressed bytes consumed since the last call. They count as CPU work, because gzip, zstd and lz4 input can take time without output.
     fn take_consumed_bytes(&mut self) -> usize {
         match self {
             Self::Gzip(members) => members.take_consumed_bytes(),
@@ -191,8 +191,8 @@ impl<'a> Decompressor<'a> {
         self.peek(1).map(<[u8]>::is_empty)
     }
 
-    /// Appends to `out` until it has `len_bytes` or about `work_bytes` of work is done. Returns true once `out` is complete. `out` grows with
-    /// the actual data, not with the declared length.
+    /// Decompresses into `out` until `out` has `len_bytes`, or about `work_bytes` of work is done. Returns true once `out` is complete. `out`
+    /// grows only as data arrives, so a false `len_bytes` from the batch cannot cause a large allocation.
     pub fn append_to(
         &mut self,
         out: &mut Vec<u8>,

@@ -8,7 +8,7 @@ use super::zstd_context::FrameDecoder;
 /// The most empty gzip members, zstd frames or snappy blocks in a batch. A batch with more gets CORRUPT_MESSAGE.
 pub const EMPTY_PARTS_MAX: usize = 16;
 
-/// The most input that a gzip decoder may consume without output. A member's header can be this long. More input gets CORRUPT_MESSAGE.
+/// The most input that a gzip decoder may consume without output, sized for a very long gzip header. More input gets CORRUPT_MESSAGE.
 const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;
 
 /// The most input that a zstd decoder may consume without output. The largest zstd block is 128 KiB.
@@ -24,8 +24,8 @@ pub(super) trait Member<'a>: Read + Sized {
     fn source(&self) -> &Metered<'a>;
 }
 
-/// Decompresses the members in order. At most `EMPTY_PARTS_MAX` members may be empty, because empty members cost work that the limit on
-/// the output does not bound, and no client produces them.
+/// Decompresses concatenated gzip members or zstd frames in order. At most `EMPTY_PARTS_MAX` may be empty: no client produces empty ones, and
+/// they cost CPU time that the limit on the decompressed size does not bound.
 pub(super) struct Members<'a, M> {
     /// The decoder of the current gzip member or zstd frame. `None` after the last one has ended.
     member: Option<M>,
@@ -49,7 +49,7 @@ impl<'a, M: Member<'a>> Members<'a, M> {
         })
     }
 
-    /// Decompresses from at most one member into `out`. Returns 0 after the last member.
+    /// Decompresses into `out`, from at most one gzip member or zstd frame per call. Returns 0 after the last one.
     pub fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while let Some(member) = &mut self.member {
             let read_bytes = member.read(out)?;
@@ -83,7 +83,7 @@ impl<'a, M: Member<'a>> Members<'a, M> {
         std::mem::take(&mut self.taken_bytes)
     }
 
-    /// The bytes after the last member. Call this after reading all data.
+    /// The input bytes after the last gzip member or zstd frame. Call this after reading all data.
     pub fn rest(&self) -> &'a [u8] {
         let member = self.member.as_ref();
         member.map_or(self.rest, |member| member.source().rest())
@@ -146,9 +146,9 @@ const ZSTD_SINGLE_SEGMENT: u8 = 0x20;
 /// A frame starts as follows:
 ///
 /// ```text
-/// | magic 4 | descriptor 1: content size flag: 2 bits, single segment 1 bit, .. 3 bits, dictionary id flag: 2 bits |
-/// | window 1: exponent - 10: 5 bits, mantissa: 3 bits. Only if it is no single segment | dictionary id 0, 1, 2 or 4 |
-/// | content size, little-endian: 1 (a single segment's) or 0, 2 (and 256 more), 4 or 8 |
+/// | magic: 4 bytes | descriptor: 1 byte (content size flag: 2 bits, single segment: 1 bit, other: 3 bits, dictionary id flag: 2 bits) |
+/// | window: 1 byte (exponent - 10: 5 bits, mantissa: 3 bits), absent in a single-segment frame | dictionary id: 0, 1, 2 or 4 bytes |
+/// | content size, little-endian: 0 bytes (1 in a single-segment frame), 2 bytes (add 256 to the value), 4 or 8 bytes |
 /// ```
 ///
 /// The window size of a single-segment frame is its content size.

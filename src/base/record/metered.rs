@@ -15,7 +15,7 @@ pub(super) struct Allowance {
     pub reads: usize,
 }
 
-/// Compressed input that fails a read once the decoder has used up its allowance without producing output.
+/// A reader of compressed input. It returns an error once the decoder has consumed more than its `Allowance` without producing output.
 pub(super) struct Metered<'a> {
     rest: &'a [u8],
     allowed: Allowance,

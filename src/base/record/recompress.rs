@@ -61,7 +61,7 @@ pub struct Recompression<'a> {
     source: Source<'a>,
     left_bytes: usize,
     header: RecordBatchHeader,
-    /// The compressor's output starts with `header`.
+    /// Builds the new batch. Its output buffer already starts with the bytes of `header`, and the compressed records follow.
     compressor: Compressor,
     /// The CRC of the compressor's output so far, up to the byte position `summed_to`.
     crc: u32,

@@ -202,7 +202,7 @@ enum Source<'a> {
 
 impl<'a> RecordReader<'a> {
     /// Starts reading the batch at the front of `bytes`, without checking its CRC. Reading fails if decompression exceeds `bounds`, or if a
-    /// single record is larger than the window limit.
+    /// single decompressed record is larger than `bounds.window_bytes_max`.
     pub fn new(bytes: &'a [u8], bounds: DecompressionLimits) -> Result<Self, RecordsError> {
         let header = RecordBatchHeader::parse(bytes)?;
         let body = bytes

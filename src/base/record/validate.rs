@@ -144,8 +144,8 @@ pub fn validate_within(
     Ok(valid)
 }
 
-/// A lower bound on the cost of [`validate`], in checksummed bytes. It omits record headers, whose number is not known in advance. Returns
-/// `None` for a compressed batch, whose decompressed size is unknown.
+/// A lower bound on the CPU cost of [`validate`], where one unit is the time to checksum one byte. It omits record headers, whose number is
+/// not known in advance. Returns `None` for a compressed batch, whose decompressed size is unknown.
 fn needed_bytes(field: &[u8]) -> Option<usize> {
     match RecordBatchHeader::parse(field) {
         Ok(header) if header.attributes.codec() == Ok(Codec::None) => {
@@ -159,10 +159,10 @@ fn needed_bytes(field: &[u8]) -> Option<usize> {
     }
 }
 
-/// The cost of checking one record, in checksummed bytes: a record takes about 8 ns, and a byte of CRC 0.2 ns.
+/// Checking one record counts as much work as checksumming this many bytes: a record takes about 8 ns, and a byte of CRC 0.2 ns.
 const RECORD_WORK_BYTES: usize = 32;
 
-/// The cost of checking one record header, in checksummed bytes.
+/// Checking one record header counts as much work as checksumming this many bytes.
 const RECORD_HEADER_WORK_BYTES: usize = 16;
 
 /// Validates one batch in steps, so that a large batch does not block other tasks. It holds only a decoder and its buffer.

@@ -13,8 +13,8 @@ use zstd::stream::zio::Writer;
 /// gets CORRUPT_MESSAGE, because no consumer could read it.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// A context is reused only after a frame with at most this much uncompressed content. Only the used part of a window is resident, so this
-/// bounds the memory of an idle context.
+/// A zstd context is kept for reuse only after a frame with at most this much uncompressed content. This bounds the memory of an idle
+/// context, because only the part of its buffer that a frame has touched is resident.
 const REUSED_CONTENT_BYTES_MAX: usize = 1024 * 1024;
 
 /// The highest compression level at which an encoder is reused. Higher levels have tables of several MiB, and are so slow that the cost of
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn content_beyond_the_declared_size_is_refused_whatever_was_decoded_before() {
         let valid = streamed(&vec![7; 300_000]);
-        // Descriptors for a content size of 4 bytes: as a single segment, and with the valid frame's window.
+        // Two forms of a zstd frame header with a 4-byte content size: single-segment, and with the window size of the frame `valid`.
         for descriptors in [&[0xa0][..], &[0x80, valid[5]]] {
             let declaring =
                 |bytes: u32| [&valid[..4], descriptors, &bytes.to_le_bytes(), &valid[6..]].concat();
@@ -207,7 +207,7 @@ mod tests {
             .collect();
         let valid = streamed(&unique.repeat(2));
         let mut narrowed = valid.clone();
-        // The window descriptor for 1 KiB.
+        // Make the frame header declare a window of only 1 KiB.
         narrowed[5] = 0;
         assert!(decode(&narrowed).is_err());
         assert_eq!(decode(&valid).unwrap(), unique.repeat(2));

@@ -1,9 +1,9 @@
 //! Detects that this node's disk hangs, and takes the node out of service until the disk responds again.
 //!
 //! ```text
-//! no progress for    1/5 of log.dirs.hang.timeout.ms    tell all members before each heartbeat
-//!                    3/5                                resign as the active controller
-//!                    5/5                                step aside: give up the lease, and ask to be fenced
+//! no disk progress for   1/5 of log.dirs.hang.timeout.ms    report the stall to all other nodes, before each heartbeat
+//!                        3/5                                resign as the active controller
+//!                        5/5                                step aside: stop leading partitions, and ask to be fenced
 //! ```
 //!
 //! The last two steps need other nodes that can take over, so nothing happens if all disks stall together. A node with a hung disk cannot store

@@ -1,4 +1,4 @@
-//! Checks this node's disk before each heartbeat, acts on a stall, and tells the other members.
+//! Checks this node's disk before each heartbeat, acts on a stall, and reports the stall to the cluster's other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +66,8 @@ impl DiskMonitor {
         } else if !self.hangs {
             self.stalled_directory = self.health.directory();
         }
-        // React only from the cluster level at which nodes report disk stalls. Below it, a stall of all disks would look like a stall of only
-        // this one.
+        // React only if the cluster level (metadata version) is high enough that all nodes report disk stalls. Otherwise a stall of all disks
+        // would look like a stall of only this one.
         if membership.nodes().level().allows(ClusterLevel::DiskFaults)
             && !Planted::HungDiskKeepsLeading.is_here()
         {
@@ -124,8 +124,8 @@ impl DiskMonitor {
         contacts: &Contacts,
         now: Monotonic,
     ) {
-        // Another node counts as stalled too if it reports a third of this node's stall. Idle nodes probe their disks only periodically, so they
-        // notice a common stall at different times.
+        // Another node counts as stalled too if its stall is at least a third as long as this node's. The tolerance is needed because idle nodes
+        // probe their disks only periodically, and so notice a common stall at different times.
         let shared_stall = if self.rule.is_aside() {
             self.timeout
         } else {
@@ -137,7 +137,8 @@ impl DiskMonitor {
         }
         self.rule.decide(stall, others, now);
         if self.rule.is_aside() {
-            // Revoke the lease before the next heartbeat is sent. That heartbeat makes the controller fence this broker at once.
+            // Give up the lease (the controller's promise not to fence this broker) before the next heartbeat is sent, because that heartbeat
+            // makes the controller fence this broker at once.
             self.health.revoke_lease(membership.give_up_lease(now));
         }
     }
@@ -158,7 +159,7 @@ impl DiskMonitor {
     }
 }
 
-/// Returns the active controller's image for a broker that was fenced for its hung disk and lacks that image.
+/// On the active controller, returns the action that sends its metadata image to a broker that was fenced for a hung disk and has an older image.
 pub fn relay_image(
     to: &Identity,
     trouble: &DiskTrouble,

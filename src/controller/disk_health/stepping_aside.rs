@@ -1,4 +1,4 @@
-//! Decides when a broker steps aside (gives up its lease and asks to be fenced) because its disk hangs, and when it returns to service.
+//! Decides when a broker steps aside (stops leading and asks to be fenced) because its disk hangs, and when it returns to service.
 //!
 //! - A disk that completes writes is only slow, however long its queue is.
 //! - The broker steps aside after a stall of `log.dirs.hang.timeout.ms` (the timeout), if other nodes can take over.
@@ -24,13 +24,13 @@ pub(super) struct SteppingAside {
     timeout: Duration,
     measured_at: Monotonic,
     awake_since: Monotonic,
-    /// Set while the broker is out of service: the start of its probation, since which no stall has reached half of the timeout.
+    /// Set while the broker is out of service: since when its disk has had no stall of half the hang timeout. The probation period runs from then.
     prompt_since: Option<Monotonic>,
     probation: Duration,
     returned_at: Option<Monotonic>,
 }
 
-/// Whether the other nodes have a majority of the voters, and a healthy broker, without this node.
+/// Whether the cluster can do without this node: the other nodes have a majority of the controller quorum, and include a healthy broker.
 #[derive(Clone, Copy)]
 pub(super) struct Others {
     pub have_majority: bool,

@@ -79,7 +79,8 @@ impl DiskHealth {
         self.lock().faults.clone()
     }
 
-    /// The expiry time of the last lease that this broker gave up because its disk hung. A lease that expires at or before this time is invalid.
+    /// The expiry time of the last lease (the controller's promise not to fence this broker) that the broker gave up because its disk hung.
+    /// A lease that expires at or before this time is invalid.
     #[inline]
     pub fn lease_revoked_until(&self) -> Monotonic {
         Monotonic::ZERO + Duration::from_nanos(self.0.lease_revoked_until_ns.load(SeqCst))
@@ -105,8 +106,8 @@ impl DiskHealth {
         self.0.is_offline.load(SeqCst)
     }
 
-    /// The longest stall that `measure` finds in any directory, and that directory. `measure` gets the earliest time since which an
-    /// executor's operations have made no progress, and the time of the last completed write.
+    /// Returns the longest disk stall of any directory, and that directory. `measure` computes one directory's stall from two times: since when
+    /// its pending operations have made no progress (`None` if there are none), and when its last write completed.
     pub(super) fn longest_stall(
         &self,
         mut measure: impl FnMut(Option<Monotonic>, Monotonic) -> Duration,

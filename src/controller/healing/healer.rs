@@ -1,10 +1,11 @@
-//! The rules of self-healing, as a state machine without I/O. "The delay" is `self.healing.delay.ms`.
+//! The rules of self-healing (automatic replica reassignment), as a state machine without I/O. "The delay" is `self.healing.delay.ms`.
 //!
 //! - A broker is *lost* when it has replicas and has been down or faulty for the delay. Its replicas are replaced, the least redundant first.
 //! - A replica is lost when its log directory has been offline for the delay. It is replaced on another broker, and its broker keeps the rest.
 //! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share of replicas once per start.
 //! - Nothing starts while more than `self.healing.down.brokers.max` brokers with replicas are down, because the likelier cause is the network.
-//! - New brokers wait while any replica is down or offline, and while an operator moves replicas. Repairs do not wait for operators.
+//! - No replicas move to new brokers while any replica is down or offline, or while an operator moves replicas.
+//! - The replacement of lost replicas does not wait for an operator's moves.
 //! - A move starts only if every healthy broker has just reported its disk usage, and the target has space for all replicas moving to it.
 //! - A move in progress is left alone, unless its target includes a lost broker or replica.
 
@@ -45,14 +46,14 @@ pub struct Healer {
     plans_at: Option<Monotonic>,
     /// The new brokers to which replicas still have to be moved.
     filling: BTreeSet<NodeId>,
-    /// The moves in progress that this healer has started.
+    /// The partitions whose reassignment self-healing has started and that are still moving.
     started: BTreeSet<TopicPartition>,
     reports: BTreeMap<NodeId, (DiskReport, Monotonic)>,
     awaits_reports_since: Option<Monotonic>,
     questions: Vec<NodeId>,
 }
 
-/// The inputs of one check.
+/// The inputs of one round of self-healing, that is, of one call of `advance`.
 #[derive(Clone, Copy)]
 struct Check<'a> {
     image: &'a MetadataImage,
@@ -124,7 +125,7 @@ impl Healer {
         moves
     }
 
-    /// Returns the work that may start, or the state to report if there is none.
+    /// Returns the lost replicas to replace or the new brokers to fill. If no such work may start, returns the self-healing state to report.
     fn find_work(&mut self, Check { image, config, now }: Check<'_>) -> Result<Work, HealingState> {
         if !config.is_enabled {
             self.presence.observe(image, std::iter::empty(), now);
@@ -209,7 +210,7 @@ impl Healer {
             Some(node) => HealingState::Repairing(node),
             None => HealingState::Spreading(work.new[0]),
         };
-        // The state to report if no plan is made in this call. If the last plan stopped self-healing, keep reporting why until a plan succeeds.
+        // The state to report if this call plans no moves. If the last attempt to plan was blocked, keep reporting why until one succeeds.
         let unplanned = match self.state {
             HealingState::Stopped(
                 stop @ (Stop::TooFewBrokers | Stop::DiskFull | Stop::NoLeader),
@@ -265,8 +266,8 @@ impl Healer {
         asked.find(|node| !self.reports.contains_key(node) && image.nodes().fault(*node).is_none())
     }
 
-    /// Counts the moves that use up `self.healing.moves.max`, including the repairs that an earlier controller started. A move that
-    /// cannot proceed does not count.
+    /// Counts the running reassignments that count against `self.healing.moves.max`, including replacements of lost replicas that an earlier
+    /// controller started. A reassignment that cannot proceed does not count.
     fn running_count(&self, image: &MetadataImage, work: &Work) -> usize {
         let running = partitions(image).filter(|(id, partition)| {
             (self.started.contains(id) || work.loses_any(*id, &partition.removing))
@@ -299,8 +300,8 @@ impl Healer {
     /// Plans up to `moves_max` moves. Also returns the list of partitions, because the plan refers to them by their index in that list.
     fn plan(&self, check: Check<'_>, work: &Work, moves_max: usize) -> (Vec<TopicPartition>, Plan) {
         let nodes = check.image.nodes();
-        // A move whose partition leader is faulty may never complete. So such moves are counted separately, against their own
-        // `self.healing.moves.max`.
+        // A move whose partition leader is faulty (disk fault or crash loop) may never complete. So such moves have their own limit of
+        // `self.healing.moves.max`, and cannot block the other moves.
         let has_faulty_leader = |partition: &Partition| {
             partition
                 .leader

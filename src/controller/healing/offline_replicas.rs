@@ -15,8 +15,8 @@ pub(super) struct OfflineReplicas {
 }
 
 impl OfflineReplicas {
-    /// Updates the offline replicas from `image`. Those of fenced brokers are dropped, so when a broker restarts after a disk repair,
-    /// `self.healing.delay.ms` starts again for its replicas.
+    /// Updates the set of offline replicas from `image`. It leaves out the replicas of fenced brokers, so when a broker restarts after a disk
+    /// repair, `self.healing.delay.ms` starts again for its replicas.
     pub fn observe(&mut self, image: &MetadataImage, now: Monotonic) {
         let nodes = image.nodes();
         let reports = (nodes.log_dir_reports()).filter(|report| nodes.serves(report.node));

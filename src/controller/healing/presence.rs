@@ -1,4 +1,4 @@
-//! Tracks how long each broker has been up, draining or down, as this controller has seen it.
+//! Tracks how long each broker has been up, draining (all its log directories are cordoned) or down, as this controller has seen it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use corelog_metadata::MetadataImage;
 pub(super) enum Status {
     Open,
     Draining,
-    /// Fenced, faulty, or no longer registered.
+    /// Fenced, no longer registered, or faulty (a disk fault or a crash loop).
     Down,
 }
 
@@ -21,8 +21,8 @@ pub(super) struct Presence {
     brokers: BTreeMap<NodeId, Period>,
 }
 
-/// The current period in which a broker has kept the same status and broker epoch. A restart begins a new period, so a broker that is recovering
-/// its logs does not count as lost. The exception is a faulty broker, such as one in a crash loop.
+/// The current period in which a broker has kept the same status and broker epoch. A restart begins a new period, so self-healing does not
+/// replace the replicas of a broker that is only recovering its logs. Restarts of a faulty broker, as in a crash loop, do not begin one.
 #[derive(Clone, Copy)]
 struct Period {
     status: Status,

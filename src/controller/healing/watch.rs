@@ -41,8 +41,8 @@ impl HealingWatch {
         self.shared().asked_by = Some(from.clone());
     }
 
-    /// Publishes the state of `healer`, sends its requests for disk reports, and sends this broker's report if it is ready. Only the active
-    /// controller has a healer.
+    /// Publishes the self-healing state for the metrics, and adds messages to `actions`: the healer's requests for disk usage reports, and this
+    /// broker's own report if it is ready. `healer` is `None` unless this node is the active controller.
     pub(crate) fn exchange(
         &self,
         healer: Option<(&mut Healer, &Nodes)>,

@@ -93,7 +93,7 @@ impl Acls {
         })
     }
 
-    /// The ACLs that `filter` selects. Those of one pattern are adjacent. Only a filter without a name reads all ACLs.
+    /// The ACLs that `filter` selects, grouped by resource pattern. Only a filter without a resource name has to scan all ACLs.
     pub fn matching(&self, filter: &AclFilter) -> Vec<Arc<Acl>> {
         let candidates: Vec<&PatternAcls> = match (&filter.name, filter.pattern) {
             (Some(name), PatternFilter::Match) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One component of a quota entity.
+/// The user, client id or IP address in a quota entity: a specific name, or the default.
 #[derive(
     Clone,
     Debug,
@@ -36,7 +36,7 @@ pub enum QuotaName {
     rkyv::Deserialize,
 )]
 pub enum QuotaEntity {
-    /// At least one of the two components is present.
+    /// A user, a client id, or both. At least one of the two is `Some`.
     Client {
         user: Option<QuotaName>,
         client_id: Option<QuotaName>,

@@ -41,7 +41,7 @@ impl MetadataDelta {
 }
 
 impl TopicChange {
-    /// The partitions whose replica on `node` is new, each with its topic. A replica that was removed and added again is new.
+    /// The partitions that gained a replica on `node` in this change, each with its topic. This includes a replica that was removed and added again.
     #[doc(hidden)]
     pub fn new_replicas(
         &self,
@@ -50,7 +50,7 @@ impl TopicChange {
         replicas_only_in(self.after.as_ref(), self.before.as_deref(), node)
     }
 
-    /// The partitions whose replica on `node` a reassignment has removed, each with its topic. `node` may have a new replica by now.
+    /// The partitions whose replica on `node` a reassignment has removed, each with its topic. This includes a replica that was then added again.
     pub fn removed_replicas(
         &self,
         node: NodeId,

@@ -47,8 +47,8 @@ pub struct ImageVersion(pub u64);
 /// The cluster's metadata at one point in the metadata log. An image is immutable: `apply` builds the next image, which shares
 /// nearly all unchanged data with this one. A clone only increments reference counts.
 ///
-/// The invariants, which hold for any records that apply:
-/// - A topic has partitions, and its name and its id lead to the same version of it.
+/// The invariants, which hold after any records that apply without an error:
+/// - A topic has at least one partition, and lookups by its name and by its id return the same state of the topic.
 /// - `replica_counts` matches the replica lists of the topics.
 /// - Only existing partitions have a `RemotePointer` (their state in tiered storage).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,7 +212,7 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// The claims that tie this cluster to its remote store. `None` until the cluster first uses a store at `ClusterLevel::StoreIdentity` or above.
+    /// The random ids (claims) that mark a remote store as this cluster's. `None` until a store is used at `ClusterLevel::StoreIdentity` or above.
     #[doc(hidden)]
     pub fn store_identity(&self) -> Option<&StoreIdentity> {
         self.store_identity.as_deref()
@@ -222,7 +222,7 @@ impl MetadataImage {
         &self.remote
     }
 
-    /// Images share the same `Arc` until the ACLs change. The same holds for the SCRAM credentials and the client quotas.
+    /// The ACLs. Images share the same `Arc` until the ACLs change. The same holds for the SCRAM credentials and the client quotas.
     pub fn acls(&self) -> &Arc<Acls> {
         &self.security.acls
     }
@@ -499,9 +499,9 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// Removes a fenced broker from its partitions, and elects leaders for leaderless partitions where possible. The image derives these
-    /// changes itself, so one small record is enough for any number of partitions. A failover is therefore a single log entry, and a broker
-    /// can start even on a full disk.
+    /// Updates the partitions after `broker` was fenced or unfenced: removes a fenced broker from their ISRs, and elects leaders where needed and
+    /// possible. The image derives these changes itself, so one small record is enough for any number of partitions. A failover is therefore a
+    /// single log entry, and a broker can start even on a full disk.
     fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
         let unchanged = self.topics.clone();
         let keeps_single_replicas = self.nodes.keeps_single_replicas(broker);

@@ -8,18 +8,18 @@ use corelog_io::planted::Planted;
 /// includes the levels below it. The level of a cluster never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterLevel {
-    /// Raft and replicated partitions. Release e9d3564 supports only this level.
+    /// Raft and replicated partitions. An early release (commit e9d3564) supports only this level.
     Replication = 1,
     /// Adds partition reassignment, and the configs for recompression, segment jitter and write caching.
     Reassignment = 2,
     /// Adds ACLs, SCRAM credentials, client quotas and transactions.
     Security = 3,
-    /// Adds what protects a partition from one faulty disk: the election rules of `verification.rs`, disk health, and the compaction progress of
-    /// all replicas.
+    /// Adds what protects a partition from one faulty disk: the election rules of `verification.rs`, reports of disk faults, and tracking how
+    /// far all replicas have compacted their logs.
     DiskFaults = 4,
     /// Adds tiered storage, the consumer group protocol of KIP-848 with group configs, and tagged fields in replication messages.
     Tiering = 5,
-    /// Adds the identity of the remote store, the brokers' offline and cordoned log directories, and share groups.
+    /// Adds the check that a remote store belongs to this cluster, the brokers' offline and cordoned log directories, and share groups.
     StoreIdentity = 6,
 }
 
@@ -38,7 +38,7 @@ impl ClusterLevel {
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::StoreIdentity;
 
-    /// Nodes below this level know neither the records nor the peer messages of share groups.
+    /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
     #[doc(hidden)]
     pub const SHARE_GROUPS: Self = Self::StoreIdentity;
 
@@ -97,7 +97,7 @@ pub struct LevelSupport {
 }
 
 impl LevelSupport {
-    /// The levels of a node that announces none, such as a node of release e9d3564.
+    /// The cluster levels assumed for a node that announces none, such as a node of an early release (commit e9d3564).
     pub const UNANNOUNCED: Self = Self {
         oldest: 1,
         newest: 1,

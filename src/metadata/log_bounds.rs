@@ -4,7 +4,8 @@ use super::level::ClusterLevel;
 use super::partition::{LogEnd, Partition};
 use corelog_base::model::{LeaderEpoch, Offset};
 
-/// How far a partition is compacted and deleted. Keeps its default below [`ClusterLevel::DiskFaults`]. The rkyv layout is part of the file format.
+/// The offsets up to which a partition's log is compacted and deleted. They are tracked only from [`ClusterLevel::DiskFaults`] on.
+/// The rkyv layout is part of the file format.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -14,14 +15,15 @@ pub struct LogBounds {
 }
 
 impl LogBounds {
-    /// Every replica has compacted its log up to this offset, so no replica has a record that a tombstone below it deletes. That also holds
-    /// for a replica that is added or rebuilt later, because it copies from the others.
+    /// The offset up to which every replica has compacted its log, so no replica still has a record that a tombstone below it deletes. That also
+    /// holds for a replica that is added or rebuilt later, because it copies from the others.
     pub fn compacted_end(&self) -> Offset {
         self.compacted_end
     }
 
-    /// The records below this offset are deleted if they belong to this leader epoch or an earlier one. A log that lost records reuses
-    /// their offsets in later epochs, so unlike [`Partition::log_start`] no election and no reassignment has to reset this value.
+    /// The end of the deleted records, as an offset and a leader epoch: a record below the offset is deleted if it is from that epoch or an earlier
+    /// one. A log that lost records reuses their offsets only in later epochs, so unlike [`Partition::log_start`] no election and no reassignment
+    /// has to reset this value.
     pub fn deleted_end(&self) -> Option<LogEnd> {
         self.deleted_end
     }

@@ -4,7 +4,7 @@
 //! unless its properties file cordons that directory.
 //!
 //! - For its partition, an offline replica counts as a replica on a fenced broker: see [`Nodes::for_partition`].
-//! - A replica that goes offline may have lost unsynced records, so it becomes a last-known replica, even if no other replica can lead.
+//! - A replica that goes offline may have lost unsynced records, so it moves to the last-known ELR (KIP-966), even if no other replica can lead.
 //! - A report stays in the metadata when its broker restarts, because the directory may still be offline. The next report replaces it.
 
 use std::borrow::Cow;
@@ -23,7 +23,7 @@ use corelog_base::model::{NodeId, TopicPartition};
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct LogDirReport {
     pub node: NodeId,
-    /// A report without directories removes the broker's earlier report.
+    /// The broker's log directories. If this is empty, the report only removes the broker's earlier report from the metadata.
     pub directories: Vec<ReportedLogDir>,
     /// The partitions whose replica on this broker is in an offline log directory, sorted.
     pub offline_replicas: Vec<TopicPartition>,
@@ -123,7 +123,7 @@ impl MetadataImage {
             let after = if !is_offline {
                 state.after_fencing(node, Loss::Nothing, &nodes, |_| 0)?
             } else if state.isr.contains(&node) {
-                // The new leader epoch makes the leader forget what the replica has acknowledged.
+                // Start a new leader epoch, so that the leader forgets what this in-sync replica has acknowledged: the replica may have lost it.
                 let after = state.after_withdrawal(node, Loss::Something, &nodes);
                 after.checked(state, self.nodes())
             } else {

@@ -58,7 +58,7 @@ pub struct Member {
 #[rkyv(archived = ArchivedSeat, resolver = SeatResolver)] // As released in 0.2.0.
 pub enum QuorumRole {
     Voter,
-    /// The node was a voter with another directory id. It becomes a voter again when it has caught up.
+    /// A former voter that came back with a new data directory, and so with another directory id. It becomes a voter again when it has caught up.
     Learner,
     Observer,
 }

@@ -1,4 +1,4 @@
-//! The part of the metadata image that describes the nodes: the cluster's members, the voters, and the registered brokers.
+//! The part of the metadata image that describes the nodes: the members of the Raft quorum (voters and observers), and the registered brokers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,9 +27,9 @@ pub struct Nodes {
 pub enum NodeRecord {
     FeatureLevelFinalized(u16),
     ControllerElected(NodeId),
-    /// Adds the member, or replaces the member that has the same node id.
+    /// Adds a node to the Raft quorum in the given role, or replaces the entry that has the same node id.
     MemberSet(Member),
-    /// Removes both the node's membership and its broker registration.
+    /// Removes the node from the Raft quorum, and removes its broker registration.
     NodeRemoved(NodeId),
     BrokerRegistered(Registration),
     FencingChanged {
@@ -37,12 +37,12 @@ pub enum NodeRecord {
         epoch: BrokerEpoch,
         is_fenced: bool,
     },
-    /// Sets or clears a broker's fault. Since layout version 6.
+    /// Sets or clears a broker's fault, such as a hung disk. Since version 6 of the record format.
     FaultChanged {
         node: NodeId,
         fault: Option<BrokerFault>,
     },
-    /// Replaces the broker's earlier report on its log directories. Since layout version 8.
+    /// Replaces the broker's earlier report on its log directories. Since version 8 of the record format.
     #[doc(hidden)]
     LogDirsReported(Box<LogDirReport>),
 }
@@ -65,7 +65,7 @@ pub enum UnfittingNode {
 }
 
 impl Nodes {
-    /// Voters 1 to 3, each an unfenced broker with broker epoch 1.
+    /// A test cluster of the voters 1 to 3, each an unfenced broker with broker epoch 1.
     #[cfg(any(test, feature = "testing"))]
     pub fn example() -> Self {
         let mut nodes = Self::default();
@@ -161,7 +161,7 @@ impl Nodes {
             .map(|it| it.epoch)
     }
 
-    /// Checks that a `MemberSet` record for `member` can be applied.
+    /// Checks that `member` can be added to the Raft quorum: no other node may have its directory id, and `MEMBERS_MAX` must not be exceeded.
     pub fn check_room(&self, member: &Member) -> Result<(), UnfittingNode> {
         let others = || self.members().filter(|it| it.node != member.node);
         if others().any(|it| it.directory.raft_id() == member.directory.raft_id()) {

@@ -24,12 +24,12 @@ use corelog_io::planted::Planted;
 mod invariants;
 
 /// The metadata of one partition. Its invariants follow. Release builds check only the first four:
-/// - An unverified leader (see `verification.rs`) is alone in the ISR.
+/// - An unverified leader (one that may have lost records in a crash, see `verification.rs`) is alone in the ISR.
 /// - `replicas` lists the target replicas first, of which there is at least one, and then the `removing` replicas.
 /// - A reassignment is in progress exactly if it adds or removes a replica.
 /// - The original replicas stay until the reassignment completes.
 /// - No broker has two replicas, and each replica is in at most one of `isr`, `elr` and `last_known`. They list only replicas.
-/// - The leader and its successor are in the ISR. No other member of the ISR is unverified.
+/// - The leader and `successor` are in the ISR. No follower in the ISR is unverified.
 /// - A new leader has a new leader epoch.
 ///
 /// A metadata record can set any state, even one that breaks the invariants. So a change must keep them only if they held before it.
@@ -42,14 +42,14 @@ pub struct Partition {
     /// The replicas that leave when the reassignment in progress completes.
     pub removing: Vec<NodeId>,
     pub history: AssignmentHistory,
-    /// Contains no fenced broker, unless that broker has the partition's only replica.
+    /// The in-sync replicas. Contains no fenced broker, unless that broker has the partition's only replica.
     pub isr: Vec<NodeId>,
     /// Replicas outside the ISR that have all committed records.
     pub elr: Vec<NodeId>,
     /// Replicas that had all committed records, but may have lost some. If no in-sync or eligible replica is left, the controller waits
     /// until all of these have reported their log ends, and elects the one with the longest log.
     pub last_known: Vec<NodeId>,
-    /// The replicas that have reported their log ends while the partition has no leader, or an unverified leader.
+    /// The replicas that have reported their log ends for an election, while the partition has no leader or one that may have lost records.
     pub candidates: Vec<Candidate>,
     pub verification: Verification,
     /// `None` while no replica can lead.
@@ -90,14 +90,14 @@ pub struct LogEnd {
     pub offset: Offset,
 }
 
-/// How much data a replica may have lost when it is fenced or withdraws from its partition.
+/// How much data a replica may have lost when its broker is fenced, or when the replica reports that it is corrupt or cannot be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     Nothing,
-    /// The replica may have lost records that were not synced or could not be written. It can still be elected, as a last-known replica.
+    /// The replica may have lost records that were not synced or could not be written. It can still be elected from `Partition::last_known`.
     Something,
-    /// The replica has lost its disk, its directory or synced records. It does not even stay a last-known replica, because as leader it would
-    /// truncate replicas that have more records.
+    /// The replica has lost its disk, its directory or synced records. It does not even stay in `Partition::last_known`, because as leader it
+    /// would truncate replicas that have more records.
     Everything,
 }
 
@@ -133,7 +133,8 @@ impl Partition {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
 
-    /// Whether the replica on `node` must be demoted after `loss`, because its current state promises records that it may lack.
+    /// Whether the replica on `node` must leave the ISR, the ELR or `last_known` after `loss`, because being listed there promises records that
+    /// it may now lack.
     pub fn counts_on(&self, node: NodeId, loss: Loss) -> bool {
         match loss {
             Loss::Nothing => false,
@@ -201,7 +202,8 @@ impl Partition {
             .sort_by_key(|it| self.replicas.iter().position(|replica| replica == it));
     }
 
-    /// Demotes the replica on `node` according to `loss`, and ends its leadership. Call [`Self::elect`] afterwards.
+    /// Takes the replica on `node` out of the ISR, and ends its leadership. Depending on `loss`, the replica ends up in the ELR, in `last_known`
+    /// or in neither. Call [`Self::elect`] afterwards.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
         let (was_eligible, was_known) = (self.is_eligible(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
@@ -222,7 +224,8 @@ impl Partition {
         }
     }
 
-    /// Elects a leader for a partition that has none or an unverified one, if that loses no committed record that any replica still has.
+    /// Elects a leader for a partition that has none, or has one that may have lost records in a crash (an unverified leader). Does so only if
+    /// that loses no committed record that any replica still has.
     /// Among equally suitable replicas, one that is not being removed wins, and then the one whose broker has the lowest load by `burden`.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
         if self.leader.is_some() && !self.has_unverified_leader() {
@@ -320,8 +323,8 @@ impl Partition {
         Some(next)
     }
 
-    /// The partition after the replica on `node` has withdrawn: it is demoted according to `loss`. A new leader epoch starts, unless the
-    /// partition has no leader both before and after.
+    /// The partition after the replica on `node` has become corrupt, unwritable or offline. The replica leaves the ISR as in `drop_out`. A new
+    /// leader epoch starts, unless the partition has no leader both before and after.
     pub(super) fn after_withdrawal(&self, node: NodeId, loss: Loss, nodes: &Nodes) -> Self {
         self.changed(|it| {
             it.drop_out(node, loss);

@@ -34,13 +34,13 @@ pub enum RequestedChange {
         /// `min.insync.replicas` for the target replicas.
         min_in_sync_count: usize,
     },
-    /// From any replica of a partition that has no leader or an unverified one: reports the replica's log end for the election.
+    /// From any replica, while the partition has no leader or one that may have lost records in a crash: the replica's log end, for the election.
     Stand(LogEnd),
-    /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From an
-    /// unverified leader: stop waiting for a second replica.
+    /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From a leader that is
+    /// read-only because it may have lost records in a crash: stop waiting for a second replica to compare logs with.
     ElectUnclean,
-    /// From a replica that is corrupt or cannot be written: demote it according to the `Loss`. Starts a new leader epoch, so that the leader
-    /// forgets what the replica has acknowledged.
+    /// From a replica that is corrupt or cannot be written: remove it from the ISR. The `Loss` decides whether it can still be elected. Starts
+    /// a new leader epoch, so that the leader forgets what the replica has acknowledged.
     Withdraw(Loss),
     /// From a replica that has lost its log. The replica leaves the ISR, the ELR and the last-known replicas, even if no other replica can lead.
     Forfeit,
@@ -56,7 +56,7 @@ pub struct IsrChange {
     /// The replicas to add, each with the broker epoch in which it caught up (KIP-903).
     pub joining: Vec<(NodeId, BrokerEpoch)>,
     pub leaving: Vec<NodeId>,
-    /// If the ISR has at least this many replicas after the change, the other replicas stop being eligible or last-known replicas.
+    /// `min.insync.replicas`. If the ISR has at least this many replicas after the change, the ELR and the last-known ELR are emptied.
     pub min_in_sync_count: usize,
 }
 

@@ -15,7 +15,7 @@ use corelog_base::model::NodeId;
 pub struct BrokerLoads {
     /// Sorted by node id.
     brokers: Vec<Load>,
-    /// The number of partitions for each pair of first and second replica.
+    /// How many partitions have each pair of brokers as their first and second replica (the preferred leader and the broker that takes over).
     successions: BTreeMap<(NodeId, NodeId), usize>,
 }
 

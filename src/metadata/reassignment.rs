@@ -66,7 +66,7 @@ impl Partition {
         self.history.last_removal.is_some()
     }
 
-    /// The last leader epoch in which a replica was removed. A removal that leaves one replica ends that epoch.
+    /// The last leader epoch in which a replica was removed. If the removal left only one replica, it also started a new leader epoch.
     pub fn last_removal_epoch(&self) -> Option<LeaderEpoch> {
         self.history.last_removal
     }
@@ -99,7 +99,8 @@ impl Partition {
         {
             next.complete_reassignment(nodes);
         }
-        // The new target may have dropped the last replica that an unverified leader was waiting for.
+        // Check again whether a leader that is read-only after a crash must still wait: the new target may have dropped the last replica that it
+        // could compare logs with.
         next.compare_logs(next.leader_epoch != self.leader_epoch);
         (next != *self).then(|| self.changed(|state| *state = next).checked(self, nodes))
     }
@@ -158,8 +159,8 @@ impl Partition {
         }
     }
 
-    /// Whether the replica on `node` could turn out to have the longest log, in case the leader has just lost records and is not fenced yet.
-    /// Such a replica is removed only at the leader's own request.
+    /// Whether the replica on `node` may be needed for an election: if the leader has just lost records and is not fenced yet, this replica
+    /// could have the longest log. Such a replica is removed only at the leader's own request.
     fn may_outlast_leader(&self, node: NodeId, nodes: &Nodes) -> bool {
         self.counts_on(node, Loss::Everything)
             || self.is_witness(node) && nodes.broker(node).is_some()
@@ -192,7 +193,7 @@ impl Partition {
                 },
             );
         }
-        // Replicas that an earlier target added are dropped at once, unless they may have the longest log.
+        // Replicas that an earlier, now replaced reassignment added are dropped at once, unless they may have the longest log.
         let mut removing = self.replicas.clone();
         removing.retain(|node| !target.contains(node));
         let (removing, abandoned): (Vec<_>, Vec<_>) = removing.into_iter().partition(|node| {

@@ -77,13 +77,13 @@ pub enum MetadataRecord {
     },
     /// Changes an ACL, a SCRAM credential or a client quota. Since layout version 5.
     Security(Box<SecurityRecord>),
-    /// Sets which replicas of a partition are unverified. `PartitionChanged` resets this. Since layout version 6.
+    /// Sets which replicas of a partition may have lost records in a crash. `PartitionChanged` resets this. Since layout version 6.
     VerificationSet {
         topic_id: u128,
         index: i32,
         verification: Box<Verification>,
     },
-    /// Sets [`Partition::bounds`]. `PartitionChanged` resets that field. Since layout version 6.
+    /// Sets [`Partition::bounds`], how far the log is compacted and deleted. `PartitionChanged` resets that field. Since layout version 6.
     BoundsSet {
         topic_id: u128,
         index: i32,
@@ -95,7 +95,7 @@ pub enum MetadataRecord {
     /// Replaces all configs of one group. Since layout version 7.
     #[doc(hidden)]
     GroupSettingsReplaced(Box<GroupSettingsRecord>),
-    /// Sets the claims that tie the cluster to its remote store. Since layout version 8.
+    /// Sets the random ids (claims) that mark a remote store as this cluster's. Since layout version 8.
     #[doc(hidden)]
     StoreIdentitySet(Box<StoreIdentity>),
 }
@@ -239,7 +239,8 @@ impl MetadataRecord {
 /// The newest version of the archived layout of `MetadataRecord`. Each version adds record types, and existing types keep their bytes.
 pub const RECORD_LAYOUT_VERSION: u8 = ClusterLevel::NEWEST.layout_version();
 
-/// The oldest layout version that has all of `records`. It is stored with the batch, so an older release can read every batch without newer records.
+/// The oldest version of the record format that has all of `records`. It is stored with the batch, so that an older release can still read
+/// a batch that contains no newer record types.
 pub fn layout_version_of(records: &[MetadataRecord]) -> u8 {
     let versions = records.iter().map(MetadataRecord::layout_version);
     versions.max().unwrap_or(1)

@@ -11,7 +11,7 @@ use corelog_io::planted::Planted;
 pub struct Registration {
     pub node: NodeId,
     pub directory: DirectoryId,
-    /// The broker epoch, which is the version of the image that added this registration.
+    /// The broker epoch: the index of the metadata log entry that added this registration.
     pub epoch: BrokerEpoch,
     /// Identifies the process that registered.
     pub incarnation: u128,
@@ -58,7 +58,7 @@ impl Registration {
             .map(|(_, address)| address)
     }
 
-    /// An unfenced broker.
+    /// The registration of an unfenced broker, for tests.
     #[cfg(any(test, feature = "testing"))]
     pub fn example(node: NodeId, rack: Option<String>) -> Self {
         let address = HostPort {

@@ -20,12 +20,12 @@ use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, TimestampMs, TopicId, TopicPartition,
 };
 
-/// The pointers are stored in this many copy-on-write buckets. Changing a pointer copies its bucket, and one reference for each other bucket.
+/// The partitions' `RemotePointer`s are stored in this many copy-on-write buckets. A change copies one bucket, and a reference to each other one.
 const BUCKET_COUNT: usize = 256;
 
 const FIRST_SEQUENCE: u64 = 1;
 
-/// Names one manifest of a partition. The archived layout is part of the file format.
+/// Identifies one manifest: an object in the remote store that lists a partition's objects there. The archived layout is part of the file format.
 #[derive(
     Clone,
     Copy,
@@ -72,7 +72,7 @@ impl RemotePointer {
     }
 }
 
-/// A metadata record about tiered storage. Since layout version 7.
+/// A metadata record about tiered storage. Since version 7 of the record format.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum RemoteRecord {
@@ -94,7 +94,7 @@ impl From<RemoteRecord> for MetadataRecord {
 }
 
 impl RemoteRecord {
-    /// The record that precedes the deletion of `topic`. `None` if the store can have nothing of the topic.
+    /// The record to write before `topic` is deleted, which schedules the deletion of all its remote objects. `None` if the topic was never tiered.
     pub fn before_deletion(image: &MetadataImage, topic: &Topic) -> Option<Self> {
         let was_tiered = image.remote().first_sequences.contains_key(&topic.id);
         (was_tiered || topic.is_tiered()).then_some(Self::Discarded {
@@ -103,7 +103,7 @@ impl RemoteRecord {
         })
     }
 
-    /// The record that accompanies switching off tiered storage for `topic`.
+    /// The record to write when tiered storage is switched off for `topic`, which schedules the deletion of its current remote objects.
     pub fn on_switching_off(image: &MetadataImage, topic: &Topic) -> Self {
         let next_sequences = topic
             .partitions_from(0)
@@ -174,7 +174,7 @@ impl MetadataImage {
         self.remote().buckets[bucket_of(id)].get(&id)
     }
 
-    /// The sequence number at which the topic's manifests continue since tiered storage was last switched off for it. `None` if it never was.
+    /// The sequence number at which the topic's manifests restart after tiered storage was last switched off. `None` if it was never switched off.
     pub fn last_remote_discard(&self, topic: TopicId) -> Option<u64> {
         self.remote().first_sequences.get(&topic).copied()
     }
@@ -216,7 +216,7 @@ impl MetadataImage {
             .map(|(id, _)| id)
     }
 
-    /// Whether a topic is tiered, or objects remain to be deleted.
+    /// Whether the cluster needs the remote store: a topic is tiered, or objects remain to be deleted.
     pub fn needs_store(&self) -> bool {
         !self.remote().deletions.is_empty() || self.tiered_partitions().next().is_some()
     }

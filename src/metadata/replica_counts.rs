@@ -30,7 +30,7 @@ impl ReplicaCounts {
         self.preferred.get(&node).copied().unwrap_or(0)
     }
 
-    /// The number of partitions for each pair of first and second replica.
+    /// How many partitions have each pair of brokers as their first and second replica (the preferred leader and the broker that takes over).
     pub fn successions(&self) -> &BTreeMap<(NodeId, NodeId), usize> {
         &self.successions
     }

@@ -9,7 +9,7 @@ use super::record::MetadataRecord;
 use super::scram_credentials::ScramCredentials;
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
-/// These records never fail to apply: adding an existing entry or removing a missing entry changes nothing.
+/// A change to the ACLs, SCRAM credentials or quotas. It never fails to apply: adding an existing entry or removing a missing one changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum SecurityRecord {
     AclAdded(Acl),
@@ -39,7 +39,8 @@ impl From<SecurityRecord> for MetadataRecord {
     }
 }
 
-/// Each table stays in the same `Arc` until a record changes it, so a reader that holds the `Arc` detects a change by comparing pointers.
+/// The ACLs, SCRAM credentials and client quotas of an image. Each table stays in the same `Arc` until a record changes it, so a reader
+/// that holds the `Arc` detects a change by comparing pointers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SecurityTables {
     pub acls: Arc<Acls>,

@@ -9,7 +9,7 @@ use super::level::ClusterLevel;
 use super::record::MetadataRecord;
 use corelog_base::model::NodeId;
 
-/// The most earlier claims that the metadata keeps. Older claims are forgotten, and their objects in the remote store count as garbage.
+/// The most earlier claims on the remote store that the metadata keeps. Older ones are forgotten, and their objects there count as garbage.
 const CLAIMS_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -19,18 +19,19 @@ pub struct Claim {
     pub nonce: u64,
 }
 
-/// An object in the remote store's folder `<cluster id>/identity/`.
+/// An object that marks a remote store as this cluster's. It is in the store's folder `<cluster id>/identity/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Marker {
     Claim(Claim),
-    /// Written by one broker process to a store that has no claim yet. The store with the votes of a majority of the brokers gets the first claim.
+    /// Written by one broker process to a store that no claim marks as the cluster's yet. If the brokers see different stores, the store with
+    /// the votes of a majority of them gets the first claim.
     Vote {
         node: NodeId,
         incarnation: u128,
     },
 }
 
-/// A broker's addresses and data directory at the time of the latest claim. They tell the original broker from a clone.
+/// A broker's addresses and data directory when the cluster last claimed its remote store. They tell the original broker from a clone.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct BrokerSite {
     pub node: NodeId,
@@ -40,16 +41,17 @@ pub struct BrokerSite {
     pub directory_stamp: Option<u64>,
 }
 
-/// The cluster's claims on its remote store. Invariant: the cluster's store always contains the marker `base`.
+/// The cluster's claims on its remote store: random ids that are both in the metadata and in the store, and so mark the store as this
+/// cluster's. Invariant: the cluster's store always contains the object `base`.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StoreIdentity {
     /// The newest claim. The broker that recorded it in the metadata may not have written it to the remote store.
     pub latest: Claim,
-    /// The newest marker that a broker has seen in the store.
+    /// The newest identity object (claim or vote) that a broker has seen in the remote store.
     pub base: Marker,
     /// The claims before `latest`, oldest first.
     pub earlier: Vec<Claim>,
-    /// [`MetadataImage::remote_digest`] at the latest claim.
+    /// The checksum over all partitions' manifests ([`MetadataImage::remote_digest`]) when the claim `latest` was made.
     pub remote_digest: u64,
     pub sites: Vec<BrokerSite>,
 }
@@ -78,7 +80,8 @@ impl StoreIdentity {
         self.sites.iter().find(|site| site.node == node)
     }
 
-    /// The metadata record that stores this identity. `None` unless it settles the latest claim in `image`, or adds the claim that directly follows.
+    /// The metadata record that stores this identity. `None` unless it is the next step after the identity in `image`: it either records that
+    /// the latest claim was seen in the store, or adds the next claim.
     pub fn grant(&self, image: &MetadataImage) -> Option<MetadataRecord> {
         let is_next = image
             .store_identity()

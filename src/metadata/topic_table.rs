@@ -46,7 +46,7 @@ impl TopicTable {
         names.skip(position).filter_map(|(_, id)| self.by_id(*id))
     }
 
-    /// The caller must not change the topic's id or name.
+    /// Returns the topic for modification. The caller must not change the topic's id or name.
     pub fn get_mut(&mut self, id: TopicId) -> Option<&mut Topic> {
         self.bucket_mut(id).get_mut(&id).map(Arc::make_mut)
     }

@@ -22,15 +22,16 @@ use super::registration::Ending;
 use corelog_base::model::{LeaderEpoch, NodeId};
 use corelog_io::planted::Planted;
 
-/// A partition's state for these election rules. Stays empty below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
+/// Which replicas of a partition may have lost records in a crash, and which replicas they can compare logs with. Stays empty below
+/// [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Verification {
     /// The replicas that may have lost records in an unclean stop. Each is in the ELR, or is the leader.
     unverified: Vec<NodeId>,
-    /// The replicas that the high watermark last stopped waiting for. An unverified leader compares logs with one of them if no eligible or
-    /// last-known replica exists. Empty while the ISR has several members.
+    /// The replicas that were last dropped from the ELR and the last-known ELR, so that the high watermark stopped waiting for them. A leader that
+    /// may have lost records compares logs with one of them if both those lists are empty. Empty while the ISR has several replicas.
     witnesses: Vec<NodeId>,
     /// The leader epoch that the last unclean election started. `None` once all replicas are in sync again.
     unclean_epoch: Option<LeaderEpoch>,
@@ -47,7 +48,8 @@ impl Partition {
         self.leader.is_some_and(|leader| self.is_unverified(leader))
     }
 
-    /// The replicas of which one must report its log end before an unverified leader accepts writes. Empty if the partition has no such leader.
+    /// The replicas that a leader waits for if it may have lost records in a crash: it accepts writes only after one of them has reported its
+    /// log end. Empty if the partition has no such leader.
     pub fn awaited_replicas(&self) -> Vec<NodeId> {
         if !self.has_unverified_leader() {
             return Vec::new();
@@ -67,7 +69,7 @@ impl Partition {
         self.verification.unclean_epoch
     }
 
-    /// Marks the replica on `node` as unverified if its broker has just registered after an unclean stop.
+    /// Marks the replica on `node` as unverified (it may have lost records) if its broker has just registered after an unclean stop.
     pub(super) fn note_restart(&mut self, node: NodeId, nodes: &Nodes) {
         let has_crashed = nodes.broker(node).is_some_and(|broker| {
             broker.ending != Ending::Clean && broker.served_epoch != broker.epoch
@@ -87,7 +89,7 @@ impl Partition {
         unverified.extend((!is_verified).then_some(node));
     }
 
-    /// Empties the ELR and the last-known replicas, so that the high watermark stops waiting for them. They become the `witnesses`.
+    /// Empties the ELR and the last-known ELR, so that the high watermark stops waiting for those replicas. Remembers them in `witnesses`.
     pub(super) fn release_replicas_outside_isr(&mut self, nodes: &Nodes) {
         let mut released = std::mem::take(&mut self.elr);
         released.append(&mut self.last_known);
@@ -105,7 +107,7 @@ impl Partition {
         self.last_known.len() == 1 && !self.verification.witnesses.is_empty()
     }
 
-    /// Makes `leader` the leader, in a new leader epoch. An unverified leader that is replaced stays eligible.
+    /// Makes `leader` the leader, in a new leader epoch. A previous leader, which can only be one that is read-only after a crash, moves to the ELR.
     pub(super) fn replace_leader(&mut self, leader: NodeId) {
         if let Some(replaced) = self.leader.filter(|replaced| *replaced != leader) {
             self.drop_out(replaced, Loss::Nothing);
@@ -113,8 +115,9 @@ impl Partition {
         self.set_leader(Some(leader));
     }
 
-    /// Ends the wait of an unverified leader. Elects the longest log once the leader and an awaited replica have reported their log ends, or
-    /// verifies the leader if no replica is left to wait for. `has_epoch_begun` says that the current change has already started a leader epoch.
+    /// Ends the wait of an unverified leader (one that may have lost records in a crash). Elects the longest log once the leader and an awaited
+    /// replica have reported their log ends, or trusts the leader's log if no replica is left to wait for. `has_epoch_begun` says that the
+    /// current change has already started a leader epoch.
     pub(super) fn compare_logs(&mut self, has_epoch_begun: bool) {
         let Some(leader) = self.leader.filter(|leader| self.is_unverified(*leader)) else {
             return;
@@ -131,8 +134,8 @@ impl Partition {
         }
     }
 
-    /// The partition after its unverified leader has given up waiting for a second replica, which is an unclean election. `None`
-    /// without such a leader.
+    /// The partition after a leader that may have lost records in a crash has given up waiting for a second replica. That counts as an unclean
+    /// election. `None` without such a leader.
     pub fn after_ending_wait(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.leader.filter(|leader| self.is_unverified(*leader))?;
         let can_compare = self.reported_log_end(leader).is_some();
@@ -175,7 +178,7 @@ impl Partition {
         self.replace_leader(winner);
     }
 
-    /// Removes the unverified replicas, the witnesses and the unclean election epoch that a change of the partition has made obsolete.
+    /// Drops the parts of `self.verification` that a change of the partition has made obsolete, such as entries for replicas that are not eligible.
     pub(super) fn prune_verification(&mut self) {
         let mut kept = std::mem::take(&mut self.verification);
         kept.unverified

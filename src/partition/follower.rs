@@ -9,7 +9,7 @@ pub struct Follower {
     epoch: LeaderEpoch,
     /// The leader's high watermark. `None` until the leader has verified that this log is a prefix of its own. Any truncation happens before that.
     leader_high_watermark: Option<Offset>,
-    /// The number of the replication subscription on which the leader streams batches to this follower. `None` while it gets no new records.
+    /// The number of this follower's replication subscription, its standing request for the leader's batches. `None` while it gets no new records.
     subscription: Option<u64>,
 }
 
@@ -56,7 +56,7 @@ impl Follower {
             .is_some()
     }
 
-    /// The follower's high watermark, given that its log is durable up to `durable`. `None` until the leader has accepted the log.
+    /// The follower's high watermark, given that its log is durable up to `durable`. `None` until the leader has checked the log for divergence.
     pub(super) fn committed_up_to(&self, durable: Offset) -> Option<Offset> {
         self.leader_high_watermark
             .map(|it| match Planted::FollowerBeyondHighWatermark.is_here() {

@@ -9,8 +9,8 @@ use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::{IsrChange, Nodes};
 
-/// A follower in state `Out` that lags by at most this long is *near*, and the high watermark waits for it too. Otherwise a busy leader could
-/// stay ahead of the follower forever, and the follower could never join the ISR.
+/// A follower outside the ISR and the ELR (`IsrStatus::Out`) that lags by at most this long is *near*, and the high watermark waits for it too.
+/// Otherwise a busy leader could stay ahead of the follower forever, and the follower could never join the ISR.
 const NEAR: Duration = Duration::from_millis(50);
 
 /// The leader's view of its followers. The invariants:
@@ -40,7 +40,7 @@ enum Isr {
     Proposed(IsrChange),
 }
 
-/// The state of a replica. See [`corelog_metadata::Partition`].
+/// Whether a replica is in the ISR, the ELR, the last-known ELR or none of them. See [`corelog_metadata::Partition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum IsrStatus {
     InSync,
@@ -67,7 +67,7 @@ struct FollowerProgress {
     is_subscribed: bool,
     /// The follower's connection is open, but has delivered nothing for a while.
     is_silent: bool,
-    /// The latest leader check that the follower answered. It still followed this leader after that check began.
+    /// The latest leader check ("do you still follow me?") that the follower answered. It still followed this leader after that check began.
     answered_round: ProbeRound,
     /// The offset up to which the follower's log is durable. `None` until the follower has reported it.
     durable: Option<Offset>,
@@ -99,7 +99,7 @@ impl Followers {
         (self.partition_epoch, self.min_in_sync_count) =
             (state.partition_epoch, leadership.min_in_sync_count);
         if state.has_unverified_leader() {
-            // An unverified leader may have lost records, so it commits nothing until a second replica is back.
+            // Require an ISR of two: this leader may have lost records in a crash, so it must commit nothing until a second replica is back.
             self.min_in_sync_count = self.min_in_sync_count.max(2);
         }
         let members = || state.replicas.iter().chain(&state.isr);
@@ -160,7 +160,7 @@ impl Followers {
         self.get(node)?.durable
     }
 
-    /// The offset up to which all followers are known to have compacted their logs, at most `own`.
+    /// The offset up to which all followers are known to have compacted their logs. At most `own`, the leader's own compacted end.
     pub fn compacted_end(&self, own: Offset) -> Offset {
         let ends = self.all.iter().map(|follower| follower.compacted_end);
         ends.fold(own, Offset::min)
@@ -275,7 +275,8 @@ impl Followers {
         self.assert_invariants();
     }
 
-    /// Whether every replica that could succeed this leader has answered the leader check `round`. If so, none was leader when the check began.
+    /// Whether every replica that could succeed this leader has answered, in the leader check `round`, that it still follows. If so, none of
+    /// them was the leader when the check began.
     pub fn have_answered(&self, round: ProbeRound) -> bool {
         self.possible_successors()
             .all(|follower| follower.answered_round >= round)

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 
 use corelog_base::model::{LogMark, Offset};
 
-/// How many ends of uncommitted batches are tracked. At the limit, a new batch is merged with the previous batch, and both count as
-/// committed once the new batch is.
+/// The most uncommitted batches whose end positions are tracked. At the limit, a new batch is merged with the previous batch, and both count
+/// as committed once the new batch is.
 const UNCOMMITTED_ENDS_MAX: usize = 4096;
 
 #[derive(Debug)]

@@ -33,12 +33,12 @@ pub struct LeadershipTransfer {
 /// The state of a leader for one leader epoch. `A` is the caller's token for a pending ack, returned when its batch can be acknowledged.
 ///
 /// The invariants:
-/// - Unless the leader is unverified, its log reaches `inherited_end`.
+/// - The log reaches `inherited_end`, unless the leader is unverified (it may have lost records in a crash).
 /// - No ack waits for an offset that has been reached. The exception: when records below `inherited_end` commit, their acks may complete later.
 pub struct Leader<A> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
-    /// The end of the records inherited from earlier leaders, which may have committed records up to this offset.
+    /// The end offset of the records inherited from earlier leaders. Those leaders may have committed any of these records.
     inherited_end: Offset,
     followers: Followers,
     leadership_transfer: Option<LeadershipTransfer>,
@@ -96,7 +96,8 @@ impl<A> Leader<A> {
         self.inherited_end
     }
 
-    /// Whether this leader only serves reads below its high watermark. See [`Partition::has_unverified_leader`].
+    /// Whether this leader may have lost records in a crash, and so only serves reads below its high watermark. See
+    /// [`Partition::has_unverified_leader`].
     pub fn is_unverified(&self) -> bool {
         self.inherited_end == UNKNOWN_END
     }
@@ -142,8 +143,8 @@ impl<A> Leader<A> {
         }
     }
 
-    /// Holds the token of a batch that arrived during a leadership transfer. The token is returned when the leader resigns, so that the
-    /// response can name the new leader. `take_acks` can remove the token earlier.
+    /// Parks the ack token of a batch that was not appended because of a leadership transfer. The token is returned when the leader resigns, so
+    /// that the produce response can name the new leader. `take_acks` can remove the token earlier.
     pub fn hold(&mut self, token: A) {
         self.acks_of_leader.push(Offset(i64::MAX), token);
     }

@@ -49,7 +49,7 @@ impl<T> PendingAcks<T> {
         over.into_iter().map(|(_, token)| token).collect()
     }
 
-    /// Removes and returns all tokens. Used when the log can acknowledge nothing more.
+    /// Removes and returns the tokens of all pending acks. Used when the log can acknowledge nothing more.
     pub fn fail_all(&mut self) -> impl Iterator<Item = T> {
         self.waiting.drain(..).map(|(_, token)| token)
     }

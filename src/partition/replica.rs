@@ -28,13 +28,14 @@ pub use producer_refusal::ProducerRefusal;
 /// How long a new leader waits for its followers to report their log ends. After that time, the controller has fenced any silent follower.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// `A` is the caller's token for a pending ack. `W` is its token for a waiting fetch, returned when there is enough data or the role ends.
+/// This broker's replica of one partition. `A` is the caller's token for a pending ack. `W` is its token for a waiting fetch, returned when
+/// there is enough data or the replica stops being the leader or a follower.
 ///
 /// The invariants, besides those of the log and the leader:
 /// - `high watermark <= durable end <= the log's durable offset <= log end`. All builds check this.
 /// - The high watermark can reach the log end, because `HighWatermark` is notified of every append.
 /// - Only bytes below the high watermark count towards the `min_bytes` of a waiting `read_committed` fetch.
-/// - No fetch waits on a replica without a role.
+/// - No fetch waits on a replica that is neither the leader nor a follower.
 pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
@@ -50,15 +51,16 @@ pub struct Replica<A, W> {
     transactional_end: Offset,
     /// `transaction.flush.enable`: transactional batches and markers count as durable only when they are synced.
     syncs_transactions: bool,
-    /// The replica has led with a `settled_high_watermark`, and has followed no leader since. So no other leader can have committed more.
+    /// This replica has led with an up-to-date high watermark (`settled_high_watermark`), and has followed no leader since. So no other leader
+    /// can have committed more.
     was_settled: bool,
 }
 
-/// The replica's current role. Pending acks belong to the role, not to the log.
+/// Whether the replica leads, follows or does neither. Pending acks belong to the role, not to the log, so they end when the role does.
 enum Role<A> {
     Leader(Box<Leader<A>>),
     Follower(Follower),
-    /// The replica has no role. It appends nothing, commits nothing and serves no reads.
+    /// The replica is neither the leader nor a follower. It appends nothing, commits nothing and serves no reads.
     Resigned,
 }
 
@@ -91,7 +93,7 @@ pub enum Outcome {
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// Creates a replica without a role. Its log is committed up to `high_watermark`.
+    /// Creates a replica that is neither the leader nor a follower yet. Its log is committed up to `high_watermark`.
     pub fn new(
         log: Log,
         producers: ProducerState,
@@ -159,7 +161,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.assert_invariants();
     }
 
-    /// Ends the current role, and returns its pending acks and waiting fetches. Writes in flight continue.
+    /// Stops leading or following, and returns the pending acks and waiting fetches. Writes in flight continue.
     pub fn resign(&mut self) -> Progress<A, W> {
         self.was_settled |= self.settled_high_watermark().is_some();
         let waiting = self.give_up();
@@ -244,7 +246,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn settled_high_watermark(&self) -> Option<Offset> {
         Some(self.high_watermark()).filter(|it| {
             self.leader().is_ok_and(|leader| {
-                // Second case: the same leader continues in a new epoch after a follower withdrew, with too few replicas left to commit more.
+                // The high watermark is also up to date if this replica continues to lead in a new epoch (after a follower reported a fault),
+                // and the ISR is now too small to commit more.
                 *it >= leader.inherited_end()
                     || self.was_settled && leader.followers().are_too_few()
             })
@@ -408,7 +411,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.append_continuing(batch, kind, false, now, now_ns)
     }
 
-    /// Like `append`. If `continues` is set, an unknown producer may begin with any sequence, even in a new log (that of a recreated topic).
+    /// Like `append`. If `continues` is set, the sequence check is skipped for an unknown producer, so that it can continue its sequence
+    /// numbers in a topic that was deleted and created again.
     #[doc(hidden)]
     pub fn append_continuing(
         &mut self,

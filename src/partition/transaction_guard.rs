@@ -12,7 +12,8 @@ use corelog_storage::transactions::transaction_state::{
     OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
 };
 
-/// Permits the batches of one producer epoch to be appended in one leader epoch.
+/// Shows that a transaction was verified (KIP-890), like Kafka's `VerificationGuard`. It permits the batches of one producer epoch to be
+/// appended in one leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionGuard {
     pub leader_epoch: LeaderEpoch,
@@ -27,8 +28,8 @@ impl TransactionGuard {
         let marker_offset = state.producer(id).map(|producer| match self.flow {
             TransactionFlow::Classic => producer.marker_offset,
             TransactionFlow::V2 if Planted::ClassicMarkerIgnored.is_here() => Offset::UNKNOWN,
-            // Under transaction version 2, only classic markers matter. A V2 marker either ends an earlier transaction, or has a higher epoch and
-            // fences the batch. But a client may also end the transaction with a classic EndTxn.
+            // Under transaction version 2, only markers of the classic (older) protocol matter. A V2 marker either ends an earlier transaction, or
+            // has a higher epoch and fences the batch. But a client may also end the transaction with a classic EndTxn.
             TransactionFlow::V2 => producer.classic_marker_offset,
         });
         self.verified_at.is_some() && marker_offset >= self.verified_at

@@ -33,7 +33,7 @@ const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Acceptor {
     local: Rc<LocalEnd>,
     refusals: RefusalCounts,
-    /// The most open connections. At the limit, a connection that has not sent the cluster id is closed (see `eviction`), or else the new one is.
+    /// The most open connections. At the limit, one that has not sent the cluster id is evicted (closed). If all have, the new one is closed.
     connections_max: usize,
     connections: RefCell<BTreeMap<u64, Open>>,
     /// The addresses from which nodes of the cluster have connected, at most `connections_max`. The oldest is forgotten first.
@@ -103,8 +103,8 @@ impl Acceptor {
                         is_of_cluster: false,
                     },
                 );
-                // An eviction cancels the whole task. Only closing the socket would not end a TLS handshake that is queued for its next step, which
-                // would keep its file descriptor and its place in the queue.
+                // If this connection is evicted to make room for another, cancel its whole task. Only closing the socket would not end a TLS
+                // handshake that is queued for its next step, which would keep its file descriptor and its place in the queue.
                 let serving = self.clone().serve(connection, from, number);
                 executor::spawn_local(future::or(eviction, serving)).detach();
             }
@@ -175,8 +175,8 @@ impl Acceptor {
             }
             Ok(hello) => {
                 if let Some(open) = self.connections.borrow_mut().get_mut(&number) {
-                    // A connection that has sent the cluster id is never evicted. Only such a connection may send a message in pieces, so an
-                    // eviction never leaves bytes counted in `unfinished_bytes`.
+                    // A connection that has sent the cluster id is never closed to make room for another. Only such a connection may send a
+                    // message in pieces, so making room never leaves bytes counted in `unfinished_bytes`.
                     open.is_of_cluster = hello.from.cluster.is_some();
                 }
                 let sender = Sender {
@@ -224,7 +224,7 @@ impl Acceptor {
     ) -> Result<Infallible, StreamEnd> {
         let incarnation = self.local.identity().incarnation;
         write_verdict(writer, Ok(incarnation)).await?;
-        // A node that has not joined a cluster never needs to send a message in pieces.
+        // Accept a message in several pieces only from a node of the cluster. A node that has not joined yet never sends such a large message.
         let expected: &[_] = match hello.from.cluster {
             Some(_) => &[FrameKind::Message, FrameKind::Fields, FrameKind::Piece],
             None => &[FrameKind::Message, FrameKind::Fields],

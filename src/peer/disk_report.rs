@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use corelog_base::model::TopicPartition;
 
-/// A report lists at most this many replicas, and gives one upper bound for all others.
+/// A `DiskReport` lists the sizes of at most this many replicas, and gives one upper bound for the sizes of all others.
 const LISTED_REPLICAS_MAX: usize = 256;
 
 /// One broker's disk usage and its largest replicas. The archived (rkyv) layout is the wire format.

@@ -1,4 +1,4 @@
-//! The message that a node sends to all members before each heartbeat while its disk is slow, hung or offline. A healthy node never sends it.
+//! The message that a node sends to all other nodes before each heartbeat while its disk is slow, hung or offline. A healthy node never sends it.
 
 use corelog_metadata::{BrokerFault, ImageVersion};
 
@@ -11,7 +11,7 @@ pub struct DiskTrouble {
     pub fault: Option<BrokerFault>,
     /// How long the disk has made no progress.
     pub stall_ms: u64,
-    /// The broker has given up its lease, and asks to be fenced.
+    /// The broker asks to be fenced. It has given up its lease, the period in which it can rely on not being fenced.
     pub has_stepped_aside: bool,
     /// The version of the newest metadata image that the node has, in its metadata log or only in memory.
     pub known_version: ImageVersion,

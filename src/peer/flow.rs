@@ -18,7 +18,7 @@ use corelog_io::chunk::OpenChunk;
 use corelog_io::executor;
 use corelog_io::net::{Reader, Writer};
 
-/// Each end sends a message at least this often.
+/// Each end of the connection sends a message at least this often, so that the other end can detect a dead connection.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The size of the read-ahead buffer, which lets one system call read a whole small message.

@@ -15,7 +15,7 @@ use corelog_io::checksum_frame::checksum;
 pub const PROTOCOL_VERSION: u16 = 2;
 pub const HEADER_BYTES: usize = 12;
 
-/// A longer message, such as a metadata snapshot, is sent in pieces of this size.
+/// A message longer than this, such as a metadata snapshot, is sent in pieces of this size.
 pub const PIECE_BYTES: usize = 64 * 1024;
 
 /// The largest body of a `Hello` frame or of the `Verdict` frame that answers it. A larger body is rejected.

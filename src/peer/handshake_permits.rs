@@ -26,7 +26,7 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A handshake that takes this long is close to its deadline of 3 s, which shows that the listener is overloaded with handshakes.
 const SLOW_HANDSHAKE: Duration = Duration::from_millis(1500);
 
-/// Shared by all shards. Permits are granted in the order of the calls.
+/// The permits for this node's outgoing TLS handshakes, shared by all shards. They are granted in the order of the calls.
 #[derive(Debug, Default)]
 pub(super) struct HandshakePermits {
     other_broker_count: AtomicU32,
@@ -37,7 +37,8 @@ pub(super) struct HandshakePermits {
 #[derive(Debug)]
 struct Listener {
     semaphore: Arc<Semaphore>,
-    /// The fewest semaphore permits that one handshake takes. A slow handshake doubles this weight, and any other lowers it by 1.
+    /// The fewest semaphore permits that one handshake takes. A higher weight allows fewer concurrent handshakes. A slow handshake doubles the
+    /// weight, and any other lowers it by 1.
     weight: AtomicU32,
 }
 

@@ -5,9 +5,9 @@
 //! | mark | oldest | newest | pin | zero | Hello (rkyv) ...
 //! ```
 //!
-//! The first 16 bytes announce the sender's cluster levels, little-endian. Release e9d3564 omits them and ignores them, because rkyv reads
-//! a value from the end of its buffer. `mark` begins with the byte 0xff. A hello without the 16 bytes never does: it starts with a host name
-//! or an `Option` tag.
+//! The first 16 bytes announce the cluster levels (metadata versions) that the sender supports, little-endian. An early release (commit
+//! e9d3564) does not send them, and ignores them because rkyv reads a value from the end of its buffer. `mark` begins with the byte 0xff.
+//! A hello without the 16 bytes never does: it starts with a host name or an `Option` tag.
 
 use std::net::IpAddr;
 
@@ -39,9 +39,9 @@ pub type Verdict = Result<u128, Refusal>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Target {
     Raft,
-    /// A follower's connection to this shard.
+    /// A follower's replication connection to the shard with this index.
     Shard(u16),
-    /// A connection for transaction requests to this shard. Needs `ClusterLevel::Security`.
+    /// A connection for transaction requests to the shard with this index. Needs `ClusterLevel::Security`.
     Transactions(u16),
 }
 
@@ -102,7 +102,7 @@ impl Identity {
             && broker.served_epoch > self.last_epoch
     }
 
-    /// Whether `member`, from the metadata image, matches this process.
+    /// Whether `member`, a node's entry in the Raft quorum according to the metadata image, describes this process.
     pub fn is(&self, member: &Member) -> bool {
         self.as_member(member.seat) == *member
     }
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_release_without_levels_reads_the_same_hello_without_the_announcement() {
-        // rkyv stores a short host name inline, and a long one before the struct.
+        // Test both layouts: rkyv stores a short host name inline, and a long one before the struct.
         for host in ["a", "a-long-name.example"] {
             let new = hello(host, LevelSupport::of_this_release(Some(1)));
             let old = hello(host, LevelSupport::UNANNOUNCED);

@@ -80,7 +80,8 @@ impl Link {
     /// Connects to the peer and sends the queued messages, until the future is dropped.
     pub async fn run(self: Rc<Self>) {
         let (mut was_connected, mut failure_count) = (false, 0);
-        // A dying process may still accept a connection, so after a disconnect the link probes the peer several times.
+        // After a disconnect, try to reconnect several times even with nothing to send. A refused connection shows that the peer has exited,
+        // but a dying process may still accept the first attempts.
         let mut probes_left = 0;
         loop {
             if probes_left > 0 {
@@ -198,7 +199,7 @@ impl Link {
 async fn read_receipts(mut reader: Reader) -> Result<Infallible, StreamEnd> {
     loop {
         read_frame(&mut reader, &[FrameKind::Receipt]).await?;
-        // Receipts are rare. The sleep keeps a flood of them from occupying the core.
+        // A well-behaved peer sends `Receipt` frames rarely. The sleep keeps a flood of them from occupying the core.
         sleep(Duration::from_millis(1)).await;
     }
 }

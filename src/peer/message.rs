@@ -12,9 +12,10 @@ use corelog_metadata::{ClusterLevel, ImageVersion};
 pub enum PeerMessage {
     Heartbeat(Heartbeat),
     HeartbeatAnswer(HeartbeatAnswer, Option<HeartbeatAck>),
-    /// A metadata snapshot. A node without a cluster gets one in which it is a member. A broker whose disk hangs gets one to show its clients.
+    /// A metadata snapshot. It is sent to a node that joins the cluster, and already lists that node. It is also sent to a broker whose disk
+    /// hangs, so that the broker can still give its clients current metadata.
     Welcome(Snapshot),
-    /// Rejects the process with this incarnation id. The id is needed because another process may be listening at the same address by now.
+    /// Rejects the node process that has this incarnation id. The id is needed because another process may be listening at the same address by now.
     Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
@@ -40,12 +41,12 @@ impl PeerMessage {
     }
 }
 
-/// Every node sends heartbeats to every voter. The heartbeat of a node that is not a member is also its request to join.
+/// Every node sends heartbeats to every voter. The heartbeat of a node that is not in the cluster's metadata yet is also its request to be added.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Heartbeat {
-    /// The broker epoch in which the sender's shards are ready to lead partitions.
+    /// The sender's broker epoch, once its shards are ready to lead partitions in that epoch.
     pub serves_in: Option<BrokerEpoch>,
     /// The version of the sender's metadata image.
     pub version: ImageVersion,
@@ -53,19 +54,20 @@ pub struct Heartbeat {
     pub sent_ns: u64,
 }
 
-/// A member's acknowledgement of a heartbeat. Brokers derive their leases from these acknowledgements.
+/// A node's acknowledgement of a heartbeat. From these, a broker derives its lease: the period in which the controller will not fence it.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 #[rkyv(archived = ArchivedHeard, resolver = HeardResolver)] // As released in 0.2.0.
 pub struct HeartbeatAck {
     /// The incarnation id of the heartbeat's sender.
     pub incarnation: u128,
     pub sent_ns: u64,
-    /// The Raft term of the acknowledging member.
+    /// The Raft term of the acknowledging node.
     pub term: u64,
     pub session_timeout_ms: u64,
     /// Set only by the Raft leader: its last log entry, whether committed or not.
     pub last_entry: Option<ImageVersion>,
-    /// For each node, how long ago the acknowledging member received its last heartbeat. Filled in only in an ack to the Raft leader.
+    /// For each node, how long ago the acknowledging node received its last heartbeat. Filled in only in an ack to the Raft leader, so that a
+    /// new leader can fence a dead broker sooner.
     pub silences_ms: Vec<(NodeId, u64)>,
 }
 
@@ -95,19 +97,20 @@ pub struct LeaderReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct MemberProgress {
     pub node: NodeId,
-    /// The index of the last Raft entry that the member has stored.
+    /// The index of the last Raft entry that the node has stored.
     pub matched: u64,
-    /// The time since the leader last heard from the member. `None` if it never has.
+    /// The time since the Raft leader last heard from the node. `None` if it never has.
     pub silent_ms: Option<u64>,
-    /// The member is in contact with the leader and does not lag far behind.
+    /// The node is in contact with the Raft leader and does not lag far behind.
     pub is_following: bool,
 }
 
-/// A metadata change. The leader appends it only as the entry directly after `based_on`, the image version that it was planned against.
+/// A metadata change that a node proposes to the Raft leader. The leader appends it only as the entry directly after `based_on`, the version
+/// of the metadata image that the change was planned against.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Proposal {
     pub based_on: ImageVersion,
-    /// The encoded change. An empty change withdraws the node's last proposal.
+    /// The encoded metadata change. If it is empty, the node cancels its last proposal.
     pub change: Vec<u8>,
 }
 

@@ -82,7 +82,7 @@ impl PeerNetwork {
         self.local.transport.set_broker_count(count);
     }
 
-    /// Updates this node's identity. If its cluster id has changed, the links reconnect to send a new hello.
+    /// Updates this node's identity. If its cluster id has changed, the outgoing connections are reopened, so that peers learn the new identity.
     pub fn set_identity(&mut self, identity: &Identity) {
         if self.local.identity().cluster != identity.cluster {
             self.links.clear();

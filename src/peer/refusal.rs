@@ -8,7 +8,7 @@ use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
 use corelog_metadata::ClusterId;
 
-/// The most distinct rejections that are remembered as logged. Further rejections are counted but not logged.
+/// Each distinct rejection is logged once. After this many, further rejections are counted but not logged.
 const LOGGED_MAX: usize = 1024;
 
 /// The reason for rejecting a peer. Each message is worded to make sense in the logs of both nodes.

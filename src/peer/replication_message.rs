@@ -12,10 +12,11 @@ use crate::tagged_fields::{Tag, TaggedFields};
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use corelog_metadata::{ClusterLevel, LogEnd};
 
-/// The most items in one message, so that the message fits into a frame. Further items go into the next message.
+/// The most items (per-partition entries) in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
 
-/// Identifies the replication subscription that an item of a message belongs to. The receiver ignores an item whose subscription has ended.
+/// Identifies a replication subscription: a follower's standing request for one partition's batches. Each item of a message carries one, and
+/// the receiver ignores an item whose subscription has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Ticket {
     pub partition: TopicPartition,
@@ -30,7 +31,7 @@ pub struct Report {
     pub window_bytes: u32,
     /// Since the last report, the follower's shard has served a client or has received batches that a producer was waiting for.
     pub has_clients: bool,
-    /// The number of receipts: how many catch-up messages and probes the follower has read from the socket since its last report.
+    /// How many catch-up messages and leader-check probes the follower has read from the socket since its last report. Each counts as one receipt.
     pub receipt_count: u32,
     pub items: Vec<(Ticket, FromFollower)>,
 }
@@ -119,13 +120,13 @@ fn status_partition(index: PartitionIndex) -> TopicPartition {
 pub enum FromFollower {
     /// Asks the leader to stream the partition's batches from this position. Replaces any earlier subscription to the partition.
     Subscribe(Position),
-    /// A damaged follower asks for a repair. It deletes these offsets once the leader has read them successfully in its own log.
+    /// A follower with a damaged log asks to copy this offset range again. It deletes the range only after the leader has read its own copy of it.
     AskRefill(Span),
     /// The follower's log is durable up to this offset.
     Acknowledge(Offset),
     Cancel,
     /// The follower's log is compacted up to this offset. Valid until the subscription ends. Needs `ClusterLevel::DiskFaults`.
-    /// A tagged field adds the offset below which the follower has evicted its local segments (tiered storage).
+    /// A tagged field adds the offset below which the follower has deleted its local segments because the remote store has them (tiered storage).
     Compacted(Offset),
 }
 
@@ -146,11 +147,11 @@ pub type Delivery = Vec<(Ticket, FromLeader)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum FromLeader {
-    /// The subscription is accepted, and `size_bytes` of batches follow the message. The size is 0 if only the high watermark is new.
+    /// The leader accepts the subscription, and `size_bytes` of batches follow the message. The size is 0 if only the high watermark is new.
     Batches {
         size_bytes: u32,
-        /// The total size of the run of batches that these bytes are a part of. A connection sends only one run at a time in several parts. Whole
-        /// runs of other partitions may come between the parts.
+        /// A large run (sequence) of batches is sent in several parts, and this is the size of the whole run. A connection splits only one run at a
+        /// time, but unsplit runs of other partitions may come between its parts.
         run_bytes: u32,
         /// The batches are catch-up data, and must yield to clients that use the same network and disk.
         makes_way: bool,
@@ -160,7 +161,7 @@ pub enum FromLeader {
     Cut(Cut),
 }
 
-/// Whether the follower must send a receipt once it has read this message from the socket.
+/// Whether the follower must tell the leader, with a receipt, that it has read this message from the socket. True for catch-up data and probes.
 pub fn wants_receipt(delivery: &Delivery) -> bool {
     delivery.iter().any(|(_, it)| {
         matches!(
@@ -186,12 +187,12 @@ pub enum Cut {
     /// `ClusterLevel::Tiering`.
     #[doc(hidden)]
     Evicted(Offset),
-    /// Like `Evicted`, but neither the remote store nor a running replica has the records. The follower moves its segments aside instead of
-    /// deleting them, and continues at this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
+    /// Like `StartOver`, for a tiered log whose earlier records neither the remote store nor a running replica has. The follower moves its segments
+    /// aside instead of deleting them, and continues at this offset with the same log start offset. Needs `ClusterLevel::StoreIdentity`.
     #[doc(hidden)]
     Unavailable(Offset),
-    /// The follower must copy again the records that it has evicted from its disk under tiered storage. It leaves the ISR and asks for a repair
-    /// of its whole log. Sent only to a follower that has reported how far it has evicted.
+    /// The follower must copy again the records that it has deleted from its local disk under tiered storage. It leaves the ISR and asks for a
+    /// repair of its whole log. Sent only to a follower that has reported how far it has deleted its local segments.
     #[doc(hidden)]
     Recopy,
 }

@@ -1,5 +1,6 @@
 //! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
-//! level 6 those of share groups. The enums add variants to the released enums of `transaction_message`, and keep their wire layout.
+//! level 6 those of share groups. The enums here extend those of `transaction_message`, which as public API cannot get new variants, and
+//! keep their wire layout.
 
 use super::refusal::Refusal;
 use super::transaction_message::{
@@ -27,11 +28,11 @@ pub type Responses = Vec<(RequestNumber, Response)>;
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Request {
-    /// From a partition's leader to the transaction's coordinator.
+    /// From a partition's leader to the transaction's coordinator: verify that the partition is in the transaction (KIP-890).
     Verify(Verify),
     /// From a transaction coordinator to the leader of the partitions.
     WriteMarkers(WriteMarkers),
-    /// From a partition's leader to a share group's coordinator.
+    /// From a partition's leader to a share group's coordinator: read or write the group's state for the partition.
     ShareState(Box<ShareState>),
     /// Asks a partition's leader for its high watermark, to compute a share group's lag.
     HighWatermark(TopicPartition),

@@ -14,7 +14,7 @@ use corelog_io::descriptors::DescriptorPermit;
 use corelog_io::executor::timeout;
 use corelog_io::net::{self, Accepted, Connection};
 
-/// An accepted connection that is being passed to the shard that its hello names. The hello has been read but not yet answered.
+/// An accepted peer connection on its way to the shard that its first frame (the hello) names. The hello has been read but not yet answered.
 pub struct ShardStream {
     socket: Accepted,
     place: DescriptorPermit,

@@ -57,7 +57,7 @@ pub(super) async fn write_frame(
     }
 }
 
-/// Sends the hello and returns the incarnation id of the accepting node.
+/// Sends the hello, the first frame of a connection, and returns the incarnation id of the accepting node.
 pub(super) async fn greet(
     reader: &mut Reader,
     writer: &mut Writer,

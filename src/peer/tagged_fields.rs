@@ -60,8 +60,8 @@ impl TaggedFields {
         bytes.fold(0, |number, byte| number << 8 | u64::from(*byte))
     }
 
-    /// Adds one i64 for each `Compacted` item of a follower's report, in the items' order: the offset below which the follower has evicted that
-    /// partition's local segments (tiered storage).
+    /// Adds one i64 for each `Compacted` item of a follower's report, in the items' order: the offset below which the follower has deleted that
+    /// partition's local segments because the remote store has them (tiered storage).
     pub fn push_evicted_ends(&mut self, ends: &[Offset]) {
         let length =
             u16::try_from(size_of_val(ends)).expect("a report has a limited number of items");

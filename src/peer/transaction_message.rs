@@ -17,7 +17,7 @@ use corelog_io::archive;
 /// The most partitions in one request. A transaction with more partitions on one shard sends several requests.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 512;
 
-/// The longest string of the Kafka protocol.
+/// The longest transactional id, which is the longest string that the Kafka protocol allows.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The limit on the summed `size_bytes_max` of one message's items. The rest of the frame is for the message's own fields.
@@ -53,7 +53,7 @@ pub type Responses = Vec<(RequestNumber, Response)>;
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Request {
-    /// From a partition's leader to the transaction's coordinator.
+    /// From a partition's leader to the transaction's coordinator: verify that the partition is in the transaction (KIP-890).
     Verify(Verify),
     /// From a coordinator to the leader of the partitions.
     WriteMarkers(WriteMarkers),
@@ -104,7 +104,7 @@ pub enum Verification {
 pub enum MarkerResult {
     /// The whole ISR has the marker.
     Replicated,
-    /// The marker may or may not be in the log.
+    /// The marker may or may not be in the log, so the coordinator must send it again.
     Retry,
     /// The partition has seen a later epoch of the producer.
     ProducerFenced,

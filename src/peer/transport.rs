@@ -47,7 +47,8 @@ impl PeerTransport {
         }
     }
 
-    /// Waits for a permit to start a TLS handshake with `listener`. The shard holds it until its hello is answered. Plaintext needs no permit.
+    /// Waits for a permit to start a TLS handshake with `listener`. The shard holds it until the peer has answered the connection's first frame
+    /// (the hello). Plaintext needs no permit.
     pub(super) async fn permit_for(
         &self,
         listener: &HostPort,

@@ -32,20 +32,20 @@ const ACCEPT_PAUSE_MS: u64 = 100;
 /// The interval at which the shard checks its connections for timeouts.
 const SWEEP_MS: u64 = 250;
 
-/// While requests wait for memory, waiting fetches (long polls) that hold some are answered early, this often. Their consumers fetch again at once.
+/// While request memory is used up, the long-polling fetches that hold some are answered early, at this interval. Their consumers fetch again.
 const LONG_POLL_END_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The minimum interval between two log lines of the same kind about rejected or closed connections.
 const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 
-/// A connection over its address's rate quota is closed after at most this time, which slows its client down. A shard holds at most
-/// `OVER_QUOTA_HELD_MAX` such connections, and closes further ones at once.
+/// A connection that exceeds its IP address's `connection_creation_rate` is held for at most this time before it is closed, which slows its
+/// client down. A shard holds at most `OVER_QUOTA_HELD_MAX` such connections, and closes further ones at once.
 const OVER_QUOTA_HOLD_MAX: Duration = Duration::from_secs(1);
 const OVER_QUOTA_HELD_MAX: usize = 64;
 
 /// For this long after the broker learns that it was fenced for a hung disk, it closes connections that have had no response for
-/// `UNANSWERED_MAX`. Their requests may be waiting for the disk, or for memory that pending writes hold, and the clients would look for the new
-/// leaders only after their own timeouts. Requests that wait later are for partitions with a single replica, which a retry cannot help.
+/// `UNANSWERED_MAX`, so that their clients look for the new leaders before their own timeouts. Such requests may be waiting for the disk, or
+/// for memory that pending writes hold. After this time, a request that still waits is for a single-replica partition, so a retry cannot help.
 const REDIRECT_TIME: Duration = Duration::from_secs(3);
 const UNANSWERED_MAX: Duration = Duration::from_secs(1);
 

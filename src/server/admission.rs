@@ -71,7 +71,7 @@ mod tests {
     use corelog_io::mesh::pending_ends;
     use corelog_shard::command::Message;
 
-    /// Each connection has received one buffer of small requests, all addressed to a busy shard. The mesh is the set of queues between shards.
+    /// Each connection has received one buffer of small requests, all for a busy shard. The mesh queue (the queue to that shard) must not overflow.
     #[test]
     fn buffered_requests_are_admitted_one_by_one_and_a_mesh_queue_never_exceeds_its_limit() {
         const CONNECTIONS: usize = 300;

@@ -32,7 +32,7 @@ use corelog_shard::send_turns::{PIECE_BYTES, SendTurns};
 /// How long the broker keeps sending responses after it has stopped receiving on a connection. Responses not sent by then are dropped.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
 
-/// The pause before a connection whose quota is used up is closed, so that its client does not reconnect in a tight loop.
+/// The pause before closing a connection that is far over its client quota, so that its client does not reconnect in a tight loop.
 const QUOTA_CLOSE_DELAY: Duration = Duration::from_secs(1);
 
 /// Why a connection ended.

@@ -32,7 +32,7 @@ pub enum RulesError {
 pub struct ConnectionRules {
     pub(super) per_ip: ConnectionsPerIp,
     pub(super) rates: ConnectionRates,
-    /// In the order of `BrokerConfig::listeners`.
+    /// The rules of each listener, in the order of `BrokerConfig::listeners`.
     pub(super) listeners: Vec<ListenerRules>,
     pub(super) shard_count: usize,
 }
@@ -73,7 +73,7 @@ impl ConnectionRules {
         })
     }
 
-    /// Lets these users log in until the cluster has stored its first SCRAM users. Only the first call counts.
+    /// Lets the users of `sasl.scram.initial.users.file` log in until the cluster has stored its first SCRAM users. Later calls do nothing.
     pub fn admit_initial_users(&self, users: &[ScramChange]) {
         for login in self.logins() {
             login.initial_users.get_or_init(|| users.to_vec());

@@ -75,9 +75,9 @@ impl FrameReceiver {
         }
     }
 
-    /// The memory that the current frame will occupy after the next read, which the caller must first reserve in its quota. Returns 0 if the
-    /// frame fits into the smallest buffer, which every connection has. A large buffer that was allocated before its frame arrived is charged only
-    /// once a frame needs it.
+    /// The memory that the current frame will occupy after the next read. The caller must reserve that much request memory before the read.
+    /// Returns 0 if the frame fits into the smallest buffer, which every connection has. A large buffer that was allocated before its frame
+    /// arrived is charged only once a frame needs it.
     pub fn wanted_bytes(&self) -> usize {
         let needed_bytes = self.buffer.len() + self.missing_bytes();
         let capacity = self.wanted_capacity().unwrap_or(self.buffer.capacity());

@@ -18,7 +18,7 @@ const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
 /// The most dispatched but unanswered requests per shard. At the limit each connection may still have one request in flight.
 const REQUESTS_IN_FLIGHT_PER_SHARD_MAX: usize = 64 * 1024;
 
-/// A shard is crowded when more than `1 / CROWDED_DIVISOR` of its request memory is in use.
+/// A shard's request memory counts as scarce (see `is_shard_crowded`) when more than `1 / CROWDED_DIVISOR` of it is in use.
 const CROWDED_DIVISOR: usize = 4;
 
 /// The memory for one element of a request's arrays, such as a partition, including its decoded form and its entry in the response.
@@ -45,11 +45,11 @@ struct Usage {
     bytes: Cell<usize>,
     requests: Cell<usize>,
     released: Event,
-    /// Used only in a shard's usage: whether one of its connections holds the `OverdraftPass`.
+    /// Used only in a shard's usage: whether one of its connections holds the `OverdraftPass`, the right to exceed the shard's memory limit.
     is_pass_taken: Cell<bool>,
 }
 
-/// Holds a part of the connection's and the shard's quota until it is dropped.
+/// Holds a part of the connection's and the shard's limits on request memory and in-flight requests, until it is dropped.
 pub struct Permit {
     connection: Rc<Usage>,
     shard: ShardQuota,
@@ -66,8 +66,8 @@ pub struct Unfinished {
     pass: Option<OverdraftPass>,
 }
 
-/// The right to receive the rest of a frame although the shard's quota is used up. One connection at a time holds it. This prevents a
-/// deadlock: partial frames may fill the whole quota, and they free no memory until they are complete.
+/// The right to receive the rest of a frame although the shard's request memory is used up. One connection at a time holds it. This prevents
+/// a deadlock: partial frames may fill all request memory, and they free none until they are complete.
 struct OverdraftPass(ShardQuota);
 
 impl Default for ShardQuota {
@@ -132,7 +132,8 @@ impl ConnectionQuota {
             let is_small = own_bytes == 0 && wanted_bytes <= held_bytes;
             let is_full = self.shard.has_no_bytes_left();
             if !own {
-                // Release the `OverdraftPass`, so that another connection can use it while this one waits for its own requests to complete.
+                // Give up the right to exceed the shard's memory limit, so that another connection can use it while this one waits for its
+                // own requests to complete.
                 unfinished.pass = None;
                 self.used.released.wait().await;
                 continue;
@@ -166,7 +167,7 @@ impl ConnectionQuota {
         self.used.bytes.get()
     }
 
-    /// Whether request memory is so scarce that throttled requests would take it away from other clients.
+    /// Whether request memory is so scarce that a request must not hold it while waiting out a client quota, because other clients need it.
     pub fn is_shard_crowded(&self) -> bool {
         self.shard.used_bytes() > self.shard.bytes_max / CROWDED_DIVISOR
     }

@@ -73,7 +73,7 @@ impl Login {
         self.session.intercepts(request, now)
     }
 
-    /// Handles an intercepted request. Also returns whether the connection may stay open.
+    /// Handles a request for which `intercepts` returned true. Also returns whether the connection may stay open.
     pub async fn dispatch(
         &mut self,
         context: &ApiContext,
@@ -197,7 +197,7 @@ impl Login {
         Ok(reply)
     }
 
-    /// Returns the response. If the login failed, first reports the failure and waits for the failure delay.
+    /// Returns the response to one step of the login. If the login failed, first reports the failure and waits for the failed-authentication delay.
     async fn settle(&self, context: &ApiContext, turn: LoginStep) -> Reply {
         if let Some(error) = turn.error {
             self.pending.report(context, &error);

@@ -5,8 +5,8 @@
 //! reach a fraction of the bytes in flight (`1 / IN_FLIGHT_DIVISOR`). One event-loop iteration then handles dozens of requests, writes and
 //! responses instead of one.
 //!
-//! A connection with few bytes in flight wakes the shard at the first byte of a request, and once more for the rest of that request. Such a
-//! connection is not delayed, because raising the mark and lowering it again cost one system call each.
+//! A connection with few bytes in flight wakes the shard at the first byte of a request, and once more for the rest of that request. Delaying
+//! its wake-ups would not pay off, because raising the mark and lowering it again cost one system call each.
 
 use crate::response_order::ResponseOrder;
 use corelog_io::net::LowWaterMark;
@@ -20,7 +20,7 @@ const WAKE_UP_PART_BYTES_MIN: usize = 1024;
 /// The low-water mark is at most the in-flight bytes divided by this number, which bounds the added latency.
 const IN_FLIGHT_DIVISOR: usize = 16;
 
-/// Sets the low-water mark of one connection.
+/// Sets the low-water mark (SO_RCVLOWAT) of one connection: how many bytes must arrive before its socket wakes the shard.
 pub struct Pace {
     mark: LowWaterMark,
     order: ResponseOrder,

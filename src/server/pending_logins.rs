@@ -23,7 +23,8 @@ const LARGE_FRAMES_MAX: usize = 16;
 /// If more connections per second than this end without a login, the shard treats them as a flood.
 const FLOOD_PER_SECOND: u32 = 100;
 
-/// During a flood, and for this long after it, a SASL or TLS listener pauses for [`FLOOD_ACCEPT_PAUSE`] before each new connection.
+/// During a flood of connections that never log in, and for this long after it, a SASL or TLS listener pauses for [`FLOOD_ACCEPT_PAUSE`]
+/// before each new connection.
 const FLOOD_HOLD: Duration = Duration::from_secs(1);
 const FLOOD_ACCEPT_PAUSE: Duration = Duration::from_millis(4);
 
@@ -48,7 +49,7 @@ pub struct Pending<'a> {
 }
 
 impl PendingLogins {
-    /// `connections_max` is this shard's part of the broker's connections. Half of it stays free for clients that have logged in.
+    /// `connections_max` is this shard's share of the broker's connection limit. Half of it is kept for clients that have logged in.
     pub fn new(connections_max: usize) -> Self {
         Self {
             closers: RefCell::default(),

@@ -6,7 +6,8 @@ use corelog_io::clock::Monotonic;
 
 const BURST: Duration = Duration::from_secs(1);
 
-/// Each event advances `paid_until` by `1 / per_second`. An event is within the limit if that time stays less than [`BURST`] ahead.
+/// A rate limiter. Each event advances `paid_until` by `1 / per_second` seconds. An event is within the limit if `paid_until` stays less
+/// than [`BURST`] ahead of the current time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rate {
     paid_until: Option<Monotonic>,

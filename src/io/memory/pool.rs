@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crossbeam::queue::ArrayQueue;
 
-/// The capacity of a pool's return queue. If the queue is full, a dropped buffer is freed instead.
+/// The capacity of the queue through which dropped buffers return to their pool. If the queue is full, a dropped buffer is freed instead.
 const POOL_RETURNS_MAX: usize = 1024;
 
-/// One kind of memory a pool can hold.
+/// A type of buffer that a pool can allocate and reuse.
 pub(crate) trait Memory: Send + 'static {
     fn allocate(capacity_bytes: usize) -> Self;
     fn capacity_bytes(&self) -> usize;

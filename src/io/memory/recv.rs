@@ -1,7 +1,7 @@
 //! Receive buffers for sockets.
 //!
 //! A [`RecvBuf`] is initialised memory from a pool. It is filled and then frozen into `Bytes`, from which requests are sliced. The buffer
-//! returns to its pool when the last slice is dropped, on any core. So a 1 MB request touches no new pages.
+//! returns to its pool when the last slice is dropped, on any core. Thanks to this reuse, even a 1 MB request causes no page faults.
 
 use std::rc::Rc;
 
@@ -30,7 +30,7 @@ impl Memory for HeapMemory {
 pub struct RecvPool(Rc<Pool<HeapMemory>>);
 
 impl RecvPool {
-    /// The pool keeps at most `free_bytes_max` for reuse.
+    /// Creates a pool that keeps at most `free_bytes_max` bytes of unused buffers for reuse.
     pub fn new(free_bytes_max: usize) -> Self {
         Self(Rc::new(Pool::new(
             RECV_BUF_BYTES_MIN,
@@ -94,7 +94,7 @@ impl RecvBuf {
         &mut self.lease.memory_mut().0[self.len_bytes..]
     }
 
-    /// Panics if the new length exceeds the capacity.
+    /// Counts `received_bytes` more bytes of the buffer as filled. Panics if the new length exceeds the capacity.
     pub fn advance(&mut self, received_bytes: usize) {
         assert!(
             received_bytes <= self.capacity() - self.len_bytes,

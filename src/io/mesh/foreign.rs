@@ -41,7 +41,7 @@ pub fn foreign_queue<T: Send>(capacity: usize) -> (ForeignSender<T>, ForeignRece
     (ForeignSender(Arc::clone(&shared)), ForeignReceiver(shared))
 }
 
-/// Both variants return the message that was not sent.
+/// Why a send failed. Both variants return the message that was not sent.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForeignSendError<T> {
     #[error("the queue is full")]

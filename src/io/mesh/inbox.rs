@@ -14,7 +14,7 @@ pub(super) enum Receiving<T: Send> {
     Simulated(SimulatedQueue<Vec<T>>),
 }
 
-/// Receives the messages that one other executor (a member of the mesh) sends to this executor.
+/// Receives the messages that one other executor sends to this executor.
 pub struct Inbox<T: Send + 'static> {
     peer: usize,
     receiver: Receiving<T>,

@@ -1,4 +1,4 @@
-//! The sending ends of one executor's queues.
+//! The sending ends of the queues from one executor to the other executors.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -18,7 +18,7 @@ use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 /// this limit, so reaching it is a bug. Responses are exempt, because the requests in flight bound their number.
 const MESH_MESSAGES_UNTAKEN_MAX: usize = 256 * 1024;
 
-/// Sends messages from this executor to all other executors (members) of the mesh. Clones share the outbox.
+/// Sends messages from this executor to all other executors of the mesh (the queues between executors). Clones share the outbox.
 pub struct Outbox<T: Send + 'static>(Rc<TargetQueues<T>>);
 
 impl<T: Send + 'static> Clone for Outbox<T> {
@@ -28,7 +28,7 @@ impl<T: Send + 'static> Clone for Outbox<T> {
 }
 
 struct TargetQueues<T: Send + 'static> {
-    /// Indexed by the target member. This member's own entry is `None`.
+    /// One queue per target executor, by the executor's index. The entry for this executor itself is `None`.
     queues: Vec<Option<TargetQueue<T>>>,
     pushed: Signal,
     /// The task that flushes the queues. It is cancelled when the outbox and all inboxes are dropped.
@@ -77,7 +77,7 @@ impl<T: Send + 'static> TargetQueue<T> {
         };
         match sent {
             Ok(()) => {
-                // The next event-loop iteration will probably push about as many messages.
+                // Preallocate the next batch at the same size, because the next event-loop iteration will probably push about as many messages.
                 self.pending.borrow_mut().reserve(len);
                 true
             }
@@ -114,7 +114,7 @@ impl<T: Send + 'static> Outbox<T> {
     /// Queues a new request for `target`. It is sent after the tasks that are currently runnable have run, or by `flush`. Messages to one
     /// target arrive in push order.
     ///
-    /// Never fails and never waits, so the caller must check `is_full` first. Panics if `target` is this member, or at
+    /// Never fails and never waits, so the caller must check `is_full` first. Panics if `target` is this executor, or at
     /// `MESH_MESSAGES_UNTAKEN_MAX`, which only a caller that ignores `is_full` can reach.
     pub fn push(&self, target: usize, message: T) {
         let untaken = self.untaken_count(target);

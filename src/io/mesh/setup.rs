@@ -15,12 +15,12 @@ pub const MESH_QUEUE_BATCHES_MAX: usize = 64;
 /// The number of messages in one queue that were pushed but not yet received.
 pub(super) type Waiting = Arc<AtomicUsize>;
 
-/// One member's ends of its queues, before `join` connects them on the member's executor.
+/// One executor's ends of its queues to and from the other executors, before `join` attaches them to that executor.
 pub struct PendingMeshEnd<T: Send> {
     member: usize,
-    /// Indexed by the target member. This member's own entry is `None`.
+    /// The sending ends, by the index of the target executor. The entry for this executor itself is `None`.
     senders: Vec<Option<(Sending<T>, Waiting)>>,
-    /// Indexed by the source member. This member's own entry is `None`.
+    /// The receiving ends, by the index of the source executor. The entry for this executor itself is `None`.
     receivers: Vec<Option<(Receiving<T>, Waiting)>>,
 }
 
@@ -37,7 +37,7 @@ fn queue<T: Send>() -> (Sending<T>, Receiving<T>) {
     (Sending::Real(sender), Receiving::Real(receiver))
 }
 
-/// Creates all queues of a mesh of `member_count` executors. Returns the ends of each member, in member order.
+/// Creates all queues between `member_count` executors. Returns each executor's ends of the queues, in the order of the executors' indexes.
 pub fn pending_ends<T: Send>(member_count: usize) -> Vec<PendingMeshEnd<T>> {
     let mut ends: Vec<_> = (0..member_count)
         .map(|member| PendingMeshEnd {
@@ -64,11 +64,11 @@ pub fn pending_ends<T: Send>(member_count: usize) -> Vec<PendingMeshEnd<T>> {
     ends
 }
 
-/// One member's ends of its queues, connected to its executor.
+/// One executor's ends of its queues to and from the other executors, ready for use on that executor.
 pub struct MeshEnd<T: Send + 'static> {
     pub member: usize,
     pub outbox: Outbox<T>,
-    /// One inbox for each other member, in member order.
+    /// One inbox for each other executor, in the order of their indexes.
     pub inboxes: Vec<Inbox<T>>,
 }
 
@@ -78,7 +78,7 @@ impl<T: Send + 'static> PendingMeshEnd<T> {
         self.member
     }
 
-    /// Connects the queues on the current executor. Messages to a member that has not joined yet wait in its queue.
+    /// Attaches these queue ends to the current executor. Messages to an executor that has not called `join` yet wait in its queue.
     pub async fn join(self) -> MeshEnd<T> {
         let queues = self
             .senders

@@ -64,7 +64,7 @@ impl Socket {
         }
     }
 
-    /// Writes a prefix of `parts` to the socket.
+    /// Writes as many bytes of `parts` as the socket accepts, and returns their number.
     pub fn poll_copy(
         &self,
         cx: &mut Context<'_>,
@@ -186,7 +186,7 @@ impl Connection {
         }
     }
 
-    /// A handle that can end the connection from a third task.
+    /// Returns a handle with which a task other than the reader and the writer can close the connection.
     pub fn closer(&self) -> Closer {
         Closer {
             stream: Rc::downgrade(&self.stream),
@@ -348,7 +348,8 @@ impl LowWaterMark {
     }
 }
 
-/// Closes a connection from a third task. Both halves then see the end of the stream. This handle does not keep the connection open.
+/// Lets a task other than the reader and the writer close a connection. Both halves then see the end of the stream. This handle does not
+/// keep the connection open.
 #[derive(Clone)]
 pub struct Closer {
     stream: Weak<Stream>,

@@ -181,7 +181,7 @@ impl TlsSession {
         poll_flush(&mut self.tls, cx, socket)
     }
 
-    /// Sends a close_notify if the socket has room for it.
+    /// Sends TLS's close_notify alert, which ends the stream, if the socket has room for it.
     pub fn finish(&mut self, socket: &Socket) {
         self.tls.send_close_notify();
         let _best_effort = self.poll_flush(&mut Context::from_waker(Waker::noop()), socket);

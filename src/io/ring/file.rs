@@ -28,7 +28,7 @@ pub async fn open(path: &Path, flags: OFlags) -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(descriptor as RawFd) })
 }
 
-/// Writes the chunk, including its padding to a whole page. Returns how many bytes were written.
+/// Writes `chunk`, an aligned buffer, at the file's `position`, including its padding to a whole page. Returns how many bytes were written.
 pub async fn write(file: &Arc<OwnedFd>, chunk: &Chunk, position: u64) -> io::Result<usize> {
     let bytes = chunk.padded_bytes();
     let entry = opcode::Write::new(Fd(file.as_raw_fd()), bytes.as_ptr(), length(bytes.len())?);

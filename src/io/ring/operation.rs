@@ -92,7 +92,7 @@ impl Drop for Operations {
 /// The future of an operation's result. Dropping it cancels a readiness poll. Any other operation keeps running until it completes.
 #[derive(Debug)]
 pub(super) struct Operation {
-    /// The ring that runs the operation. Cleared once the result has been taken.
+    /// The io_uring instance that runs the operation. Cleared once the result has been taken.
     ring: Weak<Ring>,
     key: usize,
 }

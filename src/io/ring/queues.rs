@@ -26,7 +26,7 @@ const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
 /// The `user_data` value of submission entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
 
-/// Optional io_uring features, which a ring uses if the kernel supports them. Tests turn each one off.
+/// Optional io_uring features, each used if the kernel supports it. Tests turn each one off.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Features {
     /// `io_uring_enter` takes a timeout argument (Linux 5.11). Without it, each wait submits a timeout operation.
@@ -49,7 +49,7 @@ impl Features {
 }
 
 pub(super) struct Queues {
-    /// This ring's entry in the list of `tied_files`. It is declared before `ring`, so that it is dropped before the ring closes.
+    /// Keeps this io_uring instance in the process-wide list of `tied_files`. Declared before `ring`, so that it is dropped before `ring` closes.
     _registration: Registration,
     ring: IoUring,
     /// The entries that are not in the kernel's submission queue yet. There are at most two per operation: the operation and its cancellation.

@@ -8,7 +8,7 @@ use std::io;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The size of each ring's table of registered files. Registering more files fails.
+/// The size of each io_uring instance's table of registered files. Registering more files fails.
 const TIED_FILES_MAX: usize = 16;
 
 /// `IORING_REGISTER_FILES_UPDATE` of io_uring_register(2).

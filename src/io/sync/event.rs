@@ -57,7 +57,7 @@ impl Event {
 /// One task's registration with an event. Dropping the future before the event fires removes the registration.
 struct Waiter {
     event: Rc<EventState>,
-    /// The event's `occurrences` when the wait began. If the count has changed, `notify` has emptied the slab and `key` is stale.
+    /// The event's `occurrences` when the wait began. If the count has changed, `notify` has emptied the list of waiters, so `key` is stale.
     seen: u64,
     key: Option<usize>,
 }

@@ -12,7 +12,7 @@ pub struct Semaphore(Rc<Shared>);
 
 struct Shared {
     limit: usize,
-    /// With a soft limit: a request for more than this is granted as soon as this much is free. `None` if the limit is strict.
+    /// With a soft limit, the most that must be free for any request: a larger request is granted anyway. `None` if the limit is strict.
     needed_max: Option<usize>,
     used: Cell<usize>,
     /// The waiting tasks, each with the amount that it wants. Cancelled entries are removed before the queue grows, so it stays bounded.
@@ -62,7 +62,7 @@ impl Semaphore {
         (!self.has_waiters() && self.has_room(amount)).then(|| self.overdraw(amount))
     }
 
-    /// Waits until `amount` is free, and acquires it. Holding another permit that is released only after this returns can deadlock.
+    /// Waits until `amount` is free, and acquires it. This can deadlock if the caller holds another permit of this semaphore while it waits.
     pub async fn acquire(&self, amount: usize) -> Permit {
         assert!(
             self.needed(amount) <= self.0.limit,

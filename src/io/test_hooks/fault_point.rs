@@ -38,7 +38,7 @@ pub mod planned {
     use std::cell::Cell;
     use std::io;
 
-    /// The fault that a test injects at one change.
+    /// The fault that a test injects into one file system operation (a "change").
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Fault {
         /// Only this change fails, with the given error.
@@ -62,7 +62,7 @@ pub mod planned {
         NotNeeded,
     }
 
-    /// The outcome of a change that takes effect.
+    /// What the caller sees of a file system change that does take effect: success, or an injected error.
     pub(super) enum Change {
         Made,
         MadeAndFails(io::ErrorKind),
@@ -90,7 +90,7 @@ pub mod planned {
         }
     }
 
-    /// Runs `step` and injects `fault` at its change number `at`, counted from 0. Returns the result, and whether `step` reached that change.
+    /// Runs `step` and injects `fault` into its file system change number `at`, counted from 0. Returns the result, and whether `step` got that far.
     pub fn with<T>(at: usize, fault: Fault, step: impl FnOnce() -> T) -> (T, bool) {
         PLAN.set(Some((at, fault)));
         MADE.set(0);
@@ -99,7 +99,8 @@ pub mod planned {
         (result, MADE.get() > at)
     }
 
-    /// Calls `try_at` with 0, 1, 2 and so on, until it returns false because the step has no such change. Returns the number of changes.
+    /// Repeats a fault test for each file system change of the code under test: calls `try_at` with 0, 1, 2 and so on, until it returns false
+    /// because that code makes no such change. Returns the number of changes.
     pub fn for_each_change(mut try_at: impl FnMut(usize) -> bool) -> usize {
         const MORE_THAN_ANY_STEP_HAS: usize = 1_000;
         (0..MORE_THAN_ANY_STEP_HAS)

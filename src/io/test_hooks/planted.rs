@@ -32,9 +32,9 @@ pub enum Planted {
     TombstoneTooEarly,
     /// A replica removes tombstones although another replica has not compacted its log that far.
     LaggingCleanerIgnored,
-    /// After a failed attempt to empty the metadata log file, appends continue at its old end, which can leave a hole.
+    /// After a failed attempt to empty the metadata log file, appends continue at its old end. If the file was emptied anyway, that leaves a gap.
     MetadataBehindHole,
-    /// The name of a data directory that already exists is not synced.
+    /// If a data directory already exists, its parent directory is not synced, so a power loss can remove the data directory.
     DirectoryNameUnsynced,
     /// An offset commit is acknowledged before it is written.
     CommitBeforeWrite,
@@ -70,7 +70,7 @@ pub enum Planted {
     LevelRisesWithoutMember,
     /// A follower truncates its log to its own high watermark before it subscribes.
     TruncateToHighWatermark,
-    /// A follower keeps records that its leader does not have.
+    /// A follower skips truncation, and so keeps records that its leader does not have.
     TruncationSkipped,
     /// A follower acknowledges records that it has received but not written.
     AckBeforeFollowerWrite,
@@ -118,21 +118,21 @@ pub enum Planted {
     StaleLapReplayed,
     /// A partition's log is truncated without invalidating its journal entries first.
     RevokeSkipped,
-    /// Readers look in the segment for bytes that are only in the journal.
+    /// Readers look in the segment file for bytes that so far are only in the journal (the write-ahead log).
     EvictedBeforeSegment,
     /// A log's recovery point advances after only the journal was synced, and not the segment files.
     RecoveryPointByJournalSync,
-    /// A missing journal ring file is treated as an empty one.
+    /// A missing file of the journal (the write-ahead log) is treated as an empty file.
     MissingRingIgnored,
-    /// Startup ignores the marker that shows that a replica acknowledged records while they were only in memory (write caching).
+    /// Startup ignores the on-disk mark that a replica used write caching, and so may have acknowledged records that were only in memory.
     CachingMarkIgnored,
     /// A reassignment completes before its target replicas are in sync.
     OldReplicaDroppedEarly,
     /// Cancelling a reassignment drops the added replicas at once, even if the ISR needs them.
     CancellationLosesIsr,
-    /// A replica that returns to a broker keeps the files of the replica that was removed there.
+    /// A replica that is reassigned back to a broker reuses the stale files of the earlier replica that was removed from that broker.
     StaleReplicaReused,
-    /// A removed replica's journal entries stay valid.
+    /// A removed replica's entries in the journal (the write-ahead log) are not invalidated.
     RemovedReplicaNotRevoked,
     /// The response to a `read_committed` fetch omits the aborted transactions in its records.
     AbortedRecordRead,
@@ -140,7 +140,7 @@ pub enum Planted {
     ReadBeyondLastStableOffset,
     /// A coordinator completes a transaction although some of its markers failed.
     MarkerNotRetried,
-    /// A leader appends a batch that the coordinator did not find in the transaction.
+    /// A leader appends a transactional batch although the coordinator's verification (KIP-890) did not find the partition in the transaction.
     VerificationIgnored,
     /// A transaction marker from a classic EndTxn does not invalidate a pending partition verification under `transaction.version` 2.
     ClassicMarkerIgnored,
@@ -156,9 +156,9 @@ pub enum Planted {
     RevokedPartitionNotAssigned,
     /// Startup does not replay the ack buffers (the memory-mapped files from which small batches are acknowledged).
     AckBufferIgnored,
-    /// An entry of the ack buffer is freed before its batch is written to disk.
+    /// An entry of the ack buffer (a memory-mapped file of acknowledged batches) is freed before its batch is written to disk.
     AckBufferFreedEarly,
-    /// A truncation leaves the partition's entries in the ack buffer.
+    /// A log truncation does not invalidate the partition's entries in the ack buffer, so a restart can replay the truncated batches.
     AckBufferNotVoided,
     /// A follower of a compacted topic keeps its old log from a restored disk, although compaction has since removed tombstones that it missed.
     RestoredReplicaContinues,

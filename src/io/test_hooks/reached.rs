@@ -2,9 +2,9 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reached {
-    /// The journal (the shard's write-ahead log) wrapped around: a block was placed at the start of its ring file.
+    /// The journal (the shard's write-ahead log) wrapped around: a block was placed at the start of its circular file.
     RingWrapped,
-    /// A journal ring file had no space for another block.
+    /// The journal's circular file had no space for another block.
     RingFull,
     JournalBypassed,
     /// Acks had to wait until write-back (the deferred writes to segment files) had freed memory.
@@ -14,7 +14,7 @@ pub enum Reached {
     JournalRevoked,
     /// One syncfs replaced the per-file fdatasyncs that are needed before journal space can be freed.
     FileSystemSynced,
-    /// Journal entries were written into a partition's segments.
+    /// Journal replay wrote entries of the journal into a partition's segment files.
     JournalReplayed,
     /// Startup found journal entries that were written with a different number of shards.
     ReplayedWithOtherShardCount,
@@ -24,7 +24,7 @@ pub enum Reached {
     WriteCached,
     /// Background work was throttled to its configured rate.
     BackgroundWorkWaited,
-    /// Batches were served from a cached block without another CRC check.
+    /// Batches were served from the read cache without a CRC check, because an earlier read had verified them.
     CachedBlockReused,
     /// A shard was woken to evict data from its cache, by memory pressure or by another shard.
     CacheShrunkOnDemand,
@@ -40,9 +40,9 @@ pub enum Reached {
     ConsumerRedirected,
     /// A follower served records to a consumer.
     ReadFromFollower,
-    /// A batch had to wait until earlier batches were written.
+    /// An append had to wait for memory, which is freed when earlier batches are written.
     AppendAwaitedMemory,
-    /// A read copied its records, because unsent records pinned too much memory.
+    /// Records to be sent were copied out of their larger buffers, because records that wait for slow peers already pinned too much memory.
     PinnedRecordsCopied,
     /// A replica moved to another log directory.
     ReplicaMoved,

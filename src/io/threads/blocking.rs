@@ -24,7 +24,7 @@ where
     unwind_here(executor::on_blocking_thread(call).await)
 }
 
-/// Sleeps inside a blocking call.
+/// Sleeps on a blocking thread, inside the `work` of `run`.
 pub fn pause(duration: Duration) {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {

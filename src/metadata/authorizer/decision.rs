@@ -86,7 +86,8 @@ impl<'a> Authorizer<'a> {
         self.rights_on_names(resource_type, &[name])
     }
 
-    /// The rights on a resource that has several names. The ACLs of all names apply, so a denial for one name holds for the others.
+    /// The client's rights on a resource that has several names, such as a schema subject and its topic. The ACLs of all names apply, so a
+    /// denial for one name holds for the others.
     #[doc(hidden)]
     pub fn rights_on_names(&self, resource_type: ResourceType, names: &[&str]) -> Rights {
         let is_super_user = |user: &String| user == self.principal.as_str();
@@ -110,7 +111,7 @@ impl<'a> Authorizer<'a> {
         };
         let leaves_a_topic = |acl: &'a Acl| match acl.pattern_type {
             PatternType::Literal => may_write(&acl.name),
-            // Denying one literal name still leaves the other names with this prefix writable.
+            // Ignore ACLs on literal names here: denying one literal name still leaves the other names with this prefix writable.
             PatternType::Prefixed => {
                 let wildcard = self.acls.applying_to(ResourceType::Topic, "");
                 let prefixes = self.acls.prefixes_of(ResourceType::Topic, &acl.name);

@@ -9,7 +9,7 @@ use super::layout::{BrokerIndex, ExhaustedPairs, Layout};
 const START_PERCENT: u64 = 20;
 const GOAL_PERCENT: u64 = 10;
 
-/// A smaller difference between two brokers is never worth a move.
+/// If two brokers differ by fewer bytes than this, no replica is moved to even them out.
 const GAP_BYTES_MIN: u64 = 16 << 20;
 
 /// The movable partitions of one broker, as (size in bytes, partition index), sorted by size.

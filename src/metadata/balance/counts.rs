@@ -8,7 +8,7 @@ use corelog_base::model::NodeId;
 /// How many movable replicas are compared for one move. The limit keeps the cost of a plan linear in its number of moves.
 const CANDIDATES_MAX: usize = 48;
 
-/// Moves replicas from fuller brokers to the brokers that `may_gain` accepts. Returns whether a replica has moved.
+/// Moves replicas from brokers with more replicas to brokers with fewer, if `may_gain` accepts the target. Returns whether a replica has moved.
 pub(super) fn run(
     layout: &mut Layout,
     may_gain: impl Fn(NodeId) -> bool,
@@ -42,7 +42,7 @@ pub(super) fn run(
     has_moved
 }
 
-/// Chooses which of the partitions `held` by `from` moves to `to`, and returns its position. The search starts at `cursor` and advances it.
+/// Chooses which of the partitions `held` by `from` moves to `to`, and returns its index in `held`. The search starts at `cursor` and advances it.
 fn choose(
     layout: &Layout,
     held: &[usize],

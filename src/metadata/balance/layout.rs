@@ -17,7 +17,7 @@ pub(super) struct Layout {
     partitions: Vec<Placed>,
     /// The number of replicas of each topic on each broker, at index `topic * brokers.len() + broker`.
     topic_counts: Vec<u32>,
-    /// The replicas that must leave their brokers, by partition and broker.
+    /// The lost replicas (those in offline log directories), which the plan must replace. Each is a partition index and a broker.
     lost: BTreeSet<(usize, NodeId)>,
     moved_count: usize,
     lacks_room: Cell<bool>,

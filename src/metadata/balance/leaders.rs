@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::layout::{BrokerIndex, Layout};
 
-/// How many partitions are compared for one change of leader.
+/// How many candidate partitions are compared to choose one whose preferred leader changes.
 const CANDIDATES_MAX: usize = 16;
 
 struct Leaders {
@@ -16,16 +16,16 @@ struct Leaders {
     counts: Vec<usize>,
     /// How many partitions of each topic each broker leads, at index `topic * broker_count + broker`.
     topic_counts: Vec<i32>,
-    /// For each pair of a leader and an open follower, at index `leader * broker_count + follower`: the partitions whose leadership may pass
-    /// between the two. The first part of each entry is a sort key that mixes the topics.
+    /// For each pair of brokers, at index `leader * broker_count + follower`: the partitions whose preferred leadership may pass from the first
+    /// broker to the second, which must be `BrokerState::Open`. Each entry is (sort key, partition index), and the key interleaves the topics.
     passable: Vec<BTreeSet<(usize, usize)>>,
 }
 
 /// Evens out the preferred leaders. Reorders the replica lists of only the partitions that `may_change` accepts.
 pub(super) fn run(layout: &mut Layout, may_change: impl Fn(&Layout, usize) -> bool) {
     let mut leaders = Leaders::new(layout, may_change);
-    // A broker without a chain of leader changes to a less loaded broker is dropped from this list. It can never get such a chain later,
-    // because later chains start at brokers with no higher load.
+    // The brokers that may still give up a leadership. A broker is dropped from this list once no chain of leader changes leads from it to a
+    // less loaded broker. It can never get such a chain later, because later chains start at brokers with no higher load.
     let mut unsettled: Vec<_> = layout.open_brokers().collect();
     while let Some(position) = (0..unsettled.len()).max_by_key(|at| leaders.counts[unsettled[*at]])
     {

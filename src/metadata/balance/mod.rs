@@ -10,7 +10,7 @@
 //! | `bytes` | Brokers hold about the same number of bytes. |
 //! | `leaders` | Brokers are the preferred leader of the same number of partitions. This step copies no data. |
 //!
-//! The same input gives the same plan. The plan for the result of a plan is empty, unless the first plan ran out of disk space.
+//! The same input gives the same plan. Planning again after a plan is carried out gives no moves, unless the first plan ran out of disk space.
 //!
 //! Owns: the rules for choosing replicas and their target brokers.
 //! Must never know: where its input comes from, or how moves are carried out.
@@ -35,7 +35,7 @@ pub struct Broker {
     /// Brokers without a rack count as one rack.
     pub rack: Option<String>,
     pub state: BrokerState,
-    /// The disk space that the plan may fill on this broker. Replicas that move away add none, because they are deleted last.
+    /// The disk space that the plan may fill on this broker. Replicas that move away do not add to this space, because they are deleted last.
     pub room_bytes: u64,
 }
 
@@ -66,7 +66,7 @@ pub struct Partition {
 pub enum Goal<'a> {
     /// Changes only partitions that have a replica on a leaving broker or the wrong number of replicas.
     Repair,
-    /// Repairs, and then moves replicas to these brokers until they have their share.
+    /// Like `Repair`, and then moves replicas to these brokers until they have as many as the other brokers.
     Fill(&'a [NodeId]),
     /// Runs all steps of the planner: repair, racks, replica counts, bytes and leaders.
     Rebalance,
@@ -91,9 +91,9 @@ pub struct Move {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Every open broker already has a replica of the partition.
+    /// Every broker that may gain replicas (`BrokerState::Open`) already has a replica of the partition.
     TooFewBrokers,
-    /// No open broker that could take the replica has room for it.
+    /// No broker that could take the replica has enough disk space for it.
     NoRoom,
 }
 
@@ -102,7 +102,7 @@ pub fn plan(brokers: &[Broker], partitions: &[Partition], goal: Goal<'_>) -> Pla
     plan_at_most(usize::MAX, brokers, partitions, goal)
 }
 
-/// Plans the first `moves_max` moves. Partitions that keep the fewest replicas come first. `Goal::Rebalance` takes no limit.
+/// Plans the first `moves_max` moves. Partitions with the fewest remaining replicas are repaired first. `Goal::Rebalance` takes no limit.
 pub fn plan_at_most(
     moves_max: usize,
     brokers: &[Broker],
@@ -112,7 +112,8 @@ pub fn plan_at_most(
     plan_replacing(&[], moves_max, brokers, partitions, goal)
 }
 
-/// Like [`plan_at_most`], and also replaces the `lost` replicas of brokers that stay. Each is a partition's index in `partitions` and a broker.
+/// Like [`plan_at_most`], and also replaces the `lost` replicas: those in an offline log directory of a broker that is not leaving.
+/// Each is given as the partition's index in `partitions` and the broker.
 #[doc(hidden)]
 pub fn plan_replacing(
     lost: &[(usize, NodeId)],
@@ -131,8 +132,9 @@ pub fn plan_replacing(
         Goal::Fill(nodes) => {
             counts::run(&mut layout, |node| nodes.contains(&node), moves_max);
         }
-        // Repeat the steps, because one step can make a move possible for another. The loop ends because each move lowers the first of these
-        // sums of squares that it alters: replicas of a partition per rack, replicas per broker, bytes per broker.
+        // Repeat the steps, because one step can make a move possible for another. The loop ends because every move lowers one of these
+        // measures of imbalance (sums of squares) and leaves the earlier ones unchanged: a partition's replicas per rack, replicas per
+        // broker, bytes per broker.
         Goal::Rebalance => {
             while racks::run(&mut layout)
                 || counts::run(&mut layout, |_| true, moves_max)

@@ -1,4 +1,4 @@
-//! Builds the `corelog` commands that remedies and messages print, so that a pasted command reaches the same cluster.
+//! Builds the `corelog` commands that health reports and messages suggest. They carry connection flags, so a pasted one reaches the same cluster.
 
 use super::problem::Problem;
 use corelog_base::model::TopicName;
@@ -82,7 +82,7 @@ fn topic_or_placeholder(topic: &str) -> &str {
     }
 }
 
-/// A command whose positional arguments are a topic and then `after_topic`.
+/// Builds the command `corelog SUBCOMMAND TOPIC`, with `after_topic` as its further positional arguments, and with `flags`.
 fn on_topic(subcommand: &str, topic: &str, after_topic: &str, flags: &str) -> String {
     let topic = topic_or_placeholder(topic);
     if topic.starts_with('-') {

@@ -14,15 +14,15 @@ use super::verdict::{HealthReport, Verdict};
 use crate::BrokerFault;
 use corelog_base::model::NodeId;
 
-/// A fault's index in this array is its code in the encoded form.
+/// The wire codes of the broker faults: a fault is encoded as its index in this array.
 const FAULTS: [BrokerFault; 3] = [
     BrokerFault::DiskHangs,
     BrokerFault::DiskOffline,
     BrokerFault::CrashLoop,
 ];
 
-/// Prefix of `NodeFault::directory` for a fault of only one log directory. It stands in for a new field, which a type of the released API
-/// cannot get. An older release shows the prefix as part of the path.
+/// Prefix of `NodeFault::directory` that marks a fault of only one log directory. A separate field is not possible, because `NodeFault` is
+/// public API and cannot get new fields. An older release shows the prefix as part of the path.
 const LOG_DIR_PREFIX: &str = "log directory ";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,7 +170,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
     let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
     let replacements: Vec<_> = of_nodes.filter_map(replacement).collect();
     let offline = with(BrokerFault::DiskOffline).map(|nodes| {
-        // If only one of several log directories is offline, do not say "replace": that takes the `replace-dir` remedy, which is listed next.
+        // For a single offline log directory, advise "mount" and not "replace": replacing it needs `corelog log replace-dir`, the next remedy.
         let action = if replacements.is_empty() {
             "repair or replace"
         } else {

@@ -68,7 +68,7 @@ pub struct AffectedPartition {
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub min_in_sync: usize,
-    /// If the leader is unverified (it may have lost records in a crash): the replicas of which one must return before it accepts writes.
+    /// The replicas that a read-only leader waits for, because it may have lost records in a crash. It accepts writes once one of them is back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub awaited: Vec<i32>,
 }
@@ -157,7 +157,8 @@ impl Problem {
         }
     }
 
-    /// Builds the problem of partitions whose leader is unverified, and so accepts no writes. `partitions` must not be empty.
+    /// Builds the problem of partitions with an unverified leader: one that may have lost records in a crash, and accepts no writes until a
+    /// second replica is back. `partitions` must not be empty.
     pub(super) fn unverified_leaders(
         partitions: Vec<AffectedPartition>,
         cluster: &ClusterState,
@@ -224,8 +225,8 @@ impl Remedy {
         }
     }
 
-    /// Suggests draining the broker `lost`. The advice differs if one of its partitions has more replicas than there are unfenced brokers,
-    /// because the drain would then be rejected.
+    /// Suggests `corelog cluster drain` for the broker `lost`. If one of its partitions has more replicas than there are unfenced brokers, the
+    /// drain would be rejected, so the advice is to add a broker first.
     fn drain(lost: NodeId, cluster: &ClusterState) -> Self {
         let serving = cluster.brokers.values().filter(|is_up| **is_up).count();
         let lacks_brokers = cluster.partitions().any(|(_, partition)| {

@@ -1,7 +1,8 @@
-//! The health types with the fields and variants of release 5df8be1c, which `Cluster::cluster_state` returns to programs.
+//! The health types as an early release (commit 5df8be1c) published them in the Rust API. `Cluster::cluster_state` returns them to programs.
 //!
-//! A program may build, destructure and exhaustively match them, so they must not change. They cannot express an unverified leader (see
-//! `verification.rs`), whose partition counts as under-replicated or below its min ISR. The checks themselves use the types of the module `detailed`.
+//! A program may build, destructure and exhaustively match them, so they must not change. They cannot express a leader that is read-only after
+//! a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. The checks themselves use the types of
+//! the module `detailed`.
 
 use std::collections::BTreeMap;
 
@@ -86,7 +87,7 @@ pub struct HealthReport {
     pub serving_broker_count: usize,
     pub topic_count: usize,
     pub partition_count: usize,
-    /// The most severe first. A partition appears only under its most severe problem.
+    /// The problems, the most severe first. A partition appears only under its most severe problem.
     pub problems: Vec<Problem>,
 }
 
@@ -133,8 +134,8 @@ impl HealthReport {
     }
 }
 
-/// Implements conversions between a struct of this file and the struct of the same name in `detailed`. The field after `list` is converted
-/// item by item. The field after `added` exists only in `detailed`, and gets its default.
+/// Implements conversions between a struct of this file and the struct of the same name in `detailed`. `list FIELD` names a field that is
+/// converted item by item. `added FIELD` names a field that exists only in `detailed`, and gets its default value.
 macro_rules! convert {
     ($name:ident { $($field:ident),* } $(list $list:ident)? $(added $added:ident)?) => {
         impl From<detailed::$name> for $name {

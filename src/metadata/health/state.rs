@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use corelog_base::model::NodeId;
 
-/// A node that has not heard from the active controller for this long has lost contact with it. Normally it does so five times a second. On
-/// an observer only this age shows the lost contact: Raft gives an observer no election timeout, so it remembers its last leader indefinitely.
+/// A node that has not heard from the active controller for this long has lost contact. Normally a node hears from it five times a second. An
+/// observer has no other way to notice: Raft gives an observer no election timeout, so it remembers its last leader indefinitely.
 pub const METADATA_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// A cluster as one node sees it.
@@ -60,8 +60,8 @@ impl ClusterState {
 
 #[cfg(test)]
 impl ClusterState {
-    /// Nodes 1 to 3 are brokers and voters. Each partition of the topic `t` has its replicas, its ISR and its min ISR, and the first member
-    /// of its ISR leads.
+    /// Builds a test cluster whose nodes 1 to 3 are brokers and voters. Each partition of the topic `t` is given as (replicas, ISR, min ISR),
+    /// and the first replica in its ISR is the leader.
     pub(super) fn example(down: &[i32], partitions: &[(&[i32], &[i32], usize)]) -> Self {
         let nodes = |ids: &[i32]| ids.iter().copied().map(NodeId).collect();
         let up: BTreeMap<_, _> = (1..=3)

@@ -13,7 +13,7 @@ use corelog_base::model::NodeId;
 pub struct StoreFault {
     pub kind: StoreFaultKind,
     pub reason: String,
-    /// The value of `remote.storage.takeover` that overrides this fault.
+    /// The token that an operator can set as `remote.storage.takeover`, to make the broker claim the store for this cluster despite the fault.
     pub takeover_token: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl StoreFault {
         }
     }
 
-    /// Encodes the fault for a DescribeLogDirs response: the kind, the takeover token and the reason, separated by line breaks.
+    /// Encodes the fault for a DescribeLogDirs response: `kind`, `takeover_token` and `reason`, separated by line breaks.
     pub fn encode(&self) -> String {
         let kind = match self.kind {
             StoreFaultKind::Unusable => "unusable",
@@ -49,7 +49,7 @@ impl StoreFault {
         format!("{kind}\n{token}\n{}", self.reason)
     }
 
-    /// Decodes the output of `encode`. The text is sanitized: the result is safe to print, and its takeover token is safe to paste into a shell.
+    /// Decodes the output of `encode`. The text is sanitized: the result is safe to print, and `takeover_token` is safe to paste into a shell.
     pub fn decode(text: &str) -> Option<Self> {
         let (kind, rest) = text.split_once('\n')?;
         let (token, reason) = rest.split_once('\n')?;

@@ -12,7 +12,7 @@ use corelog_base::model::{NodeId, counted};
 /// Uploads that have waited longer than this count as stalled. The alert CorelogUploadsStalled has the same threshold.
 const STALL_MAX: Duration = Duration::from_secs(300);
 
-/// By topic and partition: the broker that reports the stall, and how long the stall has lasted.
+/// The stalled tiered storage uploads, by topic and partition: the broker that reports the stall, and how long the stall has lasted.
 pub type StalledUploads = BTreeMap<(String, i32), (NodeId, Duration)>;
 
 impl HealthReport {

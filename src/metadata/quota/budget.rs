@@ -9,9 +9,9 @@ use corelog_io::clock::Monotonic;
 /// A token bucket's burst sizes, each given as a time: the burst in bytes is that time multiplied by the quota's byte rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Windows {
-    /// The initial credit of a new budget.
+    /// The credit with which a new token bucket starts.
     pub first: Duration,
-    /// The maximum credit that a budget can accumulate.
+    /// The maximum credit that a token bucket can accumulate.
     pub saved_max: Duration,
 }
 

@@ -8,10 +8,10 @@ use super::budget::{Budget, Windows};
 use super::rate::{Rate, Sharers};
 use corelog_io::clock::Monotonic;
 
-/// The most budgets per broker. At this limit, further clients with the same byte rate share one budget until other budgets expire.
+/// The most quota budgets (token buckets) per broker. At this limit, further clients with the same byte rate share one budget until others expire.
 const BUDGETS_MAX: usize = 20_000;
 
-/// The minimum time between two searches for budgets that can be dropped.
+/// The minimum time between two searches for unused quota budgets, which are then dropped.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// All budgets of the broker. Clones share the same budgets.

@@ -24,7 +24,7 @@ impl Direction {
     }
 }
 
-/// Identifies the clients that share one budget. `user` or `client_id` is `None` if the quota's entity does not have that component.
+/// Identifies the clients that share one quota's token bucket. `user` or `client_id` is `None` if the quota's entity does not have that component.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sharers {
     pub(super) direction: Direction,
@@ -40,7 +40,8 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// Finds the quota by Kafka's precedence: the user's name, the default user, no user; and within each of those the same order for the client id.
+    /// Finds the quota that applies, by Kafka's precedence: quotas for this user, then for the default user, then without a user. Within each
+    /// group: this client id, then the default client id, then no client id.
     pub fn find(
         quotas: &ClientQuotas,
         direction: Direction,

@@ -12,7 +12,7 @@ pub enum ProducerRefusal {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("out-of-order sequence {given}, expected {expected}")]
     OutOfOrder { given: Sequence, expected: Sequence },
-    /// NOT_ENOUGH_REPLICAS, after which every client retries
+    /// NOT_ENOUGH_REPLICAS. This code is used only because every client retries after it.
     #[error(
         "sequence {0} cannot begin an empty log unless it continues a deleted topic; retry in order"
     )]

@@ -39,7 +39,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// Whether a transactional batch or a marker is not written to disk yet. While that is so, the log may not acknowledge batches from memory.
+    /// Whether a transactional batch or a marker is not written to disk yet. If so, no batch may be acknowledged while it is only in memory.
     pub fn has_unwritten_transactions(&self) -> bool {
         self.transactional_end > self.log.durable().offset
     }
@@ -57,8 +57,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.durable.syncs_next_ack(synced)
     }
 
-    /// Takes a producer snapshot at the log end, which is stored when the rolled segment is sealed. Call this right after a
-    /// tiered log rolls a segment.
+    /// Takes a snapshot of the producer state at the log end, which tiered storage needs to upload the segment. It is stored when the rolled
+    /// segment is sealed. Call this right after a tiered log rolls a segment.
     #[doc(hidden)]
     pub fn keep_roll_snapshot(&mut self) {
         let snapshot =
@@ -93,7 +93,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .collect()
     }
 
-    /// Runs the checks that precede the sequence check. They come first so that a fenced producer never gets a duplicate response.
+    /// Runs the transaction checks that precede the sequence check. They come first so that a fenced producer's retry is never acked as a duplicate.
     pub(super) fn check_transaction(
         &self,
         batch: &CheckedBatch,
@@ -132,7 +132,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// Applies a transactional batch or a marker that has just been appended and ends at `end`.
+    /// Updates the transaction state for a transactional batch or a marker that has just been appended and ends at `end`.
     pub(super) fn on_transactional(
         &mut self,
         header: &RecordBatchHeader,

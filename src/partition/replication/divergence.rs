@@ -9,7 +9,7 @@ use corelog_metadata::LogEnd;
 use corelog_peer::replication_message::{Cut, Position};
 use corelog_storage::leader_epochs::LeaderEpochs;
 
-/// The leader's verdict on the log of a follower that subscribes.
+/// The result of comparing a follower's log with the leader's, when the follower starts to replicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Prefix,
@@ -54,9 +54,9 @@ pub fn judge(
         true => epochs
             .entries()
             .binary_search_by_key(&theirs.epoch, |it| it.epoch)
-            // The epoch must also start at or before the follower's log end. Epochs that were rebuilt from the batches of a compacted log can
-            // start too late, and the follower would then reject the previous epoch's empty batches that fill compaction gaps. The first
-            // entry is exempt, because only its start moves with the log start offset.
+            // The follower's last epoch matches only if the leader's entry for it starts at or before the follower's log end. An entry that was
+            // rebuilt from a compacted log can start too late. The leader would then fill the compaction gap with empty batches of the previous
+            // epoch, which the follower rejects. The first entry is exempt, because only its start moves with the log start offset.
             .is_ok_and(|at| at == 0 || epochs.entries()[at].start_offset <= theirs.offset),
         false => theirs.offset == held.start,
     };

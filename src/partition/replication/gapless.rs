@@ -15,7 +15,7 @@ use corelog_storage::reading::byte_run::ByteRun;
 pub struct Gapless {
     pub run: ByteRun,
     pub next: Offset,
-    /// A gap was filled. In a log that was never compacted, a gap means corruption.
+    /// Whether an offset gap was filled with empty batches. In a log that was never compacted, a gap means corruption.
     pub had_gap: bool,
 }
 
@@ -34,7 +34,7 @@ impl Gapless {
             let goes_back = header.next_offset() <= made.next
                 || header.base_offset < made.next && header.record_count > 0;
             if goes_back && at > last_at {
-                // The previous batch may be the corrupt one, with an offset that jumped ahead. Leave it out too.
+                // The offsets go backwards. The previous batch may be the corrupt one, with an offset that jumped ahead, so leave that batch out too.
                 return Self::of(
                     &read.clone().into_range(read.start(), last_at),
                     from,
@@ -56,7 +56,7 @@ impl Gapless {
                 made.fill(header.base_offset, header.leader_epoch, epochs);
                 (taken_to, made.had_gap) = (at, true);
             } else if header.base_offset < made.next {
-                // The follower's log ends inside an empty batch that this replica once received as the filler for a gap.
+                // The follower's log ends inside an empty batch that once filled a gap in this log. Send an empty batch for only the rest of it.
                 made.fill(header.next_offset(), header.leader_epoch, epochs);
                 taken_to = batch_end;
             }
@@ -66,7 +66,7 @@ impl Gapless {
         (made.next > from).then_some(made)
     }
 
-    /// Builds an empty batch that replaces the lost record at `offset`.
+    /// Builds an empty batch to send in place of the unreadable record at `offset`, so that the follower can skip that record.
     pub fn without(offset: Offset, epochs: &LeaderEpochs) -> Option<Self> {
         let mut made = Self::starting_at(offset);
         made.fill(offset.plus(1), epochs.latest()?.epoch, epochs);

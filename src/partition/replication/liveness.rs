@@ -2,7 +2,7 @@
 
 use corelog_io::clock::Monotonic;
 
-/// A follower reports at every heartbeat of the connection. After this many heartbeats without a report, it counts as unreachable.
+/// A follower sends its leader a message (a report) at every heartbeat. After this many heartbeats without one, it counts as unreachable.
 pub const SILENT_HEARTBEAT_COUNT: u32 = 5;
 
 #[derive(Debug)]

@@ -11,15 +11,16 @@ use crate::followers::ProbeRound;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_peer::replication_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 
-/// The replication subscriptions that one probe checks, each with the number of its leader check: at most one per partition.
+/// The partitions for which one probe asks whether the follower still follows. Each has its subscription id and the number of its leader check.
 pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
 
-/// The probes of one connection. One probe is in flight at a time, and the next probe covers all leader checks requested in the meantime.
+/// The probes ("do you still follow me?") of one replication connection. One probe is in flight at a time, and the next probe covers all
+/// leader checks requested in the meantime.
 #[derive(Debug, Default)]
 pub struct Probes {
     requested: Probed,
     in_flight: Probed,
-    /// The number of catch-up messages for which the follower still owes a receipt.
+    /// The number of catch-up messages for which the follower has not sent a receipt (a notice that it has read the message) yet.
     backlog_count: usize,
     /// How many receipts for catch-up messages will arrive before the probe's receipt. `None` unless the probe's receipt is outstanding.
     receipts_ahead: Option<usize>,
@@ -68,7 +69,8 @@ impl Probes {
         count
     }
 
-    /// Returns the subscriptions whose probe a follower's report has answered. Call this after applying the report's receipts and `item_count` items.
+    /// Returns the subscriptions that the probe in flight has shown to be still valid, or none if its answer is not complete yet. Call this after
+    /// applying the receipts and the `item_count` items of a follower's report.
     pub fn take_answered(&mut self, item_count: usize) -> Probed {
         if self.receipts_ahead.is_some() || item_count >= ITEMS_PER_MESSAGE_MAX {
             return Probed::default();

@@ -1,5 +1,5 @@
-//! Limits how many catch-up messages are in the network at once. The limit is just high enough to keep the link busy, because live batches
-//! queue behind these messages.
+//! Limits how many catch-up messages (older batches for a lagging follower) are in the network at once. The limit is just high enough to keep
+//! the link busy, because newly produced batches queue behind these messages.
 //!
 //! The follower sends a receipt for each catch-up message. If a receipt takes longer than the fastest one seen, the message has waited in a
 //! queue (the idea of TCP Vegas and RFC 6817). The kernel's congestion control is not enough: it fills queues to gain throughput, and it
@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// How long a catch-up message may wait in queues before `allowed_count`, the number of such messages in flight, is lowered.
+/// If a catch-up message waits in queues for longer than this, `allowed_count` (the limit on such messages in flight) is lowered.
 const QUEUED_MAX: Duration = Duration::from_millis(1);
 
-/// The range of `allowed_count`. At the maximum, the catch-up messages in flight use all of their share of the flow-control window.
+/// The range of the limit on catch-up messages in flight. At the maximum, they use all of catch-up's share of the flow-control window.
 const ALLOWED_COUNTS: RangeInclusive<usize> = 1..=16;
 
 #[derive(Debug)]

@@ -17,7 +17,7 @@ pub struct ReceiveState {
     ticket: Ticket,
     received: LogEnd,
     acknowledged: Offset,
-    /// The batches from this offset on are not acknowledged until the throttle has quota for them.
+    /// The batches from this offset on are not acknowledged until `follower.replication.throttled.rate` allows it. That slows the leader down.
     held_from: Option<Offset>,
 }
 
@@ -40,7 +40,7 @@ impl ReceiveState {
         self.received
     }
 
-    /// The check for the next run of batches from the leader: it must continue the log, in an epoch that is not later than the leader's.
+    /// Returns the validator for the leader's next batches. They must continue the log, in an epoch that is not later than the leader's.
     pub fn next_run_check(&self) -> RunCheck {
         RunCheck::new(
             self.received.offset,

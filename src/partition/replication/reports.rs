@@ -30,7 +30,7 @@ impl Reports {
         self.owed_receipt_count = self.owed_receipt_count.saturating_add(1);
     }
 
-    /// Returns the report to send now, or `None` if there are no items, no receipts and no heartbeat to send.
+    /// Returns the message to send to the leader now. `None` if nothing is due: no per-partition `items`, no receipt and no heartbeat.
     pub fn take(
         &mut self,
         items: Vec<(Ticket, FromFollower)>,

@@ -113,7 +113,7 @@ impl SendState {
         Ok(())
     }
 
-    /// Returns whether a probe must be sent to this follower for the leader check `round`. True only once for each leader check.
+    /// Returns whether to ask this follower if it still follows (a probe), for the leader's check number `round`. True only once for each check.
     pub fn take_probe(&mut self, round: ProbeRound) -> bool {
         let is_new = self.probed_round < round;
         self.probed_round = self.probed_round.max(round);

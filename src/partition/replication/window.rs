@@ -13,14 +13,14 @@ use std::rc::Rc;
 
 use corelog_base::model::Offset;
 
-/// The window stays within these bounds, whatever size the follower grants.
+/// The flow-control window stays within these bounds, whatever size the follower grants.
 pub const WINDOW_BYTES_MIN: usize = 256 * 1024;
 pub const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A smaller run of batches still counts as this many bytes of the window, because it occupies a whole memory page.
+/// A run of batches that is smaller than this still counts as this many bytes of the flow-control window, because it occupies a whole memory page.
 const RUN_COST_BYTES_MIN: usize = 4096;
 
-/// Catch-up may use at most `1 / BACKLOG_PART` of the window.
+/// Catch-up (sending older batches to a lagging follower) may use at most `1 / BACKLOG_PART` of the flow-control window.
 const BACKLOG_PART: usize = 4;
 
 /// If catch-up was less than twice as fast as the logs grew, it runs at full speed for this many periods (heartbeat intervals), even if
@@ -47,7 +47,7 @@ pub struct Window {
     granted_bytes: Cell<usize>,
     throttled_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 3],
-    /// Neither the leader's nor the follower's shard served clients in the last period (heartbeat interval).
+    /// Neither the leader's nor the follower's shard served clients in the last heartbeat interval, so catch-up need not slow down for them.
     is_alone: Cell<bool>,
     hurried_period_count: Cell<u32>,
     /// The number of offsets sent to lagging followers in this period (heartbeat interval), and the number by which the same logs grew meanwhile.
@@ -127,7 +127,7 @@ impl InFlight {
         &self.window
     }
 
-    /// Charges the window for a run of batches that ends at `end`.
+    /// Counts a sent run of batches, which ends at the offset `end`, against the flow-control window.
     pub fn on_sent(&mut self, end: Offset, priority: PriorityClass, size_bytes: usize) {
         let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
         self.window.used_bytes[priority as usize].update(|it| it + cost_bytes);

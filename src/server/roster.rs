@@ -14,10 +14,11 @@ use corelog_api::reply_budget::ReplyBudget;
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::net::Closer;
 
-/// While other clients wait for the memory for responses, a connection is closed if its client has read nothing for this long.
+/// While the shard's memory for responses is full, a connection is closed if its client has read nothing for this long.
 const STALL_WHILE_FULL_MAX: Duration = Duration::from_secs(2);
 
-/// When request memory is short, a connection's waiting fetches (long polls) are ended early only if its requests hold more bytes than this.
+/// When request memory is short, the broker frees some by answering waiting fetches (long polls) early. It does so only on connections whose
+/// requests hold more bytes than this.
 const UNDISTURBED_REQUEST_BYTES_MAX: usize = 4096;
 
 /// A connection's activity, which the periodic sweep checks for timeouts.
@@ -60,7 +61,8 @@ impl ConnectionActivity {
     }
 }
 
-/// Tracks how fast a client reads its responses. The connection clears a timestamp on progress, and the next periodic timeout sweep sets it again.
+/// Tracks how long the sending of a connection's responses has been stuck. The connection clears the timestamps below when it makes progress,
+/// and the periodic timeout check (`sweep`) sets them, so that sending never reads the clock.
 pub struct Sending {
     replies: ReplyBudget,
     is_sending: Cell<bool>,
@@ -123,7 +125,7 @@ pub struct Entry {
     pub presence: Rc<ConnectionActivity>,
 }
 
-/// The number of connections that one sweep closed, by reason.
+/// The number of connections that one timeout check (`sweep`) closed, by reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Swept {
     /// A request took longer than `socket.request.timeout.ms` to arrive, or the client read too slowly while response memory was full.
@@ -132,7 +134,7 @@ pub struct Swept {
     pub idle_count: usize,
 }
 
-/// The timeouts and the memory state that a sweep applies.
+/// The inputs of one timeout check (`sweep`).
 #[derive(Clone, Copy, Debug)]
 pub struct SweepLimits {
     pub request_timeout: Duration,

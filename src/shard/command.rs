@@ -176,7 +176,7 @@ pub struct ProducerTransaction {
 pub struct MarkerItem {
     pub partition: TopicPartition,
     pub marker: Marker,
-    /// The transaction protocol version. Under `V2` the marker's epoch must be above that of the open transaction (KIP-1228).
+    /// The transaction protocol version. Under `V2` the marker's producer epoch must be above that of the open transaction (KIP-1228).
     pub flow: TransactionFlow,
     pub sender: MarkerSender,
 }
@@ -193,7 +193,7 @@ pub struct AppendItem {
     pub partition: TopicPartition,
     /// The `records` field of the produce request, unchanged.
     pub records: Bytes,
-    /// The batch is refused unless it would be appended at this offset.
+    /// If set, the batch is refused unless the log ends at this offset when it is appended.
     pub expected_end: Option<Offset>,
 }
 
@@ -211,8 +211,8 @@ pub type AppendReply = Result<AppendDone, PartitionError>;
 pub struct ReadRequest {
     pub items: Vec<ReadItem>,
     pub bounds: ReadBounds,
-    /// While fewer bytes are available, the shard only reports how many there are, and reads nothing. An error in any item also
-    /// satisfies this minimum.
+    /// If the partitions have fewer bytes than this available, the shard only reports their sizes and reads no records. An error in any
+    /// partition counts as reaching this minimum.
     pub min_bytes: u64,
     /// The most buffers that the response may consist of. At the limit, the response ends at a batch boundary.
     pub max_pieces: usize,
@@ -228,8 +228,8 @@ pub enum ReadBounds {
     /// Other shards own some of the partitions. This shard reads its records only if they are certain to fit into `share_bytes`. Otherwise it
     /// only reports their size.
     Share { share_bytes: usize },
-    /// All shards have reported their available bytes, and each item's `max_bytes` is the part of the response that it was granted. If
-    /// `first_may_exceed` is set, the first item may exceed its part.
+    /// The second round of a fetch over several shards. All have reported their available bytes, and each item's `max_bytes` is that
+    /// partition's share of the response. If `first_may_exceed` is set, the first item may exceed its share.
     Granted { first_may_exceed: bool },
 }
 
@@ -280,13 +280,13 @@ pub struct ReadDone {
     pub records_bytes: usize,
     /// The bytes that are available, if the shard only reported their size and did not read them. `records` is empty in that case.
     pub unread: Unread,
-    /// Set if the client has read records that this log lacks: the end of the last epoch that both may share. `records` is empty in that case.
+    /// Set if the client has read records that this log lacks: the fetch response's `DivergingEpoch` (KIP-595). `records` is empty in that case.
     pub diverging_epoch: Option<LogEnd>,
     /// The follower from which the client should fetch instead. `records` is empty in that case.
     pub preferred_replica: Option<NodeId>,
 }
 
-/// The bytes that a partition has available for a fetch but has not read.
+/// Describes the records that a partition could return for a fetch, when the shard has only measured them and not read them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unread {
     /// The available bytes: at most the item's `max_bytes`, but at least 1 if any record is available.
@@ -318,9 +318,9 @@ pub enum OffsetAt {
     Latest,
     MaxTimestamp,
     Timestamp(TimestampMs),
-    /// A query that matches no offset.
+    /// Matches nothing: the lookup always answers that it has found no offset.
     Nowhere,
-    /// The local start offset.
+    /// The local log start offset (tiered storage): the first offset on the broker's disk.
     EarliestLocal,
     /// The last offset in the remote store.
     LatestTiered,

@@ -50,14 +50,14 @@ pub struct ShardSetup {
     pub memory: MemoryShare,
     /// The most segment files that this shard may keep open.
     pub open_files_max: usize,
-    /// The open ring file of the shard's journal (its write-ahead log). `None` if the shard writes without a journal.
+    /// The open file of the shard's journal (its write-ahead log, written as a ring buffer). `None` if the shard writes without a journal.
     pub ring: Option<OpenRing>,
 }
 
 /// The broker's log directories, with this shard's journal (write-ahead log) in each. They replace `ShardSetup::log_dir` and `ShardSetup::ring`.
 pub struct ShardLogDirs {
     pub all: LogDirs,
-    /// The shard's journal ring file in each log directory, in the order of `all`. `None`: the shard writes there without a journal.
+    /// The shard's open journal file in each log directory, in the order of `all`. `None`: the shard writes there without a journal.
     pub rings: Vec<Option<OpenRing>>,
 }
 
@@ -275,15 +275,15 @@ impl ShardContext {
         self.newest_image.borrow().clone()
     }
 
-    /// The metadata image that this node has committed, which says whether a topic exists. The shard's own images may be older, and they lack a
-    /// recreated topic until the old directories are gone.
+    /// The image of the committed metadata log on this node. Use it to decide whether a topic exists: the shard's own images may be older, and
+    /// they lack a recreated topic until the old topic's directories are gone.
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         let view = self.lease.cluster().view();
         view.map_or_else(|| self.newest_image(), |view| view.image.clone())
     }
 
-    /// Whether the replica that this shard hosts is the replica that `newest` assigns to this broker. False from its removal by a reassignment
-    /// until the shard has deleted it, even if a later reassignment has given the partition back to this broker.
+    /// Whether this shard's replica of partition `id` is still the one that the partition state `newest` assigns to this broker. False once a
+    /// reassignment has removed the replica and until the shard has deleted it, even if a later reassignment has given the partition back.
     pub(super) fn hosts_assigned_replica(&self, id: TopicPartition, newest: &Partition) -> bool {
         let image = self.image.borrow();
         let hosted = image
@@ -308,7 +308,7 @@ impl ShardContext {
         self.lease.cluster()
     }
 
-    /// Whether the broker holds its lease. If the lease has expired, this first checks for a renewal.
+    /// Whether the broker holds its lease: the controller's promise not to fence it yet. If the lease has expired, this first checks for a renewal.
     pub(super) fn holds_lease(&self) -> bool {
         let now = self.clock.monotonic();
         if !self.lease.holds(now) {
@@ -338,7 +338,8 @@ impl ShardContext {
         self.lease.no_election_possible()
     }
 
-    /// The number of in-sync replicas, including the leader. If no controller can exist to shrink the ISR, disconnected followers do not count.
+    /// The number of in-sync replicas, including the leader. While the controller quorum is lost, the ISR cannot shrink, so disconnected
+    /// followers are left out of the count.
     pub(super) fn in_sync_count(&self, followers: &Followers) -> usize {
         if self.lease.is_deserted() {
             followers.subscribed_count()
@@ -347,7 +348,7 @@ impl ShardContext {
         }
     }
 
-    /// The queue of partitions to review, because they may need a request to the controller, such as an ISR change.
+    /// The partitions that `IsrReview` must check, because they may need a request to the controller, such as an ISR change.
     pub(super) fn reviews(&self) -> &PartitionQueue {
         &self.reviews
     }
@@ -428,7 +429,7 @@ impl ShardContext {
         self.append_time()
     }
 
-    /// Like `stamping_time`, but relies on the last check for a clock jump, which is at most one tick old.
+    /// Like `stamping_time`, but does not check for a clock jump itself. It relies on the check in the last housekeeping tick.
     pub(super) fn append_time(&self) -> TimestampMs {
         self.retention_clock.borrow().stamping(self.clock().now())
     }

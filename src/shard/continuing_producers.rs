@@ -19,7 +19,7 @@ use corelog_storage::producers::producer_state::ProducerBatch;
 /// continue its sequence in any empty topic.
 const DELETED_NAMES_MAX: usize = 1_000;
 
-/// The most refused sequences that are remembered. At the limit all are forgotten, and their batches are refused once more.
+/// The most refused sequence numbers that are remembered. At the limit all are forgotten, so the retries of those batches are refused once more.
 const REFUSALS_MAX: usize = 10_000;
 
 pub struct ContinuingProducers {
@@ -83,8 +83,8 @@ impl ContinuingProducers {
             .filter(|refusal| refusal.epochs == epochs);
         match lowest.map(|refusal| refusal.sequence) {
             Some(expected) if given == expected => return Start::Continues,
-            // The batch has overtaken a refused one. Refuse it even if another producer has written meanwhile, although the log would then
-            // accept any sequence.
+            // An earlier batch of this producer was refused and must be retried first. So refuse this one, even if another producer has written
+            // meanwhile, after which the usual check would accept any sequence from a new producer.
             Some(expected) if given.0 > expected.0 => {
                 return Start::Refused(ProducerRefusal::OutOfOrder { given, expected });
             }
@@ -117,8 +117,8 @@ impl ContinuingProducers {
         }
     }
 
-    /// Forgets the partition's refused sequences, because it has refused a batch without looking at its sequence. That batch may precede a
-    /// remembered one, whose retry must then not be accepted first.
+    /// Forgets the partition's remembered sequence numbers. Call this when the partition refuses a batch before checking its sequence: that
+    /// batch may come before a remembered one, and accepting the remembered one's retry would then reorder the producer's records.
     pub fn on_refused_unread(&self, partition: TopicPartition) {
         self.refused.borrow_mut().remove(&partition);
     }

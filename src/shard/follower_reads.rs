@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// A consumer's read from a follower counts for this long. That is twice the interval at which a fetch session rechecks its idle partitions,
-/// so that an idle consumer still counts.
+/// The shard counts as having consumers for this long after the last read from a follower replica. That is twice the interval at which a
+/// fetch session rechecks its idle partitions, so that an idle consumer still counts.
 const RECENT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Default)]

@@ -60,7 +60,7 @@ impl Housekeeping {
         // Take a first reading of the clocks, so that a jump before the first tick is detected too.
         parts.context.watch_clock();
         loop {
-            // The tick starts the syncs that are due. On a disk that is at its limit the sleep is shortened, so that all shards sync together.
+            // The tick starts the syncs that are due. If the disk has recently stalled writes, shorten the sleep so that all shards sync together.
             let now = parts.context.clock().monotonic();
             let interval = Duration::from_millis(HOUSEKEEPING_MS);
             let schedulers = parts.writers.iter().map(|writer| writer.scheduler());
@@ -163,7 +163,8 @@ impl Housekeeping {
     }
 }
 
-/// Evicts from the cache as soon as memory is short, or another shard needs back the memory that it has lent. Runs for the lifetime of the shard.
+/// Shrinks the shard's cache as soon as memory is short, or another shard needs back cache memory that it has lent to this one. Runs for the
+/// lifetime of the shard.
 pub async fn evict_on_demand(context: Rc<ShardContext>) {
     loop {
         let woken = context.cache().next_excess();

@@ -11,7 +11,7 @@ use corelog_metadata::ImageVersion;
 pub struct ShardLease {
     cluster: ClusterWatch,
     until: Cell<Monotonic>,
-    /// The oldest lease grant that does not apply yet, because it requires a newer metadata image than the shard has.
+    /// The oldest lease renewal that does not apply yet, because it requires a newer metadata image than the shard has.
     awaited: Cell<Option<Grant>>,
     is_deserted: Cell<bool>,
     /// The cluster lost its controller quorum (`is_deserted`) before the lease expired, and has not regained it.
@@ -39,7 +39,7 @@ impl ShardLease {
         self.until.set(until);
     }
 
-    /// Whether at least half of the voters have exited, so that there can be no active controller.
+    /// Whether at least half of the controller quorum's voters have exited, so that there can be no active controller.
     pub fn is_deserted(&self) -> bool {
         self.is_deserted.get()
     }
@@ -49,8 +49,8 @@ impl ShardLease {
         self.no_election_possible.get()
     }
 
-    /// Takes over the latest lease grant from the node's controller. `version` is the metadata image whose leader and follower roles the shard has
-    /// applied. A grant that needs a newer image takes effect only in a later call.
+    /// Extends the lease to the latest renewal that the node has received. `version` is the metadata image whose leader and follower roles the
+    /// shard has applied. A renewal that needs a newer image takes effect only in a later call.
     pub fn renew(&self, version: ImageVersion, now: Monotonic) {
         let Some(view) = self.cluster.view() else {
             return;

@@ -22,7 +22,7 @@ pub struct LongPoll {
 }
 
 impl LongPoll {
-    /// `reply` is answered once `missing_bytes` have been counted. Panics if `missing_bytes` is 0.
+    /// Creates a long poll that answers `reply` once its partitions have `missing_bytes` available. Panics if `missing_bytes` is 0.
     pub fn new(missing_bytes: u64, reply: ReplyTo<()>) -> Self {
         assert!(missing_bytes > 0, "a long poll waits for at least one byte");
         Self {
@@ -51,7 +51,7 @@ impl LongPoll {
 #[derive(Clone, Debug)]
 pub enum DataWaiter {
     Poll(Weak<LongPoll>),
-    /// A fetch session's watch. At the partition's first change, it turns into a `Poll` for the long poll that the session has at that moment.
+    /// A fetch session's watch on an idle partition. At the partition's first change, it turns into a `Poll` for the session's waiting fetch.
     Watch(Weak<Watch>),
 }
 

@@ -1,4 +1,5 @@
-//! Tracks the manifests, manifest pages and segment indexes that the shard has found missing or damaged in the remote store.
+//! Tracks the manifests (a partition's list of remote segments), manifest pages and segment indexes that the shard has found missing or
+//! damaged in the remote store.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -11,13 +12,14 @@ use corelog_io::semaphore::{Permit, Semaphore};
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Object, PageEntry, SegmentEntry};
 
-/// The most concurrent rebuilds of lost objects. Each holds a listing of its partition's objects in memory. Partitions share this many queues.
+/// The number of rebuild queues that all partitions share, and so the most lost objects that are rebuilt at once. Each rebuild holds a
+/// listing of its partition's objects in memory.
 const REBUILDS_MAX: usize = 4;
 
 /// Limits both the queued repairs and the remembered failed rebuilds. An object beyond this limit is found again by a later read.
 const OBJECTS_MAX: usize = 1024;
 
-/// A remote object that can be rebuilt from other objects, with the entry that the rebuilt object must match.
+/// A remote object that can be rebuilt from other objects. Each variant holds the reference to the object, which the rebuilt one must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Derived {
     Manifest(RemotePointer),

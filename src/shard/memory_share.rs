@@ -45,7 +45,7 @@ pub struct MemoryShare {
 /// Limits for data that has no memory reserved for it, because it is usually small. When such data grows, the cache shrinks to make room.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CacheLoans {
-    /// The buffer memory that unsent records keep alive beyond their own bytes. At the limit, reads copy their records instead.
+    /// Cache buffers that stay allocated only because unsent records refer to a part of them. At the limit, reads copy their records instead.
     pub pinned_bytes: usize,
     /// The in-memory indexes of sealed segments. At the limit, the oldest indexes lose some of their entries, and are later dropped.
     pub index_bytes: usize,
@@ -57,9 +57,9 @@ pub(crate) struct CacheLoans {
     pub transactional_count: usize,
     /// Aborted-transaction indexes. At the limit new transactions are refused.
     pub aborted_bytes: usize,
-    /// Manifests, pages and indexes of the remote store. At the limit the least recently used are dropped.
+    /// Cached metadata of the remote store: manifests (segment lists), their pages, and indexes. At the limit the least recently used are dropped.
     pub remote_index_bytes: usize,
-    /// Downloads that no reader has taken yet. At the limit nothing is prefetched, and readers wait in order.
+    /// Data downloaded from the remote store that no reader has taken yet. At the limit nothing is prefetched, and readers wait in order.
     pub download_bytes: usize,
 }
 

@@ -196,8 +196,8 @@ impl Parts {
             }
         }
         for partition in self.table.all() {
-            // Wait for preallocation and deletion, which change files, and for validation, which may hold one of the broker's own batches.
-            // The wait is short, because no new request is accepted.
+            // Wait for preallocation and deletion, which change files, and for batch validation, which may hold a transaction marker or a
+            // coordinator's batch. The wait is short, because no new request is accepted.
             let is_quiet = |it: &HostedPartition| {
                 !it.writer().status().is_making_room
                     && !self.retention.is_deleting(it)

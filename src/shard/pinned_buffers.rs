@@ -12,7 +12,7 @@ use bytes::Bytes;
 use corelog_io::reached::Reached;
 use corelog_storage::reading::byte_run::ByteRun;
 
-/// Batches are neither counted nor copied if the extra memory that they pin is at most their own size divided by this number.
+/// Small overheads are ignored: batches that pin at most 1/`FREE_EXCESS_PART` more memory than their own size are neither counted nor copied.
 const FREE_EXCESS_PART: usize = 4;
 
 pub struct PinnedBuffers {
@@ -36,7 +36,8 @@ impl PinnedBuffers {
         }
     }
 
-    /// Returns the bytes of `run` in a form that may wait for a slow peer: counted against `limit_bytes`, or copied if that would be exceeded.
+    /// Prepares `run` for a send that may wait for a slow peer. Counts the extra memory that it pins against `limit_bytes`, or copies the bytes
+    /// if that would exceed the limit.
     pub fn lend(&self, mut run: ByteRun) -> ByteRun {
         let excess_bytes = run.buffer_bytes().saturating_sub(run.len());
         if run.is_empty() || excess_bytes <= run.len() / FREE_EXCESS_PART {

@@ -29,9 +29,9 @@ const CLOCK_STEP_MS_MAX: i64 = 60_000;
 #[derive(Debug, Default)]
 pub struct RetentionClock {
     last: Option<(TimestampMs, Monotonic)>,
-    /// How far the wall clock is ahead of the judging time. Never negative.
+    /// The forward jump that is being ignored: how far the wall clock is ahead of the time used to compute ages (`judging`). Never negative.
     held_ms: i64,
-    /// How far the wall clock is behind the stamping time. Never negative.
+    /// The backward jump that is being ignored: how far the wall clock is behind the time used for new timestamps (`stamping`). Never negative.
     back_ms: i64,
     /// When the wall clock last jumped forward.
     held_since: Monotonic,
@@ -112,7 +112,7 @@ impl RetentionClock {
     }
 }
 
-/// Rounds a small or negative remainder to 0, because a jump that corrects an earlier jump rarely matches it to the millisecond.
+/// Treats a small or negative clock difference as 0, because a jump that corrects an earlier jump rarely matches it to the millisecond.
 fn zero_if_negligible(ms: i64) -> i64 {
     if ms <= CLOCK_STEP_MS_MAX { 0 } else { ms }
 }
@@ -156,12 +156,12 @@ mod tests {
             self.observe()
         }
 
-        /// How far the wall clock is ahead of the judging time.
+        /// How far the wall clock is ahead of the time that retention uses to compute ages.
         fn ahead_ms(&self) -> i64 {
             self.clock.now().0 - self.retention.judging().0
         }
 
-        /// How far the wall clock is behind the stamping time.
+        /// How far the wall clock is behind the time that is used for new timestamps.
         fn behind_ms(&self) -> i64 {
             self.retention.stamping(self.clock.now()).0 - self.clock.now().0
         }

@@ -311,7 +311,7 @@ impl Shard {
         self.parts.context.holds_lease()
     }
 
-    /// Whether the cluster has fenced this broker while its disk hangs, so that the broker cannot store the metadata that says so.
+    /// Whether the controller has fenced this broker because its disk hangs. The broker's own metadata cannot show that, as it cannot be written.
     pub fn is_fenced_for_hung_disk(&self) -> bool {
         let disk_health = self.parts.context.cluster().disk_health();
         disk_health.relayed_image().is_some()

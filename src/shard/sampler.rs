@@ -1,4 +1,4 @@
-//! Collects a sample of the shard's topics, replicas and groups when another thread asks for one. Without a request it never runs.
+//! Collects the metrics of the shard's topics, replicas and groups when another thread asks for them. Without a request it never runs.
 
 use std::rc::Weak;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// A connection calls `SendTurns::wait` each time it has sent this many bytes of the responses that it sends together.
+/// While it sends a long response, or several responses together, a connection calls `SendTurns::wait` after each this many bytes.
 pub const PIECE_BYTES: usize = 256 * 1024;
 
 /// The shard counts as having producers for this long after a produce request or an append.
@@ -20,12 +20,13 @@ const PRODUCING_FOR: Duration = Duration::from_millis(100);
 /// A sleep this short lasts until the executor's next I/O poll, where it checks its timers: once no task is runnable, or a time slice ends.
 const UNTIL_NEXT_POLL: Duration = Duration::from_micros(2);
 
-/// The longest time for which responses may send without yielding. Without this limit, a stall of the whole process would earn them a long turn.
+/// The longest time for which responses may send without yielding. That time grows with the time that other tasks took, so without this limit
+/// a stall of the whole process would let responses block producers for long afterwards.
 const TURN_MAX: Duration = Duration::from_millis(5);
 
 pub struct SendTurns {
     clock: Clock,
-    /// Set by each produce request and append. It is a flag and not a timestamp, so that they need not read the clock.
+    /// Set by each produce request and append. It is a flag and not a timestamp, so that the produce path need not read the clock.
     has_produced: Cell<bool>,
     producing_until: Cell<Option<Monotonic>>,
     turn_ends: Cell<Option<Monotonic>>,

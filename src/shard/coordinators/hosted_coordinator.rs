@@ -25,8 +25,8 @@ pub trait HostedCoordinator: Sized + 'static {
     /// Called when loading the coordinator's state from its partition skips a damaged batch.
     fn on_batch_lost(&self, _offset: Offset) {}
 
-    /// Whether a coordinator whose broker has no lease must first check with its followers that it still leads, before it sends this error. It does
-    /// so for every `Answer`. The errors that come from a group's state are part of an `Answer`.
+    /// Whether this error may be sent only after a leader check, in which a broker without a lease asks its followers whether it still leads.
+    /// Every `Answer` needs that check. Errors that depend on a group's state are part of an `Answer`, so they are covered already.
     fn needs_leader_check(_error: &Self::Error) -> bool {
         false
     }
@@ -36,7 +36,7 @@ pub trait HostedCoordinator: Sized + 'static {
     /// Executes a request, and puts the reply into `slot` exactly once, now or later. Called only after the load and before the coordinator resigns.
     fn execute(self: &Rc<Self>, request: Self::Request, slot: ReplySlot<Reply<Self>>);
 
-    /// Takes the batches to append. Called at the end of the event-loop iteration in which the coordinator woke its writer.
+    /// Takes the coordinator's pending records as batches. `StateWriter` calls this at the end of the event-loop iteration in which it was woken.
     fn take_batches(&self) -> Vec<StateBatch<Self::WriteId>>;
 
     /// Whether the coordinator has records that `take_batches` has not taken, or is about to have them.

@@ -1,5 +1,5 @@
-//! Delays the responses of a coordinator whose broker has no lease. The coordinator executes requests in order, but responds only after a
-//! leader check (a round trip that shows that its followers still follow it), because a successor may have newer state.
+//! Delays the responses of a coordinator whose broker has no lease, and so may have been replaced by a coordinator with newer state. Requests
+//! execute in order, but are answered only after a leader check: a round trip that shows that the followers still follow this broker.
 
 use std::rc::Rc;
 

@@ -88,8 +88,8 @@ struct Loader<'a, R> {
 }
 
 impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
-    /// Replays the committed records. Damaged data is retried if another replica has it, and is otherwise skipped, counted and logged. While the
-    /// replay pauses before a retry, it releases `loads`, so that other partitions may load.
+    /// Replays the committed records. At a damaged batch it pauses and retries if another replica has the data. Otherwise it skips, counts and
+    /// logs the batch. During a pause it releases the `loads` lock, so that other partitions may load.
     async fn replay_log(
         &self,
         loads: &FifoLock,

@@ -39,7 +39,7 @@ pub struct StateWriter<W> {
     /// The batches that are appended and not yet acknowledged, in log order.
     appends: RefCell<VecDeque<OwnAppend<W>>>,
     is_awaiting_acks: Cell<bool>,
-    /// The timed-out batches. They precede all of `appends` in the log.
+    /// The batches that are in the log but timed out before the ISR acknowledged them. They precede all of `appends` in the log.
     late: RefCell<LateAppends<W>>,
     is_awaiting_late: Cell<bool>,
     settled: Event,
@@ -67,7 +67,7 @@ impl<W> StateWriter<W> {
         &self.intake
     }
 
-    /// Makes `settle` check its condition again.
+    /// Wakes `settle`, so that it checks again whether all of the coordinator's writes are finished.
     pub fn notify_settled(&self) {
         self.settled.notify();
     }

@@ -42,7 +42,7 @@ pub struct Tenure {
 }
 
 impl Tenure {
-    /// The coordinator serves at once if the log is empty, and otherwise after `begin_serving`.
+    /// Starts in `Phase::Serving` if the log is known to be empty. Otherwise the coordinator is loading until `begin_serving` is called.
     pub fn new(context: &Rc<ShardContext>, partition: &Rc<HostedPartition>) -> Self {
         let replica = partition.replica();
         let is_empty = replica.log().start() == replica.log().end().offset;
@@ -85,13 +85,13 @@ impl Tenure {
         match self.phase.get() {
             Phase::Serving if self.partition.may_coordinate(&self.context) => Ok(()),
             Phase::Loading => Err(NotServing::Loading),
-            // A loaded coordinator also refuses if `may_coordinate` is false, because another coordinator may have newer state.
+            // Also reached while serving, if `may_coordinate` is false: leadership may have moved to a coordinator with newer state.
             Phase::Serving | Phase::Resigned => Err(NotServing::NotCoordinator),
         }
     }
 
-    /// The node's committed metadata image, if this coordinator's leader epoch is still current in it. Every later coordinator has a later image.
-    /// So if a topic id in this image is missing from a later coordinator's image, the topic was deleted: that image cannot just be too old.
+    /// Returns the node's committed metadata image, or fails if the partition's leader epoch in that image is no longer this coordinator's.
+    /// Every later coordinator then has a newer image. So if it cannot find a topic id from this image, it knows that the topic was deleted.
     pub fn current_image(&self) -> Result<Arc<MetadataImage>, NotServing> {
         let image = self.context.committed_image();
         let state = image.partition(self.partition.id());

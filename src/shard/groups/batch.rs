@@ -16,7 +16,7 @@ pub enum LogWrite {
     Marker(ProducerId, TransactionOutcome),
 }
 
-/// A write that waits for the end of the event-loop iteration, with its producer if it belongs to a transaction.
+/// A write that is appended at the end of this event-loop iteration, with its producer if it belongs to a transaction.
 pub type QueuedWrite = (GroupWrite, Option<VerifiedProducer>);
 
 pub fn topic_id_in(headers: RecordHeaders<'_>) -> Option<TopicId> {

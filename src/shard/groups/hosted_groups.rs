@@ -60,7 +60,7 @@ pub struct HostedGroups {
 }
 
 impl HostedGroups {
-    /// The coordinator serves at once if the log is empty, and otherwise after `load`.
+    /// Creates the coordinator and starts its tasks. It serves at once if the partition's log is empty, and otherwise after `load`.
     pub fn start(
         context: &Rc<ShardContext>,
         intake: &Rc<Intake>,
@@ -96,7 +96,7 @@ impl HostedGroups {
         self.tenure.check_serving().is_ok()
     }
 
-    /// Direct access, for metrics and configs. Calls that return effects must go through `run`.
+    /// Direct access to the coordinator, for metrics and configs. A call that produces replies or writes (effects) must go through `run` instead.
     pub fn coordinator(&self) -> RefMut<'_, GroupCoordinator> {
         self.coordinator.borrow_mut()
     }

@@ -119,7 +119,7 @@ impl Topics for ImageTopics {
             .collect()
     }
 
-    /// The `RackSet` with only this rack. A rack's bit is the position of its first broker in the list of all brokers.
+    /// The `RackSet` (a bit mask of racks) that has only the rack `name`. A rack's bit is the position of its first broker among all brokers.
     fn rack(&self, name: &str) -> RackSet {
         let mut brokers = self.image.nodes().brokers();
         let position = brokers.position(|broker| broker.rack.as_deref() == Some(name));

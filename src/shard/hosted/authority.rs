@@ -1,4 +1,5 @@
-//! Decides which requests a leader may answer alone, and which need its followers.
+//! Decides which requests a leader may answer alone, and which need its followers. That depends on the broker's lease: the period in which
+//! the controller will not fence the broker and elect another leader.
 //!
 //! ```text
 //!                                   with a lease         without a lease
@@ -15,7 +16,7 @@
 //! the check began.
 //!
 //! With `unclean.leader.election.enable`, any replica may be the successor, so the ISR proves nothing. Without a lease, the leader of such a
-//! topic only serves records below the high watermark. An unverified leader does the same even with a lease.
+//! topic only serves records below the high watermark. A leader that may have lost records in a crash (unverified) does so even with a lease.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -50,7 +51,7 @@ impl HostedPartition {
         self.replication().allows_unclean_election() && !self.has_lease(context)
     }
 
-    /// Whether this replica leads, but may lack committed records.
+    /// Whether this replica leads, but may lack committed records after an unclean stop. It is read-only until its log is compared with another's.
     pub fn is_unverified_leader(&self) -> bool {
         let replica = self.replica();
         replica.leader().is_ok_and(Leader::is_unverified)
@@ -68,7 +69,7 @@ impl HostedPartition {
             .ok_or(PartitionError::NotLeader)
     }
 
-    /// Whether a group coordinator on this partition accepts requests. It does not during a leadership transfer, which would hold back its writes.
+    /// Whether a coordinator on this partition accepts requests. It does not during a leadership transfer, which would delay its appends.
     pub fn may_coordinate(&self, context: &ShardContext) -> bool {
         if self.has_lease(context) {
             !self.is_transferring()

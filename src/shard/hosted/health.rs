@@ -1,4 +1,4 @@
-//! Tracks what keeps a replica from following its leader: a damaged log, a back-off after dropped batches, or a running truncation.
+//! Tracks what keeps a replica from following its leader: a damaged log, a back-off after it could not append batches, or a running truncation.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -58,8 +58,8 @@ impl Health {
         before.is_none()
     }
 
-    /// Forgets damage below `log_start`. If the highest known damaged offset is still in the log, it becomes the start of the damage. Any damage
-    /// between the two will be found again.
+    /// Forgets damage below `log_start`. Only the lowest and the highest damaged offset are known, so the highest replaces the lowest if it is
+    /// still in the log. Later reads will find any damage between the two again.
     pub fn forget_damage_below(&self, log_start: Offset) {
         if let Some(damage) = self.damage.get().filter(|damage| damage.from < log_start) {
             let from = self.last_damaged.get();
@@ -90,7 +90,7 @@ impl Health {
     pub fn on_replication_failure(&self, is_full: bool, now: Monotonic) {
         self.failure_count.update(|it| it + 1);
         let backoff = match self.full_disk_backoff.get() {
-            // Batches that were already in flight do not count as another attempt.
+            // Do not double the back-off while it is still running: these batches were already in flight when it began.
             Some(before) if is_full && now < self.backoff_until.get() => before,
             Some(before) if is_full => FULL_DISK_BACKOFF_MAX.min(2 * before),
             _ => BACKOFF,

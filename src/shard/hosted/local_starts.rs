@@ -19,26 +19,27 @@ use corelog_base::model::{NodeId, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::MetadataImage;
 
-/// A running follower that has not reported how far it has evicted after this time counts as absent. Release 0.2.0 never reports that.
+/// If a running follower has not reported its local log start offset within this time, the leader treats it like a follower that is down.
+/// Release 0.2.0 never sends that report.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FollowerStart {
-    /// The follower has not yet reported how far it has evicted. The leader has been waiting for that report since this time.
+    /// The leader has been waiting since this time for the follower to report its local log start offset.
     Expected(Monotonic),
-    /// The follower has reported this [`HostedPartition::evicted_end`]. Its log reaches the start of the leader's local log.
+    /// The follower has reported that it has deleted its local records below this offset. Its log extends to the start of the leader's local log.
     Reported(Offset),
     /// The follower's log ends before the leader's first local segment starts.
     Detached,
 }
 
-/// Which replica has the log's first records, if the leader has evicted them but should have them (a *short* leader).
+/// Tiered storage: which replica has the log's first records, if the leader has deleted them locally but needs them again (a *short* leader).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prefix {
     /// Of the running followers, this one has the most of the records that the leader lacks.
     On(NodeId),
     ReportsPending,
-    /// No running follower is known to have the records, but this replica may. It is down, or has not reported a usable log.
+    /// No running follower is known to have the records, but this node may have them. It is down, or has not reported a usable log.
     PossiblyOn(NodeId),
     OnNoReplica,
 }
@@ -62,7 +63,7 @@ impl LocalStarts {
         }
     }
 
-    /// Records that the leader waits for an absent replica. Returns true only the first time, so that the wait is logged once.
+    /// Records that the leader waits for a replica that is down. Returns true only the first time, so that the wait is logged once.
     pub fn is_first_wait(&self) -> bool {
         !self.is_wait_logged.replace(true)
     }
@@ -111,7 +112,7 @@ impl HostedPartition {
                 .is_some()
     }
 
-    /// The offset below which this replica has evicted the log's records. Zero if its disk has the whole log.
+    /// The offset below which tiered storage has evicted (deleted locally) this replica's records. Zero if its disk has the whole log.
     pub fn evicted_end(&self) -> Offset {
         if self.has_evicted() {
             self.replica().log().base()
@@ -126,14 +127,15 @@ impl HostedPartition {
             && remote_log(image, self.id()).is_none_or(|pointer| pointer.end < end)
     }
 
-    /// Whether a replica with this [`Self::evicted_end`] is *short*: it has evicted records that the remote store lacks or the topic keeps on disk.
+    /// Whether a replica that has deleted its local records below `evicted_end` needs some of them again (is *short*): the remote store lacks
+    /// them, or the topic now keeps its whole log on disk.
     pub fn is_short_at(&self, evicted_end: Offset, image: &MetadataImage) -> bool {
         self.replica().log().start() < evicted_end
             && (self.config().keeps_whole_log() || self.is_unstored_below(evicted_end, image))
     }
 
-    /// For a leader: whether its disk has old records that `follower` has evicted but should have. Once elected, `follower` would have to
-    /// give leadership back.
+    /// For a leader: whether its disk has old records that `follower` has deleted locally but needs again. If so, `follower` is a bad
+    /// successor: once elected, it would have to transfer leadership back.
     pub fn has_more_than(&self, follower: NodeId, image: &MetadataImage) -> bool {
         let reported = self.replication().local_starts().reported_by(follower);
         reported.is_some_and(|end| {
@@ -141,8 +143,8 @@ impl HostedPartition {
         })
     }
 
-    /// Finds the follower that has the records that this leader has evicted. `None` unless this replica is the leader and is
-    /// short (see `is_short_at`).
+    /// Finds the follower that has the log's first records, which this leader has deleted locally. `None` unless this replica is the leader and
+    /// needs those records again (see `is_short_at`).
     pub fn locate_prefix(&self, context: &ShardContext) -> Option<Prefix> {
         let (end, image) = (self.evicted_end(), context.newest_image());
         if !self.is_short_at(end, &image) {
@@ -161,14 +163,15 @@ impl HostedPartition {
         )
     }
 
-    /// Whether this leader's evicted records are neither in the remote store nor on a running replica, although an absent replica may have them.
+    /// Whether the records that this leader has deleted locally are neither in the remote store nor on a running replica, but may be on a
+    /// replica that is down.
     pub fn is_prefix_unavailable(&self, context: &ShardContext) -> bool {
         self.is_unstored_below(self.evicted_end(), &context.newest_image())
             && matches!(self.locate_prefix(context), Some(Prefix::PossiblyOn(_)))
     }
 
-    /// The offset below which another replica's evicted end must lie, for it to be a better leader than a short replica with `evicted_end`. While
-    /// the remote store has the evicted records, only a replica with the whole log is better.
+    /// For a replica that lacks the records below `evicted_end`: another replica is a better leader only if its local log starts below the
+    /// returned offset. If the remote store has those records, only a replica with the whole log is better.
     fn useful_below(&self, evicted_end: Offset, image: &MetadataImage) -> Offset {
         if self.is_unstored_below(evicted_end, image) {
             evicted_end

@@ -15,7 +15,7 @@ use corelog_storage::replicated_run::ReplicatedRun;
 pub enum BatchSource {
     /// A client's batch. The topic's validation rules apply.
     Producer,
-    /// A batch that the broker itself wrote.
+    /// A batch that the broker built itself, such as a coordinator's records.
     Broker,
     /// A transaction marker, which the broker itself wrote.
     Marker,
@@ -72,7 +72,7 @@ impl ParkedBatches {
         self.queue.borrow_mut().push_back(parked);
     }
 
-    // ---- validation
+    // ---- batches that wait for validation
 
     pub fn is_checking(&self) -> bool {
         self.is_checking.get()
@@ -104,7 +104,7 @@ impl ParkedBatches {
         next
     }
 
-    // ---- waiting for room in the log
+    // ---- validated batches that wait until the log can accept them
 
     /// The bytes and offsets that the first waiting batch would take up in the log.
     pub fn first_extent(&self) -> Option<Extent> {
@@ -163,8 +163,8 @@ impl ParkedBatches {
         queue.push_front(Parked::Checked { batch, token });
     }
 
-    /// Empties the queue and returns the batches' reply tokens. A batch under validation is not included: its task checks whether it may still
-    /// be appended.
+    /// Empties the queue and returns the batches' pending acks. A batch that is being validated is not included: after the validation, its task
+    /// checks whether the partition still accepts it.
     pub fn take_tokens(&self) -> impl Iterator<Item = AppendToken> {
         let parked = std::mem::take(&mut *self.queue.borrow_mut());
         parked.into_iter().map(Parked::into_token)

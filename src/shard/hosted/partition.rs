@@ -29,7 +29,7 @@ use corelog_storage::log::{Log, LogId, SegmentKey};
 use corelog_storage::producers::producer_state::ProducerState;
 use corelog_writer::{Directory, PartitionSetup, PartitionWriter, WriteError, Writer};
 
-/// The replica, with the broker's tokens for pending acks and waiting fetches.
+/// A `Replica` with this crate's types for a pending produce ack (`AppendToken`) and for a waiting fetch (`DataWaiter`).
 pub type HostedReplica = Replica<AppendToken, DataWaiter>;
 
 pub type HostedProgress = Progress<AppendToken, DataWaiter>;
@@ -229,12 +229,13 @@ impl HostedPartition {
         Ok(self.replica().leader()?.epoch())
     }
 
-    /// Notifies fetch sessions that the result of a fetch has changed, although the high watermark and the role have not.
+    /// Makes fetch sessions read this partition again. Call this when a fetch would get a different result although the high watermark and the
+    /// role are unchanged, for example after the log start offset has advanced.
     pub fn report_to_sessions(&self) {
         self.replica_mut().report_to_sessions();
     }
 
-    /// Whether this replica may answer reads of `client`. A follower must be undamaged, and its leader must have accepted its log.
+    /// Whether this replica may answer reads of `client`. A follower must be undamaged, and its leader must have found no divergence in its log.
     pub fn serves(&self, client: ReadClient) -> bool {
         self.leader_epoch().is_ok()
             || client != ReadClient::LeaderOnly

@@ -1,5 +1,5 @@
-//! Compares a replica's log with the partition's remote log. The remote log is authoritative: a replica that lacks its last record must not
-//! lead, and may replace its own log with the state in the store, which is called a *reset*.
+//! Compares a replica's log with the partition's remote log, which is authoritative. A replica that lacks the remote log's last record must
+//! not lead. It may *reset*: empty its local log and continue after a remote segment, with the epochs and producer state stored there.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -11,8 +11,8 @@ use corelog_base::model::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{MetadataImage, Partition, RemotePointer};
 
-/// How long a leader delays evicting local segments while a follower resets its log from the remote store. Otherwise frequent uploads and
-/// evictions could move the leader's local start offset past the follower before each reset completes.
+/// How long a leader delays deleting uploaded local segments while a follower rebuilds its log from the remote store (a reset). Otherwise
+/// the leader's local log start offset could move past the follower again before each reset completes.
 const EVICTION_HELD: Duration = Duration::from_secs(5);
 
 /// The state of the partition's remote log, if the remote store has any of its records.
@@ -34,18 +34,18 @@ pub fn remote_log_with(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WantedReset {
     pub pointer: RemotePointer,
-    /// The log continues at the end of a remote segment, at or above this offset.
+    /// The new local log starts where a remote segment ends, at or above this offset.
     pub from: Offset,
 }
 
 #[derive(Debug, Default)]
 pub struct ResetState {
-    /// The leader of this epoch has answered that it has evicted the records below this offset, or cannot read them.
+    /// A leader epoch, and the offset from which that leader can send records. It has deleted earlier ones locally, or cannot read them.
     leader_local_start: Cell<Option<(LeaderEpoch, Offset)>>,
-    /// The next repair of this replica also copies the records that it has evicted from its disk.
+    /// Set if the next repair of this replica must also fetch again the uploaded records that it has deleted from its disk.
     wants_recopy: Cell<bool>,
     has_failed: Cell<bool>,
-    /// On a leader: no local segment from this offset on is evicted before this time, so that a follower can complete its reset.
+    /// On a leader: local segments from this offset on are kept until this time, so that a follower can rebuild its log from the remote store.
     held: Cell<(Offset, Monotonic)>,
 }
 
@@ -72,8 +72,8 @@ impl ResetState {
         !self.has_failed.replace(true)
     }
 
-    /// Delays the eviction of local segments from offset `from` on by `EVICTION_HELD`. Neither extends nor repeats an earlier delay, so that a
-    /// follower that cannot reset does not fill the leader's disk.
+    /// Keeps the local segments from offset `from` on for `EVICTION_HELD`, while a follower resets its log. An earlier hold is neither extended
+    /// nor repeated, so that a follower that cannot reset does not fill the leader's disk.
     pub fn hold_eviction(&self, from: Offset, now: Monotonic) {
         if self.held_from(now).is_none() && from > self.held.get().0 {
             self.held.set((from, now + EVICTION_HELD));
@@ -135,7 +135,8 @@ impl HostedPartition {
         (offset < until).then_some(until)
     }
 
-    /// The offsets that a lookup by timestamp searches in the remote store: the evicted ones, and all others up to the last known local damage.
+    /// The offsets that a lookup by timestamp searches in the remote store: those that are no longer on the local disk, and all others up to the
+    /// last known damage in the local log.
     pub fn offsets_to_search_remotely(&self, context: &ShardContext) -> Range<Offset> {
         let replica = self.replica();
         let (start, local_start) = (replica.log().start(), replica.log().local_start());

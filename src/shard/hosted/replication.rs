@@ -6,7 +6,8 @@ use crate::hosted::local_starts::LocalStarts;
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use corelog_metadata::Partition;
 
-/// Identifies a leader's process by node id and broker epoch. Its high watermark does not fall when the same process continues in a new leader epoch.
+/// Identifies a leader's process by node id and broker epoch. The leader epoch is left out, because the high watermark of one process does
+/// not fall when it continues in a new leader epoch.
 pub type LeaderProcess = (NodeId, Option<BrokerEpoch>);
 
 #[derive(Default)]
@@ -26,8 +27,8 @@ impl Replication {
         self.is_replicated.get()
     }
 
-    /// Whether `acks=1` may be acknowledged ahead of the high watermark. A single replica never loses such a record to a failover, and that
-    /// also holds while it moves to another broker.
+    /// Whether `acks=1` may be acknowledged before the high watermark passes the batch. False for replication factor 1, even while the replica
+    /// moves to another broker, because such a partition must never lose an acknowledged record to a failover.
     pub fn allows_leader_acks(&self) -> bool {
         self.allows_leader_acks.get()
     }
@@ -65,7 +66,7 @@ impl Replication {
         self.compacted_end.set(end);
     }
 
-    /// The leader epoch in which the replica last asked for batches. `None` if it has not asked since the log was opened.
+    /// The leader epoch in which this replica last subscribed to a leader's batches. `None` if it has not done so since the log was opened.
     pub fn last_subscribed_epoch(&self) -> Option<LeaderEpoch> {
         self.last_subscribed_epoch.get()
     }

@@ -38,7 +38,8 @@ impl Replies {
         progress.needs_sync
     }
 
-    /// Acknowledges a batch to its producer. If the broker's lease has expired since the append, an acks=1 batch instead waits for the whole ISR.
+    /// Acknowledges a batch to its producer. If the broker's lease has expired since the append, another leader may exist, so an acks=1 batch
+    /// instead waits for the whole ISR.
     pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
         if partition.may_be_replaced_uncleanly(&self.context) {
             return self.refuse(token, PartitionError::NotLeader);

@@ -26,7 +26,7 @@ impl Streams {
         stream.enqueue(self.partition);
     }
 
-    /// Notifies each stream that the partition may have something to send.
+    /// Queues the partition at each of its replication connections, because it may have something to send.
     pub fn notify(&self) {
         self.all
             .borrow()

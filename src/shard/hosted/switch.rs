@@ -11,7 +11,7 @@ pub struct Switch(Cell<Step>);
 enum Step {
     #[default]
     None,
-    /// The replica still leads in this epoch, refuses producers, and waits for the next epoch.
+    /// The replica still leads in this leader epoch, but refuses producers while it waits for the controller to start the next leader epoch.
     Draining(LeaderEpoch),
     /// The replica becomes neither leader nor follower, whatever the metadata says.
     Suspended,
@@ -30,8 +30,8 @@ impl Switch {
         self.0.set(Step::None);
     }
 
-    /// Called with the leader epoch in the metadata. A `Draining` leader is suspended as soon as that epoch changes, so that it never leads twice
-    /// in one epoch.
+    /// Called with the leader epoch in the metadata. Suspends a `Draining` leader as soon as that epoch changes, so that it does not lead
+    /// in the same epoch both before and after it is reopened in its new directory.
     pub fn on_epoch(&self, epoch: LeaderEpoch) {
         if matches!(self.0.get(), Step::Draining(led_in) if led_in != epoch) {
             self.suspend();

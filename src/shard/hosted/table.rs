@@ -30,7 +30,7 @@ pub enum OpenReason {
     /// The broker is starting, and had not finished creating this replica before it stopped.
     UnfinishedCreation,
     Truncation {
-        /// The log must start at or below this offset. Otherwise it has lost segments.
+        /// The reopened log must start at or below this offset. Otherwise it has lost segments.
         start: Offset,
         /// Known damage that the truncation has not removed.
         damage: Option<Damage>,
@@ -125,7 +125,7 @@ impl PartitionTable {
         self.replace(id, open_reason, why, loss);
     }
 
-    /// Marks a replica that has lost its log. It stays pending (not open) until the controller no longer counts on its records.
+    /// Marks a replica that has lost its log. It stays pending (not open) until the controller has recorded the loss and so cannot elect it.
     pub fn set_lost(&self, id: TopicPartition, open_reason: OpenReason) {
         self.replace(id, open_reason, PartitionError::NotLeader, Loss::Everything);
     }

@@ -1,4 +1,4 @@
-//! The token that represents a batch's producer until the batch is acknowledged or refused.
+//! `AppendToken`: the pending ack that accompanies a batch until the batch is acknowledged or refused.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use corelog_io::semaphore::Permit;
 use corelog_partition::leader::Acks;
 use corelog_partition::transaction_guard::TransactionalAppend;
 
-/// Receives a batch's base offset when it is appended. The sender needs this because an error reply does not say whether the batch is in the log.
+/// Receives a batch's base offset when it is appended. A coordinator needs this because an error reply does not say whether its batch is in the log.
 pub type AppendReceipt = Rc<Cell<Option<Offset>>>;
 
 /// A pending ack: the slot for one batch's reply, and the reply itself once it is known.
@@ -34,7 +34,7 @@ pub struct AppendToken {
     cost: BatchCost,
     receipt: Option<AppendReceipt>,
     transaction: TransactionalAppend,
-    /// The only offset at which its batch may be appended.
+    /// If set, the batch is refused unless the log ends at this offset when it is appended.
     expected_end: Option<Offset>,
 }
 
@@ -61,7 +61,7 @@ impl AppendToken {
         }
     }
 
-    /// Attaches the batch's share of the shard's count of unanswered batches. It is subtracted from that count when the token is answered.
+    /// Stores what this batch has added to the shard's byte count of unanswered batches, so that `answer` can subtract it again.
     pub fn with_cost(self, cost: BatchCost) -> Self {
         Self { cost, ..self }
     }

@@ -1,5 +1,5 @@
-//! What the other components of a shard know about a tiered partition's uploads: whether they are stalled, which uploaded records are damaged
-//! on the local disk, and how far a remote log may have reached that was discarded when tiered storage was switched off.
+//! What the other components of a shard know about a tiered partition's uploads: whether they are stalled, and which uploaded records are
+//! damaged on the local disk. After tiered storage is switched off, it also has an upper bound on the end of the discarded remote log.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -24,7 +24,7 @@ pub struct Uploads {
     /// The offset ranges that are damaged locally and read from the remote store instead. At most one range ends in each segment. It starts where
     /// the first failed read began.
     damaged: RefCell<Vec<Range<Offset>>>,
-    /// The last discard of the remote log (see `MetadataImage::last_remote_discard`), and the log end offset when this leader first saw it.
+    /// The id of the last switch-off of tiered storage (`MetadataImage::last_remote_discard`), and the log end offset when this leader first saw it.
     discarded: Cell<Option<(u64, Offset)>>,
 }
 
@@ -76,8 +76,8 @@ impl Uploads {
         true
     }
 
-    /// The log end offset when this leader first saw `discard`, which identifies one switching off of tiered storage. No record from that offset
-    /// on was in the discarded remote log.
+    /// An upper bound on the end of the remote log that was discarded when tiered storage was switched off: the log end offset when this leader
+    /// first saw that switch-off. `discard` identifies the switch-off.
     pub fn end_at_discard(&self, discard: u64, log_end: Offset) -> Offset {
         let known = self.discarded.get().filter(|(seen, _)| *seen == discard);
         let end = known.map_or(log_end, |(_, end)| end);

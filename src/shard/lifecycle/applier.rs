@@ -29,7 +29,7 @@ use corelog_metadata::{
     TopicChange,
 };
 
-/// The longest pause after a slow attempt to open the pending partitions.
+/// The longest pause before the next attempt to open the pending partitions (those that could not be opened). Slow attempts lengthen the pause.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The interval between attempts to open the pending partitions.
@@ -142,7 +142,8 @@ impl MetadataApplier {
         }
     }
 
-    /// Completes when each of this shard's partitions in the new image is either open in its role or pending, and the deleted ones are gone.
+    /// Applies one metadata update. Completes when each of this shard's partitions is either open as leader or follower, or marked as pending
+    /// (to be retried), and the deleted partitions are gone.
     async fn apply(&self, update: MetadataUpdate) -> MetadataApplied {
         let MetadataUpdate {
             version,

@@ -8,9 +8,9 @@
 //! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |
 //! ```
 //!
-//! Listing too many replicas is safe: a listed replica without a directory counts as lost. So every replica counts as created if the first
-//! file is missing, as in the directory of an older release, or if any file is damaged. A node that runs alone keeps no list, because it
-//! has no other replicas to elect.
+//! Listing too many replicas is safe: a listed replica without a directory counts as lost. So every replica counts as created if
+//! `created-replicas` is missing, as in the directory of an older release, or if any file is damaged. A node that runs alone keeps no list,
+//! because it has no other replicas to elect.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! A reassignment can bring a partition back under the same topic id. So a removed replica's entries in the journal (the shard's write-ahead
-//! log) are revoked before its directory is renamed. If the broker crashes first, the next start deletes the directory and drops the entries.
+//! log) are revoked, which excludes them from replay, before its directory is renamed. If the broker crashes first, the next start deletes
+//! the directory and drops the entries.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -118,7 +119,7 @@ impl ReplicaDeleter {
             return;
         }
         if is_reassigned {
-            // If revoking the journal entries fails, the log directory is offline, so it gets no new replica into which they could be replayed.
+            // Exclude these replicas' journal entries from replay. A failure takes the log directory offline, so no new replica can receive them.
             if !Planted::RemovedReplicaNotRevoked.is_here() {
                 ClosedPartition::revoke_all(&locked).await;
             }
@@ -245,7 +246,7 @@ mod tests {
         });
     }
 
-    /// The states in which node 2 has taken the partition over, and in which node 1 is being added again.
+    /// Two successive partition states: node 2 has replaced node 1, and then node 1 is being added again.
     fn removed_and_returned(state: &Partition) -> [Partition; 2] {
         let (nodes, other) = (Nodes::example(), NodeId(2));
         let removed = state.changed(|state| {

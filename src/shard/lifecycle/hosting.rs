@@ -118,8 +118,8 @@ impl Hosting {
         }
         let wanted = wanted.into_iter().map(|it| {
             let it = it.with_remote_log(&newest_image);
-            // Take the topic config from the last fully applied image, because later updates are diffs against that image. A config that
-            // existed only in a newer, previewed image would never be reverted.
+            // Take the topic config from the last fully applied metadata image and not from the newest, because later updates are diffs against
+            // the applied one. A config value that existed only in a newer image would never be reverted.
             let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);
             let topic_config = config.topic_config(&applied.overrides);
             (it, topic_config.map_err(OpenError::from))
@@ -129,7 +129,7 @@ impl Hosting {
         let router = self.context.router();
         let (shard, shard_count) = (router.me(), router.shard_count());
         let opened = blocking::run(move || {
-            // The list of created replicas has every topic of the cluster, so it is built outside the shard's thread.
+            // Build the `created-replicas` list here and not on the shard's thread, because it has every topic of the cluster.
             let created = wanted
                 .iter()
                 .any(|(wanted, _)| matches!(wanted.open_reason, OpenReason::Creation))
@@ -169,7 +169,7 @@ impl Hosting {
         unopened.collect()
     }
 
-    /// Opens a partition again that was closed under `_lock`, the lock of [`Self::lock`].
+    /// Reopens a closed partition. The caller must have held `_lock`, from [`Self::lock`], since before it closed the partition.
     pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &FifoLockGuard) {
         // Look in both metadata images: the fully applied one may be far behind, and the newest one may lack a replica whose deletion is queued.
         let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
@@ -189,19 +189,19 @@ impl Hosting {
         self.open(vec![wanted]).await;
     }
 
-    /// Logs the directories that were renamed to free a partition's name, when it was opened or moved, and schedules their removal.
+    /// Logs stray directories and schedules their removal. They were renamed because a partition that was opened or moved needed their name.
     pub fn remove_displaced(&self, displaced: Vec<PathBuf>) {
         log_stray_directories(&displaced);
         self.strays.remove_later(displaced);
     }
 
-    /// Retries the pending partitions, except for lost replicas on which the cluster still relies.
+    /// Retries the partitions that could not be opened. Skips replicas that have lost their logs while the controller could still elect them.
     pub async fn open_pending(&self) {
         self.open_pending_if(|it| !(self.is_lost(it) && it.is_counted_on()))
             .await;
     }
 
-    /// Opens the replicas that have lost their logs, once the cluster no longer relies on them.
+    /// Opens the replicas that have lost their logs, once the controller has recorded the loss and so cannot elect them.
     pub async fn open_lost_replicas(&self) {
         self.open_pending_if(|it| self.is_lost(it) && !it.is_counted_on())
             .await;
@@ -215,8 +215,8 @@ impl Hosting {
         if self.table.pending_count() == 0 {
             return;
         }
-        // Choose the partitions under the lock, because a partition is also pending while it is truncated. Only open partitions are
-        // truncated, so the lock can be released once the choice is made.
+        // Choose the partitions under the hosting lock, because a partition also counts as pending (not open) while it is being truncated. The
+        // lock can be released after the choice, because a truncation starts only on an open partition.
         let lock = self.lock().await;
         if self.context.is_stopping() {
             return;

@@ -139,7 +139,8 @@ impl Opened {
         error: &FileError,
         log_dir: Option<&LogDir>,
     ) {
-        // Take the log directory offline, unless a resource was exhausted. The call then never reached the disk, and the partitions are retried.
+        // Take the log directory offline, unless a resource such as file descriptors was exhausted. In that case the failed call never reached
+        // the disk, and opening the partitions is retried later.
         if let Some(log_dir) = log_dir.filter(|_| error.shortage().is_none()) {
             log_dir.fail(error);
         }

@@ -1,8 +1,8 @@
-//! Opens a partition: claims its directory, replays its entries in the journal (the shard's write-ahead log) and recovers its log. This
-//! does blocking I/O, so it runs outside the shard's thread.
+//! Opens a partition: creates or verifies (*claims*) its directory, replays its entries in the journal (the shard's write-ahead log) and
+//! recovers its log. This does blocking I/O, so it runs outside the shard's thread.
 //!
-//! A replica that has lost its directory, its first segments or synced records at its end is not opened while the cluster still relies on
-//! it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
+//! A replica that has lost its directory, its first segments or synced records at its end is not opened while the controller could still
+//! elect it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
 //!
 //! A replica that a reassignment has added starts empty. Its assignment epoch is stored in its directory, so the files of an earlier replica
 //! of the same partition are recognized and deleted, however many metadata changes this broker has missed.
@@ -77,7 +77,7 @@ pub struct RecoveredPartition {
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
-    /// At or above the high watermark in `recovered`, which comes from the partition's checkpoint.
+    /// The high watermark to start with: the one from the partition's checkpoint (in `recovered`), unless `restore_high_watermark` has raised it.
     high_watermark: LogMark,
     active_times: SegmentTimes,
     tail_page: Box<[u8]>,
@@ -97,7 +97,8 @@ pub enum OpenError {
     Settings(#[from] ConfigError),
     #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
-    /// The new replica's directory is created only after those journal entries are revoked. Otherwise crash recovery would replay them into it.
+    /// The new replica's directory is created only once the removed replica's journal (write-ahead log) entries are excluded from replay.
+    /// Otherwise crash recovery would replay them into the new replica.
     #[error("the journal may hold entries of a removed replica of the partition")]
     StaleJournal,
 }
@@ -124,8 +125,8 @@ impl OpenError {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
-    /// Whether the replica counts as lost: its journal entries are dropped, and it opens only when the cluster no longer relies on it. Except for
-    /// `StaleJournal`, these errors mean that the replica has lost records on which the cluster relies.
+    /// Whether the replica counts as lost: its journal entries are dropped, and it opens only once the controller cannot elect it any more.
+    /// Except for `StaleJournal`, these errors mean that the replica lacks records that the controller assumes it has.
     pub fn is_loss(&self) -> bool {
         matches!(
             self,
@@ -165,7 +166,7 @@ impl PartitionToOpen {
         }
     }
 
-    /// Lets recovery rely on what the remote store has according to `image`.
+    /// Adds the offset range that the remote store has according to `image`. Recovery uses it to handle records that are missing locally.
     #[doc(hidden)]
     #[must_use]
     pub fn with_remote_log(self, image: &MetadataImage) -> Self {
@@ -207,7 +208,7 @@ impl PartitionToOpen {
         }
     }
 
-    /// What the partition may have lost through damage to the journal. `None` unless the journal ring file that held its entries is damaged.
+    /// What the partition may have lost through damage to the journal (write-ahead log). `None` unless the file that held its entries is damaged.
     fn lost_entries(&self, journal: &StoredJournal) -> Option<LostEntries> {
         let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
         let mut losses = journal.losses().iter();
@@ -240,7 +241,7 @@ impl PartitionToOpen {
         log_dir: &LogDir,
         displaced: &mut Vec<PathBuf>,
     ) -> Result<(), OpenError> {
-        // A replica that has been in sync is not new. If its directory is missing, it has lost its log.
+        // Only a new replica may lack its directory. If a replica that has been in sync has none, it has lost its log.
         let may_be_new = matches!(self.open_reason, OpenReason::Creation)
             || !self.state().counts_on(self.node, Loss::Everything);
         if !may_be_new || !directory.awaits_creation()? {
@@ -257,8 +258,8 @@ impl PartitionToOpen {
         Ok(())
     }
 
-    /// Claims the partition's directory and recovers its log. Directories that were renamed to free the name are added to `displaced`. Does
-    /// blocking I/O, and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
+    /// Creates or verifies the partition's directory, and recovers its log. Directories that were renamed to free the name are added to
+    /// `displaced`. Does blocking I/O, and may read a lot after a crash. The caller must sync the log directory before it hosts the partition.
     pub fn open(
         &self,
         log_dir: &LogDir,
@@ -328,8 +329,8 @@ impl PartitionToOpen {
         if recovered.bytes_scanned > 0
             && let Ok(file) = fs::File::open(active_path(&directory, &recovered))
         {
-            // Free the scanned pages, because the shards never read the page cache. The next partition's scan reuses them, which is cheaper
-            // than touching new memory.
+            // Drop the scanned file from the page cache, which the shards never read. The next partition's scan reuses those pages, which is
+            // cheaper than touching new memory.
             file.drop_cached_pages();
         }
         Ok(RecoveredPartition {
@@ -350,7 +351,7 @@ impl PartitionToOpen {
 }
 
 /// Replays the journal for all `partitions` in one pass, before they are opened. `PartitionToOpen::open` later reports each partition's result.
-/// A partition whose directory must be claimed first is skipped here, and replayed by `open`. Does blocking I/O.
+/// A partition whose directory must first be created or replaced is skipped here, and replayed by `open`. Does blocking I/O.
 pub fn replay_journal<'a>(
     partitions: impl Iterator<Item = &'a PartitionToOpen>,
     log_dir: &LogDir,

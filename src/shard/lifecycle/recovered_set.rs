@@ -15,10 +15,10 @@ use corelog_storage::recovery::recover::ActiveSegmentInfo;
 pub struct RecoveredSet {
     partitions: Vec<RecoveredPartition>,
     producer_count: usize,
-    /// Once `producer_count` exceeds this by a quarter, the least recent producers are forgotten until this many are left.
+    /// The target number of idempotent producers. Once `producer_count` exceeds it by a quarter, the least recent are forgotten down to this number.
     kept_producer_count: usize,
     transactional_count: usize,
-    /// Beyond this many transactional producers, only those that still need fencing are kept.
+    /// Above this number of transactional producers, only those whose epoch is still needed to fence zombies are kept.
     transactional_count_max: usize,
     fencing_expiry: Expiry,
     index_bytes: usize,

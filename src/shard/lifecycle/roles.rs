@@ -60,12 +60,12 @@ impl Roles {
         &self.new_roles
     }
 
-    /// The queue of tiered partitions that may need a reset, which replaces the local log with the state at the end of the remote log.
+    /// The queue of tiered partitions that may need a reset, which empties the local log and continues it at the end of the remote log.
     pub fn resets(&self) -> &Rc<PartitionQueue> {
         &self.resets
     }
 
-    /// Gives the replica its role in the newest image. If the topic is deleted in that image, the replica resigns.
+    /// Makes the replica leader or follower, as the newest metadata image says. If the topic is deleted in that image, the replica becomes neither.
     pub fn follow_image(&self, partition: &Rc<HostedPartition>) {
         match self.context.newest_image().partition(partition.id()) {
             Some(state) => self.assume(partition, state),
@@ -73,7 +73,7 @@ impl Roles {
         }
     }
 
-    /// Gives the replica its role in `state`. A new leader epoch starts a new role, even if the leader stays the same.
+    /// Makes the replica leader or follower, as `state` says. A new leader epoch restarts the role, even if the leader stays the same.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
         partition.switch().on_epoch(state.leader_epoch);
         if !self.context.hosts_assigned_replica(partition.id(), state)
@@ -97,7 +97,7 @@ impl Roles {
                     self.lead(partition, state);
                 }
             }
-            // Do not follow an unverified leader, which may lack committed records: that could truncate the only intact logs.
+            // Do not follow a leader that may have lost committed records in a crash (unverified): that could truncate the only intact logs.
             Some(leader) if state.is_replicated() && !state.has_unverified_leader() => {
                 self.follow(partition, Follower::new(leader, state.leader_epoch))
             }
@@ -124,7 +124,7 @@ impl Roles {
         else {
             return false;
         };
-        // Queue the partition in any case: a log that has all remote records may still lack the markers of their transactions.
+        // Queue the partition for `Resets` even if it needs no reset: its log may still lack the markers of transactions in the remote log.
         self.resets.enqueue(partition.id());
         partition.lacks_remote_end(pointer, state)
     }
@@ -366,7 +366,7 @@ mod tests {
     #[test]
     fn the_log_start_offset_from_before_a_shrink_deletes_no_later_record() {
         TestShard::run(async |shard| {
-            // The log is empty, as after the loss of its directory.
+            // Start with an empty log, as if the replica had lost its directory.
             let (shard, partition) = killed_while_shrinking(shard, 0, &[]).await;
             for _ in 0..3 {
                 shard.produce(&partition, 10).await.unwrap();

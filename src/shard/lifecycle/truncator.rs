@@ -69,7 +69,8 @@ impl Truncator {
         self.truncate_within(partition, to, None, lock).await
     }
 
-    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`.
+    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
+    /// resend the records from that offset on.
     pub async fn truncate_within(
         &self,
         partition: &Rc<HostedPartition>,
@@ -156,8 +157,8 @@ impl Truncator {
         .await
     }
 
-    /// Replaces the log with `start`, the state at the end of a remote segment. `evicted` says what happens to the local records below
-    /// that end. Other segments with committed records that the remote store lacks are kept in `__set_aside/`.
+    /// Empties the log and continues it from `start`, the state at the end of a remote segment. `evicted` says whether the local records below
+    /// that end are deleted or kept in `__set_aside/`. Other segments with committed records that the remote store lacks are kept there too.
     pub async fn reset(
         &self,
         partition: &Rc<HostedPartition>,
@@ -165,7 +166,7 @@ impl Truncator {
         evicted: Removed,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
-        // The repair of a damaged follower sets nothing aside, because the leader has verified that it can read the records after `start`.
+        // The repair of a damaged follower keeps no old segments, because the leader has verified that it can resend the records after `start`.
         let is_repair = partition.follower().is_some()
             && partition.health().damage().is_some()
             && start.offset < partition.replica().log().end().offset;
@@ -235,7 +236,7 @@ impl Truncator {
         };
         let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
         match partition.checkpoint().await {
-            // Continue without the checkpoint: the log is still synced and sealed, and the truncation may free the space that was missing.
+            // Continue without the checkpoint: the log is synced anyway, and the truncation may free the disk space that the checkpoint lacked.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
@@ -438,7 +439,7 @@ mod tests {
             let preview = shard.parts.context.image().apply(&[change]).unwrap();
             shard.parts.applier.preview(&Arc::new(preview));
             assert_eq!(truncate(&shard, &partition, 0).await.unwrap(), Offset(0));
-            // Apply another metadata update. It has no delta for the config change, which was reverted in between.
+            // Apply another metadata update. Its delta has no config change, because the change was reverted before it.
             shard.create("u", &[]).await;
             let reopened = shard.parts.table.get(partition.id()).unwrap();
             assert_eq!(reopened.config().segment_bytes, segment_bytes);

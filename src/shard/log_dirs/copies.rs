@@ -22,11 +22,11 @@ pub(super) struct Listing {
     pub names: BTreeSet<TopicPartition>,
 }
 
-/// A directory with a replica's name, and possibly with its log.
+/// A directory that is named after one of this broker's replicas, and so may hold that replica's log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub directory: LogDirIndex,
-    /// Orders this copy among the partition's copies on this broker. `None` if the directory belongs to another topic.
+    /// How new this copy is among the partition's copies on this broker. `None` if the directory belongs to another topic with the same name.
     pub rank: Option<Rank>,
 }
 
@@ -98,7 +98,7 @@ impl Candidate {
     }
 }
 
-/// The copy that should become the replica instead of the one at `location`, if any. The log directory of `location` must be online.
+/// The copy on disk that should replace the one at the recorded `location` as the replica, if any. The log directory of `location` must be online.
 pub(super) fn successor(
     location: Option<&Location>,
     candidates: &[Candidate],
@@ -110,15 +110,16 @@ pub(super) fn successor(
         return Some(newest);
     };
     let is_present = copies().any(|copy| copy.directory == location.directory);
-    // A copy with a higher rank than the location table's shows that the table was restored from a disk snapshot, unless the copy's log
-    // directory was removed from `log.dirs` and has returned.
+    // If a copy is newer than the location table records, the table was restored from a disk snapshot, so the copy wins. The exception is a
+    // copy in a log directory that was removed from `log.dirs` and has returned.
     let is_newer = newest.rank > Some(location.rank)
         && newest.directory != location.directory
         && is_in_table(newest.directory);
     (!is_present || is_newer).then_some(newest)
 }
 
-/// The log directory to which an operator has moved the replica by hand, if any. A move by the broker would have raised the replica's rank.
+/// The log directory to which an operator has moved the replica by hand, if any. Such a copy still has the recorded `Rank`, whereas a move by
+/// the broker would have raised its move count.
 pub(super) fn moved_by_hand(location: &Location, candidates: &[Candidate]) -> Option<LogDirIndex> {
     let copies = || candidates.iter().filter(|copy| copy.rank.is_some());
     let is_present = copies().any(|copy| copy.directory == location.directory);
@@ -138,8 +139,8 @@ pub struct Surplus {
 }
 
 impl Surplus {
-    /// Renames the copy for its deletion or to a stray directory, and returns the new path. Call this only once the replica is open.
-    /// Does blocking I/O.
+    /// Renames the copy, either for deletion (if superseded) or as a stray directory, and returns the new path. Call this only once the replica
+    /// is open. Does blocking I/O.
     pub fn remove(&self) -> Result<Option<PathBuf>, FileError> {
         let renamed = if self.is_superseded {
             self.directory.set_aside_reassigned()?

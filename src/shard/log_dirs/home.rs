@@ -1,4 +1,4 @@
-//! Finds the home directory: the one that holds the metadata log, the voter's identity and the table of replica locations.
+//! Finds the home directory: the log directory that holds the metadata log, the node's Raft voter identity and the table of replica locations.
 
 use std::path::PathBuf;
 
@@ -59,7 +59,7 @@ fn new_home(
         (Some(used), ..) if !declared.contains(&home) => Err(LogDirsError::HomeMissing { used }),
         (_, Some(error), _) => Err(error.into()),
         (.., Some(path)) if !declared.is_empty() => Err(LogDirsError::Undeclared { path }),
-        // A single node without its metadata log would create a new cluster, and its used directories would belong to the old one.
+        // Refuse to start: a single node without its metadata log would create a new cluster, while its data belongs to the old one.
         (Some(used), ..) if is_single => Err(LogDirsError::TopicsLost { used }),
         _ => Ok(home),
     }

@@ -9,7 +9,7 @@ use super::table::LogDirIndex;
 /// The weight of the directory with the most free space. Weights are this coarse so that disks with similar free space get exactly equal shares.
 const WEIGHT_MAX: u64 = 8;
 
-/// A directory that may get the replica.
+/// A candidate log directory for a new replica.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Choice {
     pub index: LogDirIndex,

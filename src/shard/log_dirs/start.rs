@@ -36,7 +36,7 @@ const NAMES_PER_LINE: usize = 2_000;
 
 pub struct StartedLogDirs {
     pub log_dirs: LogDirs,
-    /// The replicas that may have lost records, and so must not be elected leader on the strength of their state before this startup.
+    /// The replicas that may have lost records. They must not be elected leader just because they were in sync before this startup.
     pub doubtful: Vec<(TopicPartition, Loss)>,
     pub surplus: Vec<Surplus>,
 }
@@ -87,7 +87,7 @@ pub fn start(
     start.report_losses();
     if start.table != start.survey.table {
         match start.table.write(&config.log_dir) {
-            // The broker must start on a full disk. No replica's location has changed, and the next startup can derive the new paths again.
+            // Ignore a full disk, on which the broker must still start. No replica's location has changed, so the stored table is still usable.
             Err(error)
                 if error.is_disk_full() && start.table.has_same_locations(&start.survey.table) => {}
             written => written?,
@@ -249,7 +249,7 @@ impl<'a> Start<'a> {
             rank: Some(rank),
         }) = copies::successor(before.as_ref(), candidates, is_in_table)
         {
-            // Fall back to the stored location table, which also has the replicas of removed directories.
+            // If the new location table lacks the replica, use the stored one, which also has the replicas of directories removed from `log.dirs`.
             let before = before.or(self.survey.table.replicas.get(&own.id).copied());
             let is_older = before.is_some_and(|before| before.is_stale || rank < before.rank);
             let surveyed = &self.survey.directories[directory.position()];

@@ -31,7 +31,7 @@ pub(super) struct Surveyed {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// The directory belongs to this node. It has no stamp file if it has been the node's only directory, or if that file is lost.
+    /// The directory belongs to this node. It has no `directory.stamp` file if it has been the node's only directory, or if that file is lost.
     Own(Option<Stamp>),
     /// The directory is empty or missing. `is_declared`: an operator has run `corelog log replace-dir` on it.
     Blank {
@@ -220,8 +220,8 @@ impl Survey {
         Ok(())
     }
 
-    /// Matches the location table's directories whose ids were not found to the paths without a stamp file. Each is matched to its last path.
-    /// If another disk has taken that path, the mounts were swapped, and the directory is matched to one of the empty paths.
+    /// Pairs each directory of the location table whose id was not found on disk with a path that has no `directory.stamp` file, normally the
+    /// path that it had last. If another disk is now at that path, the mounts were swapped, and the directory gets one of the empty paths.
     fn match_missing(&mut self) {
         let paths: Vec<_> = (self.directories.iter())
             .map(|directory| absolute_path(&directory.path))

@@ -1,6 +1,6 @@
 //! The table of a broker's log directories and of each replica's location, and its file `__metadata/log-directories`.
 //!
-//! The file is an archived `Stored` in a `ChecksumFrame`, so the archived layout of the types below is the file format.
+//! The file is a `Stored`, serialized with rkyv, in a `ChecksumFrame`. So the rkyv layout of the types below is the file format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -68,7 +68,7 @@ pub(super) struct Location {
     pub is_stale: bool,
 }
 
-/// Orders the directories that a partition has had on this broker. The one with the higher rank is newer.
+/// The version of a partition's directory on this broker. If several copies are found, the one with the higher rank is newer.
 #[derive(
     Clone,
     Copy,

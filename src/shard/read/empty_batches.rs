@@ -11,7 +11,7 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_storage::reading::byte_run::ByteRun;
 
-/// The offset at which a read continues, if `run` has only empty batches and ends below `below`.
+/// If `run` has only empty batches and ends below the offset `below`, returns the offset after it, where the read should continue.
 pub fn skip_to(run: &ByteRun, below: Offset) -> Option<Offset> {
     batches(run)
         .try_fold(below, |_, (header, _)| {

@@ -35,7 +35,7 @@ pub fn check(
         .follower_reads()
         .on_read(context.clock().monotonic());
     let (offset, high_watermark) = (item.offset, replica.high_watermark());
-    // The log start offset in the metadata holds for all replicas. The local one may be ahead of it or behind it.
+    // Check against the log start offset in the metadata, which holds for all replicas. This replica's own may be higher or lower.
     let (start, end) = (state.log_start, replica.log().end().offset);
     if offset.0 < start.0.max(0)
         || offset > high_watermark && Planted::FollowerRejectsLaterOffset.is_here()
@@ -61,7 +61,7 @@ pub fn check(
     match replica.end_of_epoch(last_epoch, role.epoch()) {
         Some(common) if common.epoch == last_epoch && common.offset >= offset => Ok(None),
         Some(common) if common.offset < end => Ok(Some(common)),
-        // The consumer's epoch may start beyond the end of this log.
+        // This follower cannot judge divergence, because the consumer's epoch may start beyond the end of its log. Send it to the leader.
         _ => Err(PartitionError::NotLeader),
     }
 }

@@ -223,7 +223,7 @@ impl Lookups {
             is_record && stable.is_some() && found.offset >= replica.last_stable_offset()
         };
         let found = match found {
-            // The leader may report that no record matches only if it knows the latest high watermark.
+            // The record is not below the last stable offset, so report no match. The leader may do so only if it knows the latest high watermark.
             Some(found) if is_hidden(&found) => settled.map(|_| None)?,
             found => found,
         };
@@ -242,7 +242,7 @@ impl Lookups {
         if !partition.is_unverified_leader() {
             return own;
         }
-        // An unverified leader may have lost records, so its log may end below the log start offset in the metadata.
+        // Return at least the log start offset in the metadata. A leader that lost records in a crash may have a log that ends below it.
         let image = self.context.newest_image();
         image
             .partition(partition.id())

@@ -133,8 +133,8 @@ impl Polls {
                         counted_bytes(replica.ahead(offset, item.isolation), item.max_bytes)
                     }
                     Supply::Ready(unread) => unread.bytes,
-                    // The finished download counts as all of the partition's `max_bytes`, which leaves `room_bytes` at 0. So the wait on the
-                    // replica below ends the poll only if the replica loses its role.
+                    // The download counts all of the partition's `max_bytes` towards the poll when it finishes, so no bytes (`room_bytes`) are left
+                    // for `wait_for_data` below to count. That wait then ends the poll only if the replica stops being leader or follower.
                     Supply::Downloading => {
                         self.cursors.wait(
                             &replica,

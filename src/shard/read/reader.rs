@@ -55,7 +55,7 @@ enum Step {
     Done,
     /// The slice of work is used up, so the task must yield.
     Pause,
-    /// This partition needs a disk read, or more slices of work in memory.
+    /// This partition's read cannot finish at once: it needs the disk, or so much work in memory that it must yield in between.
     Needs(Box<PendingRead>),
 }
 
@@ -77,7 +77,7 @@ struct ReadProgress {
 struct PendingRead {
     partition: Rc<HostedPartition>,
     item: ReadItem,
-    /// How many removals the aborted-transaction index had seen when the read was planned. A change makes a `read_committed` result unsafe.
+    /// The aborted-transaction index's removal count when the read was planned. If it changes, a `read_committed` result may expose aborted records.
     removal_count: u64,
     wanted: Wanted,
     plan: ReadPlan,
@@ -270,7 +270,7 @@ impl Reader {
         })
     }
 
-    /// Adds the partition's reply from memory, or its error. Returns a `PendingRead` instead if the read needs the disk or more slices.
+    /// Adds the partition's records from memory, or its error, to `progress`. Returns a `PendingRead` if the read needs the disk or must yield.
     fn read_from_memory(
         &self,
         item: ReadItem,
@@ -408,7 +408,7 @@ impl Reader {
                     is_limited = !wanted.first_whole && wanted.max_bytes == progress.left_bytes;
                     match read_batches(read, &self.context.read_ahead_for(partition.topic())).await
                     {
-                        // After a truncation, the file positions that were read may hold different batches.
+                        // Discard the read if the log was closed: after a truncation, those file positions may hold other batches.
                         _ if partition.is_gone() => return progress.add(Err(partition.why_gone())),
                         Ok(run) if skip_to(&run, wanted.below).is_some() => {
                             wanted.offset = skip_to(&run, wanted.below).unwrap_or(wanted.offset);
@@ -424,7 +424,7 @@ impl Reader {
                                 self.context
                                     .metrics()
                                     .count(Counter::CacheBlockReadBytes, run.len() as u64);
-                                // Hide the empty batches of past compaction or salvage. `with_records` does this for compacted topics.
+                                // Hide empty batches left by past compaction or damage recovery. `with_records` does so for compacted topics.
                                 let is_compacted = partition.config().cleanup_policy.compact;
                                 got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
@@ -499,7 +499,7 @@ impl Reader {
         }
     }
 
-    /// Frees the data that was prefetched from the remote store for a fetch position that its reader has left.
+    /// Frees the data that was prefetched from the remote store for the fetch position of `item`, because the reader continues at another offset.
     pub fn abandon(&self, partition: &HostedPartition, item: &ReadItem) {
         self.cursors.abandon(&partition.replica(), item);
     }

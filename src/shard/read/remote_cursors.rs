@@ -60,11 +60,11 @@ pub struct RemoteCursors {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     objects: Rc<RemoteObjects>,
-    /// Limits the bytes that readers hold, from the start of a download until they have passed them on. The cache may evict those bytes, but
-    /// their reader keeps them, so every download serves at least one read.
+    /// Limits the downloaded bytes that readers hold, from the start of a download until they have passed them on. A reader keeps its bytes even
+    /// if the cache evicts them, so every download serves at least one read.
     budget: Semaphore,
     cursors: RefCell<BTreeMap<Position, RunningCursor>>,
-    /// An upper bound on the number of recently used cursors. They share `budget`.
+    /// An upper bound on the number of recently used cursors. The download memory (`budget`) is divided by it to size each cursor's prefetch.
     active_count: Cell<usize>,
     is_sweeping: Cell<bool>,
 }
@@ -296,8 +296,8 @@ impl RemoteCursors {
         self.is_sweeping.set(false);
     }
 
-    /// Drops idle cursors, sooner if other fetches are waiting for memory. A slow consumer whose partitions only wait for each other does not
-    /// count as such a fetch, so it keeps what was downloaded for it.
+    /// Drops idle cursors. The timeout is shorter while an active fetch has no records because download memory is full. A slow consumer whose
+    /// own partitions merely compete for that memory does not shorten it, and so keeps what was downloaded for it.
     fn sweep(&self) {
         let (now, mut cursors) = (self.context.clock().monotonic(), self.cursors.borrow_mut());
         let idle = |cursor: &Cursor| {
@@ -351,7 +351,7 @@ impl Cursor {
                 at_once_bytes: self.ready_bytes.get(),
                 is_downloading: false,
             }),
-            // The rest of the remote log had only empty batches.
+            // Continue in the local log, because the rest of the remote log had only empty batches.
             None if self.has_reached_local_log() => Supply::Local(self.scanned.get()),
             None if self.failure.borrow().is_some() => Supply::Failed,
             None => Supply::Downloading,

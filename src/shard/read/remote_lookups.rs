@@ -16,7 +16,7 @@ use corelog_storage::reading::reader::TimestampedOffset;
 use corelog_storage::reading::record_steps::decompress_next;
 use corelog_tiering::{Manifest, SegmentEntry};
 
-/// Lookups have their own download memory, the consumers' limit divided by this number. So a lookup never waits for a consumer.
+/// Timestamp lookups have their own download memory, so that they never wait for a consumer. It is the consumers' limit divided by this number.
 const BUDGET_PART: usize = 4;
 
 /// The size of a lookup's first download. The segment's index locates a timestamp to within 64 KiB and one batch.
@@ -109,8 +109,8 @@ impl RemoteLookups {
         {
             return Ok(best);
         }
-        // `first` has no record with its max timestamp: that record is deleted, or a batch header is wrong. So search the other segments.
-        // Starting with the later segment that has the largest timestamp lets the loop skip most of them.
+        // Segment `first` claims the largest timestamp but has no such record: it is deleted, or a batch header is wrong. So search the other
+        // segments. Start with the one after `first` that has the largest timestamp, which lets the loop skip most of the rest.
         let mut candidate = self.newest_segment(partition, first.span.end).await?;
         let mut from = start;
         loop {
@@ -181,7 +181,7 @@ impl RemoteLookups {
         found.map_err(|error| self.objects.report(partition, from, error))
     }
 
-    /// Reads the segment's records from `start` on, as far as the goal needs.
+    /// Searches one remote segment from offset `start` on, and stops as soon as the record that `goal` asks for is certain.
     async fn search(
         &self,
         partition: TopicPartition,
@@ -227,7 +227,7 @@ impl RemoteLookups {
         Ok(found)
     }
 
-    /// As in the local log, a batch whose records cannot be decoded is skipped.
+    /// Searches one batch for the record that `goal` asks for. As in the local log, a batch whose records cannot be decoded is skipped.
     async fn search_batch(
         &self,
         batch: &[u8],
@@ -268,7 +268,7 @@ async fn search_records(
     Ok(found)
 }
 
-/// The timestamp that a record from `offset` on needs to replace `best`. Of equal timestamps the earlier record wins.
+/// The lowest timestamp with which a record at or after `offset` would replace `best` as the result. On a tie, the earlier record wins.
 fn least_to_beat(
     best: Option<TimestampedOffset>,
     least: TimestampMs,

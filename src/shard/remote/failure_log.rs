@@ -1,4 +1,4 @@
-//! Limits the log lines about failed reads, which every consumer repeats about once a second.
+//! Rate-limits the log lines about failed reads from the remote store, because every consumer retries such a read about once a second.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! Reads from the remote store: manifests, pages and indexes through a cache of their own, and record batches through the shard's cache.
-//! `README.md` in this folder has the design.
+//! Reads from the remote store. Manifests (a partition's list of remote segments), their pages and segment indexes have a cache of their own,
+//! and record batches go through the shard's cache. `README.md` in this folder has the design.
 //!
 //! Owns: the shard's cache of remote objects, the downloads in flight, and the checks of downloaded batches.
 //! Must never know: the clients, or up to which offset a client may read. It writes nothing to the store.

@@ -149,7 +149,7 @@ impl Contents {
             .set_gauge(Gauge::RemoteIndexCacheBytes, self.used_bytes as u64);
     }
 
-    /// If `key` is a manifest, removes the partition's earlier manifests, which no new read uses. Their keys sort directly before `key`.
+    /// If `key` is a manifest (a partition's segment list), removes its older versions, which no new read uses. They sort just before `key`.
     fn remove_superseded(&mut self, key: ObjectKey) {
         while let (partition, Object::Manifest(_)) = key
             && let Some((&earlier @ (other, Object::Manifest(_)), _)) =

@@ -41,7 +41,7 @@ impl RemoteObjects {
         &self.context
     }
 
-    /// The partition's pointer to its manifest, from the newest metadata. `None` if the remote store has no records of the partition.
+    /// The metadata's pointer to the partition's current manifest (its list of remote segments). `None` if the remote store has none of its records.
     pub fn pointer(&self, partition: TopicPartition) -> Option<RemotePointer> {
         remote_log(&self.context.newest_image(), partition)
     }

@@ -14,7 +14,8 @@ use corelog_tiering::{
     StoreError, TopicDescription,
 };
 
-/// A rebuild that failed because other objects are lost too is retried after this multiple of its duration, between `PAUSE_MIN` and `PAUSE_MAX`.
+/// If a rebuild fails because other objects are lost too, the pause before its retry is this multiple of the time that it took, clamped to
+/// `PAUSE_MIN` and `PAUSE_MAX`.
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(600);

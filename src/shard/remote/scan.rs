@@ -88,9 +88,9 @@ pub struct Scan {
     offset: Offset,
     /// The segment of `offset`, and those that are being prefetched. Only the last one may have bytes left to download.
     open: VecDeque<OpenSegment>,
-    /// A copy of some of the manifest's segment entries, so that a new manifest does not interrupt the prefetching.
+    /// The next remote segments, copied from the manifest (the partition's segment list), so that a new manifest does not interrupt prefetching.
     listed: Vec<SegmentEntry>,
-    /// The unused part of the memory permit that the scan last waited for. Without it, the scan would wait for `budget` at each small segment.
+    /// Download memory left over from the scan's last reservation. Without it, the scan would queue for `budget` again at each small segment.
     spare: Option<Permit>,
 }
 
@@ -335,8 +335,8 @@ impl Scan {
         self.open[0].extents.clear();
     }
 
-    /// Starts the downloads that the next batch needs. Before it waits for `budget`, a scan releases the part of the batch that it holds.
-    /// Otherwise several waiting scans could deadlock.
+    /// Starts the downloads that the next batch needs. Before it waits for download memory (`budget`), a scan drops the part of that batch that
+    /// it has already downloaded. Otherwise several waiting scans could deadlock.
     async fn download_up_to(
         &mut self,
         needed_end: FilePosition,

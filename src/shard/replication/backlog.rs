@@ -65,8 +65,8 @@ pub async fn read(
     Err(Unreadable::Damaged)
 }
 
-/// Like `read`, for a follower that lacks the batches. With `unclean.leader.election.enable`, the follower skips a record if this replica
-/// has failed to read the record twice, no other replica is eligible, and the remote store lacks the record.
+/// Like `read`, for a follower's catch-up. With `unclean.leader.election.enable`, it returns an empty batch in place of a lost record: one
+/// that this replica has failed to read twice, while no other replica is eligible and the remote store lacks the record.
 pub async fn read_or_give_up(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -284,7 +284,7 @@ mod tests {
             shard
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
-            // Offset 0 keeps an empty batch, as the start of its leader epoch.
+            // Read from offset 1, because compaction keeps an empty batch at offset 0 to mark the start of its leader epoch.
             let first = read(&shard.parts.context, &partition, Offset(1), 1).await;
             assert!(first.unwrap().had_gap);
             assert!(partition.health().damage().is_none());

@@ -57,7 +57,7 @@ pub async fn end(
             marker: Marker {
                 producer_id,
                 producer_epoch,
-                // The maximum is never fenced, and for `MarkerSender::Operator` it is lowered to the coordinator epoch that the partition knows.
+                // The highest epoch is never fenced. For `MarkerSender::Operator`, the partition lowers it to the coordinator epoch it knows.
                 coordinator_epoch: CoordinatorEpoch(i32::MAX),
                 outcome,
             },

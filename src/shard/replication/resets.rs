@@ -137,7 +137,7 @@ impl Resets {
             && let Err(error) = self.work(&partition, tried).await
         {
             if pointer() != Some(tried) {
-                // Retry at once: a newer manifest was published meanwhile, and the objects of the old one may have been deleted.
+                // Retry at once: a newer manifest (list of remote segments) was published meanwhile, so the old one's objects may be deleted.
                 self.queue.enqueue(id);
             } else if partition.reset().is_first_failure() {
                 let is_leader = partition.follower().is_none();
@@ -188,8 +188,8 @@ impl Resets {
         let Some(WantedReset { from, .. }) = wanted else {
             return Ok(());
         };
-        // Skip to the end of the remote log, unless the topic keeps its whole log locally. A topic that evicts relies on the remote store
-        // anyway, and replicating its whole local tier could take hours.
+        // Skip to the end of the remote log, unless the topic keeps its whole log locally. A topic with local retention relies on the remote
+        // store anyway, and replicating all of the leader's local segments could take hours.
         let keeps_whole_log = partition.config().keeps_whole_log();
         let end = if keeps_whole_log { from } else { pointer.end };
         let nearest = async {
@@ -206,7 +206,7 @@ impl Resets {
         let dropped = partition.local_offsets_in(start.log_start..start.offset);
         let evicted = match self.find_copies(partition, &manifest, dropped).await {
             Ok(()) => Removed::Discard,
-            // An object is lost, so keep the local segments. If the remote log's start has moved, retention may have deleted the object instead.
+            // A remote object is lost, so keep the local segments. If the remote log's start has moved, retention may explain the missing object.
             Err(error)
                 if error.is_lost()
                     && self
@@ -263,7 +263,7 @@ impl Resets {
         last: &SegmentEntry,
     ) -> Result<LocalStart, ResetError> {
         let (location, offset) = (self.context.store_location(partition.id()), last.span.end);
-        // A segment of a restored topic has no producer snapshot.
+        // Default to an empty producer snapshot, because the segments of a topic that was restored from the remote store have none.
         let mut producers = no_producers(offset);
         if last.producers_bytes > 0 {
             producers = self.store.read_producers(location, last).await?.to_vec();
@@ -274,7 +274,7 @@ impl Resets {
         }
         let mut log_start = manifest.log_start.max(manifest.start());
         if !partition.replication().is_replicated() {
-            // Without other replicas, the last deletion may be recorded only in the partition's local checkpoint.
+            // Without other replicas, the latest log start offset may be recorded only in the partition's local checkpoint, so use that too.
             log_start = log_start.max(partition.replica().log().start());
         }
         let mut epochs = manifest.epochs.clone();

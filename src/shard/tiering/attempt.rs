@@ -1,4 +1,5 @@
-//! One attempt to commit a partition's next manifest to the remote log: its sequence number, the objects it has written, and its failures.
+//! One attempt to upload segments and commit the partition's next manifest (its list of remote segments). Tracks the manifest's sequence
+//! number, the objects written, and the failures.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -92,8 +93,8 @@ impl Attempt {
             .ok_or(UploadError::Stale)
     }
 
-    /// Waits up to `OUTAGE_MAX` until the store's identity check allows writes. An outage also fails that check, and should only pause the
-    /// uploads instead of discarding them.
+    /// Waits up to `OUTAGE_MAX` until the periodic check that the store belongs to this cluster allows writes. An outage also fails that check,
+    /// and should only pause the uploads instead of discarding them.
     pub async fn await_right_to_write(&self) -> Result<(), UploadError> {
         let mut waited = Duration::ZERO;
         while self.check().is_err() && self.log.is_led() && self.is_allowed() && waited < OUTAGE_MAX
@@ -158,7 +159,7 @@ impl Attempt {
     }
 
     /// Repeats `call` until it succeeds or the attempt is out of date, so that one failure does not waste the segments already uploaded. If no
-    /// segment is uploaded yet, it fails at once, so that the uploader's next round can apply retention.
+    /// segment is uploaded yet, the first error is returned, so that the uploader's next round can apply retention.
     pub async fn persist<T>(
         &self,
         call: impl AsyncFn() -> Result<T, StoreError>,

@@ -1,4 +1,5 @@
-//! Commits a change to a partition's remote log: writes the next manifest, and has the controller store a pointer to it in the metadata.
+//! Commits a change to a partition's remote log: writes the next manifest (the list of its remote segments), and has the controller store a
+//! pointer to that manifest in the metadata.
 
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use corelog_tiering::{Manifest, Object, Page, StoreError, TopicDescription};
 /// After the controller's reply, the shard checks its metadata image for the outcome after each of these waits. Then it repeats the request.
 const IMAGE_WAITS_MS: [u64; 7] = [1, 4, 15, 30, 150, 300, 500];
 
-/// The previous manifest. `None` if there is none, or if it is lost and all of its records are deleted anyway.
+/// Loads the manifest that `attempt` builds on. `None` if there is none, or if it is lost and all of its records are deleted anyway.
 pub async fn load_previous(
     attempt: &Attempt,
     loader: &ManifestLoader<'_>,
@@ -196,11 +197,11 @@ async fn propose(attempt: &Attempt, pointer: RemotePointer) -> Outcome {
     Outcome::Unknown
 }
 
-/// Decides whether `proposed` was committed. `current` is the manifest in a metadata image in which `proposed` can no longer be committed.
+/// Decides whether the `proposed` manifest was committed, once it is too late for that to happen. `current` is the manifest in the metadata.
 fn outcome(proposed: ManifestId, current: Option<ManifestId>) -> Outcome {
     match current {
         Some(current) if current == proposed => Outcome::Committed,
-        // A later leader may have built on the proposed manifest.
+        // The outcome cannot be known: a later leader may have built its manifest on the proposed one.
         Some(current) if current.sequence > proposed.sequence => Outcome::Unknown,
         Some(_) | None => Outcome::Refused,
     }

@@ -24,7 +24,7 @@ const LATE_UPLOAD_MAX: Duration = Duration::from_secs(300);
 /// Brokers start a topic's deletion one after another, at most this far apart, in case the earlier ones cannot reach the remote store.
 const TAKEOVER_MAX: Duration = Duration::from_secs(30);
 
-/// A topic, and the sequence number below which its objects are garbage.
+/// A topic, and a manifest sequence number. The topic's remote objects with lower sequence numbers must be deleted.
 type Deletion = (TopicId, u64);
 
 pub struct TopicDeletions {
@@ -113,8 +113,8 @@ async fn run(
     }
 }
 
-/// Deletes the topic's objects below `below_sequence`, in listing order. A partition's manifests are listed before its segments, so a
-/// restore finds a manifest without its segments only if deleting that manifest failed.
+/// Deletes the topic's objects with sequence numbers below `below_sequence`, in listing order. Manifests (segment lists) are listed first, so
+/// a topic restore finds a manifest without its segments only if deleting that manifest failed.
 async fn delete_objects(
     access: &StoreAccess,
     (topic, below_sequence): Deletion,
@@ -137,7 +137,7 @@ async fn delete_objects(
         result = result.and(access.delete(&keys).await);
         after = listing.next;
         if after.is_none() {
-            // Check the store's identity again, because a wrong store would list no objects either.
+            // Check again that the store belongs to this cluster, because the wrong store would also look empty.
             return result.and(access.verify_identity().await);
         }
     }

@@ -1,5 +1,5 @@
-//! Before a replica evicts local segments, it checks that the remote store, as this broker sees it, has their records. The manifest pointer
-//! in the metadata only proves that the leader's store had them.
+//! Before a replica deletes uploaded segments from its disk, it checks that the remote store, as this broker sees it, has their records. The
+//! cluster metadata only proves that the store that the leader sees had them.
 
 use std::ops::Range;
 

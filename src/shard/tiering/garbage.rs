@@ -9,13 +9,13 @@ use crate::tiering::store_access::StoreAccess;
 use corelog_io::executor;
 use corelog_tiering::{Dropped, Location, Object, SegmentEntry, StoreError};
 
-/// Reads in flight, and replicas whose metadata lags, may use the previous manifest for this long.
+/// How long deletion is delayed, because reads in flight and replicas whose metadata lags may still use the previous manifest (segment list).
 pub const READERS_GRACE: Duration = Duration::from_secs(3);
 
 /// Objects that no manifest will refer to again.
 #[derive(Default)]
 pub struct Garbage {
-    /// These are deleted before `dropped`, so that an old manifest among them never outlives its segments.
+    /// These objects are deleted before the segments in `dropped`, so that no old manifest remains that lists deleted segments.
     pub objects: Vec<Object>,
     pub dropped: Dropped,
 }

@@ -32,7 +32,8 @@ pub async fn run(access: Rc<StoreAccess>) {
         );
     }
     let interval = (access.config().sweep_interval / 4).clamp(INTERVAL_MIN, INTERVAL_MAX);
-    // Take the creation stamp from `__metadata`, and not from the log directory itself, which may be a mount point.
+    // The creation stamp (inode and creation time) reveals a copied data directory. Take it from `__metadata`, because the log directory
+    // itself may be a mount point.
     let path = context.log_dirs().home().join(METADATA_DIRECTORY);
     let stamp =
         blocking::run(move || fs::metadata(path).map_or(0, |found| found.creation_stamp())).await;

@@ -25,7 +25,8 @@ pub struct LedLog {
     pub location: Location,
     is_uploader_running: Cell<bool>,
     sweep_at: Cell<Monotonic>,
-    /// A manifest sequence number under which the sweep has found leftover objects. They can be deleted only after a commit has used that number.
+    /// The next manifest's sequence number, if the sweep has found leftovers of failed uploads that carry it. They can be deleted only after a
+    /// manifest with that number is committed.
     unsettled_sequence: Cell<Option<u64>>,
 }
 
@@ -38,7 +39,7 @@ pub struct Backlog {
 }
 
 impl LedLog {
-    /// The leader epoch. `None` unless this replica is a usable leader that knows its log to be complete.
+    /// The leader epoch in which this replica may upload. `None` unless it leads, is usable, and cannot have lost records in a crash.
     pub fn epoch_of(partition: &HostedPartition) -> Option<LeaderEpoch> {
         let is_sound = partition.check_usable().is_ok() && !partition.is_unverified_leader();
         partition.leader_epoch().ok().filter(|_| is_sound)

@@ -28,7 +28,7 @@ const IDLE_MS_MAX: u64 = 5_000;
 /// The most replicas that check the remote copies of their segments at the same time. Further replicas wait.
 const SEARCHES_MAX: usize = 16;
 
-/// A segment that is missing from the remote store is reported as a fault until this long after the next check for it is due.
+/// A segment that is missing from the remote store is reported as a fault until its next check is due, plus this margin.
 const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 pub struct LocalRetention {
@@ -111,7 +111,7 @@ impl LocalRetention {
         };
         let location = self.context.store_location(partition.id());
         match find_copies(&self.access, location, pointer, &mut offsets).await {
-            // Not an error: the manifest has changed meanwhile, and the new one no longer needs the missing object.
+            // Not an error: the manifest (list of remote segments) has changed meanwhile, and the new one no longer needs the missing object.
             Err(error) if error.is_not_found() && current_pointer() != Some(pointer) => {
                 (Some(offsets.start), Ok(()))
             }
@@ -119,8 +119,8 @@ impl LocalRetention {
         }
     }
 
-    /// Reports a failed check of remote copies. Only a missing, damaged or forbidden object becomes a fault here, because the store's identity
-    /// check already reports a store that fails as a whole.
+    /// Reports that the check for a segment's remote copy has failed. Only a missing, damaged or forbidden object is raised as a store fault.
+    /// Other errors are only logged, because the periodic check in `identity` already reports a store that fails as a whole.
     fn report(&self, partition: &HostedPartition, error: &StoreError) {
         let (topic, index) = (partition.topic(), partition.id().partition);
         if !is_lost(error) && !matches!(error.failure, Failure::Denied(_)) {
@@ -140,7 +140,7 @@ impl LocalRetention {
             .report_missing_copy(fault, until);
     }
 
-    /// The end of the sealed segments that are in the store and past the local retention.
+    /// The end offset of the sealed segments that are in the remote store and past the local retention.
     fn due_end(&self, partition: &HostedPartition) -> Option<Offset> {
         let rules = self.rules(partition)?;
         if !self.access.store.standing().may_write() {

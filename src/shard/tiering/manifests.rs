@@ -1,5 +1,5 @@
-//! Loads a partition's manifest, manifest pages and indexes for uploads, evictions and sweeps, and rewrites any that are lost. These loads
-//! bypass the consumers' object cache, because a sweep would evict everything else from it.
+//! Loads a partition's manifest (its list of remote segments), manifest pages and indexes for the tiering tasks, and rewrites any that are
+//! lost. These loads bypass the consumers' object cache, because a sweep for unreferenced objects would evict everything else from it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -96,8 +96,8 @@ impl<'a> ManifestLoader<'a> {
         Ok(loaded.value)
     }
 
-    /// Rewrites a lost object, unless the remote log no longer has `part`; then returns false. It asks the controller for current metadata
-    /// first, because only that shows whether the object was lost or was deleted on purpose after a later commit.
+    /// Writes the rebuilt `content` of a lost object. Returns false instead if `part` no longer belongs to the remote log. It first asks the
+    /// controller for current metadata, because only that shows whether the object was lost or was deleted on purpose after a later commit.
     async fn write(
         &self,
         part: &Derived,

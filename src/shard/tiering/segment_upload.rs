@@ -91,7 +91,7 @@ async fn transfer(
     let (mut next, mut unpaced_bytes) = (start, 0);
     while next < offsets.end {
         let read = read(attempt, next).await?;
-        // A compaction from before the topic was tiered has merged the segment with its successor.
+        // Give up if the read passes the segment's end: a compaction from before the topic was tiered has merged it with the next segment.
         if read.next > offsets.end {
             return Err(UploadError::Stale);
         }

@@ -20,14 +20,14 @@ const UPLOADS_MAX: usize = 16;
 /// The most manifests that are loaded or written at the same time. Further partitions wait.
 const MANIFESTS_MAX: usize = 16;
 
-/// The most manifest commits whose unreferenced objects wait for deletion. Beyond this, such objects are left to the periodic sweep.
+/// The most lists of unreferenced objects, one per manifest commit, that may wait for deletion. Further objects are left to the periodic sweep.
 const GARBAGE_LISTS_MAX: usize = 4096;
 
 /// The most objects that one task deletes at the same time.
 const DELETIONS_IN_FLIGHT_MAX: usize = 16;
 
-/// The waits between attempts to verify that the remote store belongs to this cluster. Retries are needed because another broker's new claim
-/// on the store can appear in the store before it reaches this broker's metadata.
+/// The waits between attempts to verify that the remote store belongs to this cluster. Retries are needed because another broker's new
+/// ownership marker (claim) can appear in the store before this broker's metadata has it.
 const IDENTITY_RETRY_WAITS_MS: [u64; 3] = [50, 250, 1_000];
 
 pub struct StoreAccess {
@@ -106,7 +106,7 @@ impl StoreAccess {
         Err(self.store.error("use", &Key::default(), failure))
     }
 
-    /// Waits until the store's identity check allows deletions. The wait has no timeout, and the cluster health check reports its reason.
+    /// Waits until the check that the store belongs to this cluster allows deletions. It never times out; the cluster health check says why.
     pub async fn await_right_to_delete(&self) {
         while !self.store.standing().may_delete() {
             executor::sleep(self.config().task_interval).await;

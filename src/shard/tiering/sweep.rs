@@ -1,4 +1,4 @@
-//! The sweep: lists a partition's objects in the remote store, and deletes those that no manifest refers to or ever will.
+//! The sweep: lists a partition's objects in the remote store, and deletes those that no manifest (segment list) refers to or ever will.
 
 use crate::tiering::garbage::READERS_GRACE;
 use crate::tiering::led_log::LedLog;
@@ -65,7 +65,8 @@ async fn delete_garbage(
             let Some(found) = listed.key.parse() else {
                 continue;
             };
-            // Stop if the store has a manifest that is newer than the metadata allows. Manifests are listed first, so nothing is deleted yet.
+            // Stop if the store has a manifest from beyond this broker's metadata, which may then miss live objects. Manifests are listed
+            // first, so nothing is deleted yet.
             if let Object::Manifest(id) = found.object
                 && id.sequence
                     > access

@@ -1,5 +1,5 @@
 //! Keeps the remote log of one partition that this broker leads up to date. Each round applies retention, uploads the next segments, and
-//! commits one new manifest.
+//! commits one new manifest (the list of the partition's remote segments).
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -73,7 +73,7 @@ impl Uploader {
         &self.log
     }
 
-    /// Starts a task if something is due. Returns the upload lag in bytes, and for how long uploads have been stalled.
+    /// Starts an upload round if segments, retention or the manifest need one. Returns the upload lag in bytes, and how long uploads have stalled.
     pub fn start_due_work(self: &Rc<Self>) -> (u64, Duration) {
         let (backlog, now) = (self.log.backlog(1), self.access.context.clock().monotonic());
         let since = self.waiting_since.get().unwrap_or(now);
@@ -181,7 +181,7 @@ impl Uploader {
         };
         let mut size_bytes = 0;
         for segment in ready {
-            // Give up if `next` is not in this segment: retention has passed it, or this replica has evicted records that the store no longer has.
+            // Give up if `next` is not in this segment: retention has passed it, or neither this replica's disk nor the store has it any more.
             if !(segment.base_offset()..segment.next_offset()).contains(&next) {
                 return Err(UploadError::Stale);
             }
@@ -192,7 +192,7 @@ impl Uploader {
                 break;
             }
             let (offsets, written_at) = (next..segment.next_offset(), segment.newest());
-            // Get the state for one segment at a time, because a missing producer snapshot is rebuilt from the previous one.
+            // Get the producer state for one segment at a time, because a missing producer snapshot is rebuilt from the previous one.
             let state =
                 sealed_state::of(&self.access.context, &self.log.partition, offsets.clone())
                     .await?;
@@ -243,7 +243,7 @@ impl Uploader {
         }
     }
 
-    /// Loads the manifest, and raises the log start offset past the remote segments that are due.
+    /// Applies retention to the remote log: loads the manifest, and raises the log start offset past the remote segments that have expired.
     async fn expire(&self, attempt: &Attempt) -> Result<(), UploadError> {
         let slot = self.access.manifests.acquire(1).await;
         attempt.check()?;

@@ -27,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 /// A connection that has carried no request for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 
-/// The shard that leads a partition, in one broker epoch.
+/// Identifies the shard that leads a partition: its broker, that broker's epoch, and the shard number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Destination {
     pub node: NodeId,

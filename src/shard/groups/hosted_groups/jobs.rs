@@ -30,7 +30,8 @@ const FULL_SPEED_TIME: Duration = Duration::from_secs(1);
 const PAUSE_FACTOR: u32 = 3;
 
 impl HostedGroups {
-    /// Runs an assignment or a regex match, and passes the result to the coordinator. Each group has at most one job of each kind, which bounds them.
+    /// Runs an assignment or a regex match, and passes the result to the coordinator. A group has at most one job of each kind at a time, so the
+    /// number of these tasks is bounded.
     pub(super) async fn run_job(self: Rc<Self>, job: Job) {
         match job {
             Job::Assign(job) => {

@@ -27,7 +27,7 @@ const SYNC_INTERVAL_BYTES: u64 = 8 << 20;
 /// How often reading a segment may fail before the move is cancelled. Retention or compaction can cause one failure by removing the file.
 const READ_FAILURES_MAX: u32 = 3;
 
-/// The state of copying one open log to another log directory. After a truncation the replica is another `HostedPartition`, so copying starts over.
+/// The state of copying one open log to another log directory. A truncation creates a new `HostedPartition`, so copying then starts over.
 pub(super) struct ReplicaCopy {
     context: Rc<ShardContext>,
     pub partition: Rc<HostedPartition>,
@@ -73,7 +73,7 @@ enum Outcome {
 }
 
 impl ReplicaCopy {
-    /// `future` must exist and be empty.
+    /// `future`, the `-future` directory that receives the copy, must exist and be empty.
     pub fn new(
         context: &Rc<ShardContext>,
         partition: Rc<HostedPartition>,
@@ -259,8 +259,8 @@ impl ReplicaCopy {
         Ok(Outcome::Copied)
     }
 
-    /// Charges `size_bytes` to the throttle for moves between log directories, and waits for it. `Pass::Last` does not wait: its bytes delay
-    /// the next move instead.
+    /// Charges `size_bytes` to the rate limit for moves between log directories, and waits until the limit allows them. `Pass::Last` does not
+    /// wait: its bytes delay the next move instead.
     async fn throttle(&self, size_bytes: usize, pass: Pass) -> Result<(), MoveError> {
         let debt = self.context.disk().charge_move(size_bytes);
         if pass == Pass::Last {

@@ -115,7 +115,7 @@ impl Mover {
             }
         }
         if moved.is_err() {
-            // Discard the copy only if the location table is saved. Otherwise the table's file may name the copy as the replica.
+            // Discard the copy only if the table of replica locations is saved. Otherwise the table on disk may still point to the copy.
             if log_dirs.is_saved(id) {
                 let _removed_at_start = self.discard(&mut copy).await;
             }
@@ -132,7 +132,8 @@ impl Mover {
         copy.check()?;
         self.discard(copy).await?;
         copy.with_future(|future, _| future.create()).await?;
-        // The checkpoint moves records from the journal (the shard's write-ahead log) into the segments, so that the throttled passes copy them.
+        // Checkpoint first: it moves records from the journal (the shard's write-ahead log) into the segments. They are then copied while
+        // the replica is still served, and not during the final switch.
         let _repeated_at_switch = copy.partition.checkpoint().await;
         let mut retry_pause = RETRY_PAUSE_MIN;
         loop {
@@ -175,7 +176,7 @@ async fn copy_small_files(copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
         .rfind(|base| *base <= recovery_point);
     let below = below.unwrap_or(Offset::ZERO);
     let copied = copy.with_future(move |future, source| future.copy_ahead(source, below));
-    // The directory is gone if the replica was deleted meanwhile.
+    // If the replica was deleted meanwhile, its directory is gone. Report that cause (from `check`) instead of the file error.
     copied
         .await
         .map_err(|error| copy.check().err().unwrap_or(error))

@@ -128,7 +128,7 @@ impl Switcher {
             Err(offline) => Err(MoveError::Failed(offline.to_string())),
         };
         self.hosting.reopen(id, open_reason, lock).await;
-        // Delete the source only if the reopened replica has the same log end offset. Otherwise it stays until a restart has opened the replica.
+        // Delete the old directory only if the reopened replica has the same log end offset. Otherwise keep it until a restart opens the replica.
         let is_intact = |reopened: Rc<HostedPartition>| {
             reopened.replica().log().end().offset == partition.replica().log().end().offset
         };
@@ -141,7 +141,7 @@ impl Switcher {
     async fn commit(&self, copy: &mut ReplicaCopy) -> Result<(), MoveError> {
         let (id, log_dirs) = (copy.partition.id(), self.context.log_dirs());
         let target = copy.target_dir().clone();
-        // This loop ends, because each repetition counts towards a segment's `READ_FAILURES_MAX`.
+        // Repeat until every segment is copied. The loop ends, because each segment is repeated at most `READ_FAILURES_MAX` times.
         while !copy.pass(Pass::Last).await? {}
         let (bases, log_dir) = (copy.bases(), target.clone());
         let move_count = log_dirs.next_move_count(id).ok_or(MoveError::Ended)?;

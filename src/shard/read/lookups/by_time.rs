@@ -24,7 +24,7 @@ use corelog_storage::reading::reader::{
 const MISLEADING_BATCHES_MAX: usize = 8;
 
 impl Lookups {
-    /// Finds the first record at or after `timestamp`: first in the remote store, then in the local log. If local segments are evicted
+    /// Finds the first record at or after `timestamp`: first in the remote store, then in the local log. If local retention deletes segments
     /// meanwhile, the search returns to the remote store.
     pub(super) async fn first_in_both_tiers(
         &self,
@@ -57,8 +57,8 @@ impl Lookups {
         }
     }
 
-    /// Returns the offset just before the record `found`, if the remote store has that offset and the local log does not. A log that was
-    /// opened without one of its segment files has such a hole, which a search by time skips without an error.
+    /// Detects a missing local segment before the record `found`: returns the preceding offset if the remote store has it and the local log does
+    /// not. A log that was opened without one of its segment files has such a gap, which a search by time would skip without an error.
     async fn hole_before(
         &self,
         partition: &HostedPartition,
@@ -95,7 +95,8 @@ impl Lookups {
         (is_missing && partition.replica().log().has_segment(key)).then_some(last)
     }
 
-    /// Finds the record with the largest timestamp. Searches the local log first: whatever is evicted meanwhile is in the remote store by then.
+    /// Finds the record with the largest timestamp. Searches the local log first, so that a segment deleted locally meanwhile is still found in
+    /// the remote store.
     pub(super) async fn newest_in_both_tiers(
         &self,
         partition: &HostedPartition,
@@ -223,7 +224,7 @@ impl Lookups {
             found = self.first_at(partition, newest, from).await?;
             found.misleading.retain(|it| !misleading.contains(it));
             if found.misleading.is_empty() {
-                // If no record was found, the log start offset has passed the newest record meanwhile.
+                // Stop, with or without a record. Without one, the log start offset has passed the newest record meanwhile.
                 break;
             }
         }

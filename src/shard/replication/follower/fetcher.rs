@@ -168,7 +168,7 @@ impl ReplicaFetcher {
                 || self.on_heartbeat(),
             )
             .await;
-        // Record a disconnect only if partitions remain. The follower itself closes a connection that carries no partition.
+        // Record a disconnect only if the connection still had partitions. Without any, this follower has closed it on purpose.
         if self
             .members
             .borrow()
@@ -212,7 +212,8 @@ impl ReplicaFetcher {
         (LeaderShard::of(&partition, &self.context) == Some(self.leader)).then_some(partition)
     }
 
-    /// Compaction, eviction and some events that end a subscription do not wake the send task, so this rechecks the subscriptions on each heartbeat.
+    /// Rechecks all subscriptions on each heartbeat, because compaction, local retention and some events that end a subscription do not wake the
+    /// send task.
     fn on_heartbeat(&self) {
         for (id, subscription) in self.members.borrow().iter() {
             let current = subscription.as_ref().filter(|found| found.is_current());
@@ -286,8 +287,8 @@ impl ReplicaFetcher {
             return None;
         };
         let subscription = member.insert(self.subscribe(partition)?);
-        // Wake the send task when the follower role ends, because the next message to the leader must cancel this subscription. A leader
-        // without a lease relies on that when it checks that it still leads.
+        // Wake the send task when this replica stops following, because the next message to the leader must cancel this subscription. A leader
+        // that asks its followers whether it still leads takes the lack of a cancellation as a yes.
         subscription.partition().streams().add(&self.due);
         Some((subscription.ticket(), subscription.request()))
     }
@@ -331,7 +332,7 @@ impl ReplicaFetcher {
                         if size_bytes > 0
                             && let Some(run) = self.receive_run(ticket, &mut inbox).await?
                         {
-                            // The follower role may have ended while the bytes were arriving.
+                            // Look the subscription up again, because this replica may have stopped following while the bytes were arriving.
                             self.with(ticket, |subscription| match run {
                                 Ok(run) => self.append(
                                     subscription,
@@ -355,7 +356,7 @@ impl ReplicaFetcher {
             if wants_receipt(&delivery) {
                 self.reports.borrow_mut().owe_receipt();
                 self.due.wake();
-                // Yield so that live batches are written first. Otherwise the next part of the catch-up data, probably already here, would be read.
+                // Yield so that the batches that producers wait for are written first, before this task reads the next part of the catch-up data.
                 executor::yield_now().await;
             }
             executor::yield_if_needed().await;
@@ -420,7 +421,7 @@ impl ReplicaFetcher {
         self.due.enqueue(id);
     }
 
-    /// Calls `work` on the ticket's subscription. Does nothing if that subscription has ended.
+    /// Calls `work` on the replication subscription that `ticket` identifies. Does nothing if that subscription has ended.
     fn with<T>(&self, ticket: Ticket, work: impl FnOnce(&mut Subscription) -> T) -> Option<T> {
         self.members
             .borrow_mut()

@@ -25,7 +25,7 @@ impl HeldAcks {
         self.added.raise();
     }
 
-    /// Waits until the throttle releases the oldest held batches. Returns their subscription's ticket and their end offset.
+    /// Waits until the throttle allows the oldest delayed acknowledgement. Returns the id of its subscription and the offset to acknowledge.
     pub async fn next_paid(&self, disk: &DiskScheduler) -> (Ticket, Offset) {
         loop {
             let oldest = self.runs.borrow_mut().pop_front();

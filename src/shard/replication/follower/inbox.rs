@@ -27,8 +27,8 @@ const TOGETHER_BYTES_MAX: usize = 256 * 1024;
 /// The total size of the free receive buffers that a connection keeps for reuse.
 const FREE_BUFFERS_BYTES: usize = 512 * 1024;
 
-/// How much larger than the largest batch a run may be. A run is either one batch of any size, or up to 1 MiB of batches plus an empty
-/// batch for each offset gap between them.
+/// The margin that a run of batches may have over the size limit of one batch. A run is either one batch of any size, or up to 1 MiB of
+/// batches plus an empty batch for each offset gap between them.
 const RUN_OVERHEAD_BYTES: usize = 4 * 1024 * 1024;
 
 /// The default of `socket.request.max.bytes`. A follower with a lower value still replicates what leaders accept by default.
@@ -40,7 +40,7 @@ pub struct Inbox {
     run_bytes_max: usize,
     buffers: RecvPool,
     chunks: ChunkPool,
-    /// The items of the last message whose bytes have not been consumed yet.
+    /// The items of the leader's last message whose batch bytes, which follow the message on the socket, have not been consumed yet.
     announced: VecDeque<Announced>,
     /// The bytes of the next small runs of batches, already read from the socket.
     received: Bytes,

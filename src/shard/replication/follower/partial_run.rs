@@ -9,7 +9,7 @@ use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::{Inflow, StreamEnd};
 use corelog_storage::replicated_run::ReplicatedRun;
 
-/// The chunk size while catch-up is slowed down for live traffic. Each chunk is one disk write, for which a live batch may have to wait.
+/// The size of each write buffer while catch-up must yield to producers. Each buffer is one disk write, for which a new batch may have to wait.
 const PACED_CHUNK_BYTES: usize = 256 * 1024;
 
 pub struct PartialRun {

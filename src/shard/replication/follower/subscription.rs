@@ -20,7 +20,7 @@ pub struct Subscription {
     partition: Rc<HostedPartition>,
     state: ReceiveState,
     leader: LeaderProcess,
-    /// The partition's health at the time of the subscription. A change ends the subscription.
+    /// The partition's failure count and damaged offset when it subscribed. A change of either ends the subscription.
     failure_count: u64,
     damaged_at: Option<Offset>,
     starts_over: bool,
@@ -30,7 +30,7 @@ pub struct Subscription {
     throttles: Throttles,
 }
 
-/// How far a log is compacted, and how far its local segments are evicted to the remote store. One `FromFollower::Compacted` reports both.
+/// How far a log is compacted, and how far tiered storage has deleted (evicted) it locally. One `FromFollower::Compacted` reports both.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Upkeep {
     compacted_end: Offset,
@@ -46,8 +46,8 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
     let Some(state) = image.partition(partition.id()) else {
         return false;
     };
-    // A follower with a full disk still subscribes if that could free space, which has three cases. First: retention stops at the
-    // follower's high watermark, which moves only with a subscription.
+    // A follower with a full disk subscribes only in three cases, in which that could free space. First: its retention stops at its own high
+    // watermark, which advances only while it is subscribed.
     let (log, high_watermark) = (replica.log(), replica.high_watermark());
     let can_delete_more = high_watermark < state.log_start && log.start() < end;
     // Second: the leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
@@ -85,12 +85,12 @@ fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
     )
 }
 
-/// Whether the leader of `epoch` may have removed a tombstone or a marker that records in this log need. Only a follower that is being
-/// rebuilt or added, or whose disk is back at an earlier state, ends below the offset that all replicas have compacted.
+/// Whether this follower must replicate its log again from the start, because the leader of `epoch` may have compacted away a tombstone or a
+/// transaction marker that the follower's records need. That can happen only if its log ends below the offset that all replicas have
+/// compacted: it is being rebuilt or added, or its disk is back at an earlier state. There are two cases:
 ///
-/// A replica removes a marker once its own log has no batch of the transaction, while a replica that is less compacted may still have some.
-/// So a follower that was rebuilt from one leader up to the middle of a transaction cannot continue with another leader. And records from
-/// before this broker's start may come from a restored disk snapshot, so they can lack any number of tombstones.
+/// - It has replicated half of a transaction from another leader. That leader was less compacted, and this one may have removed the marker.
+/// - It has records from before this broker's start. They may come from a restored disk snapshot, and so lack any number of tombstones.
 fn may_miss_tombstone_or_marker(
     partition: &HostedPartition,
     epoch: LeaderEpoch,
@@ -158,8 +158,8 @@ impl Subscription {
             && self.partition.check_usable().is_ok()
     }
 
-    /// The item that opens the subscription at the leader. A damaged replica asks for a repair instead of batches. So does a replica that
-    /// must start over, so that it deletes only records that the leader can read.
+    /// Builds the subscribe request for the leader. A damaged replica asks for a repair instead of batches. So does a replica that must
+    /// replicate its whole log again, so that it deletes only records that the leader has verified it can resend.
     pub fn request(&self) -> FromFollower {
         match self.damaged_at {
             None if self.starts_over => FromFollower::AskRefill(Span {
@@ -213,7 +213,7 @@ impl Subscription {
         self.partition.changes().notify();
     }
 
-    /// Whether the follower has a new compacted or evicted end offset to report to the leader.
+    /// Whether compaction or local retention has advanced since the follower last reported their offsets to the leader.
     pub fn has_upkeep_to_report(&self, context: &ShardContext) -> bool {
         self.reported
             .is_some_and(|reported| reported != self.upkeep(context))
@@ -230,7 +230,7 @@ impl Subscription {
         }
     }
 
-    /// The next item to send to the leader, if any: an acknowledgement, or else new compacted and evicted offsets.
+    /// The next item to send to the leader, if any: an acknowledgement, or else the progress of compaction and local retention.
     pub fn take_item(&mut self, context: &ShardContext) -> Option<FromFollower> {
         if let Some(durable) = self.take_acknowledgement(context) {
             return Some(FromFollower::Acknowledge(durable));

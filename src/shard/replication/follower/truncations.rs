@@ -54,11 +54,11 @@ enum Left {
     NothingAt(Offset),
     /// Like `Below`, or no records with `None`. The removed records may be committed, so they are kept in `__set_aside/`.
     BelowSetAside(Option<Offset>),
-    /// No local records. Only what the log knows about the records that it has evicted to the remote store remains.
+    /// No local records. The log keeps only its state about the earlier records, which tiered storage has moved to the remote store.
     Evicted,
     /// No records. The log continues with this state from the remote store.
     Reset(Box<LocalStart>, Removed),
-    /// No records, but the log start offset is kept. The log continues at this offset, and the records below it count as evicted.
+    /// No records, but the log start offset is kept. The log continues at this offset, as if local retention had deleted the earlier records.
     NothingBelow(Offset),
 }
 
@@ -94,8 +94,8 @@ impl Truncations {
                         log.local_start()..end.offset,
                         common,
                     );
-                    // After an unclean election, keep all removed records: the high watermark lags after a crash, so it may not cover all
-                    // committed records.
+                    // After an unclean election, save all removed records in `__set_aside/`: the high watermark lags after a crash, so records
+                    // above it may be committed too.
                     let image = self.context.newest_image();
                     let state = image.partition(partition.id());
                     let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
@@ -126,8 +126,8 @@ impl Truncations {
         );
     }
 
-    /// Requests a reset from the remote store, because the leader has evicted the next records. The log stays as it is until the store has
-    /// answered. If the store lacks the records, the follower asks the leader again after a back-off.
+    /// Requests a reset, which restarts the log at the end of a remote segment, because the leader no longer has the next records on disk. The
+    /// log stays as it is until the store has answered. If the store lacks the records, the follower asks the leader again after a back-off.
     fn request_reset(&self, partition: &HostedPartition, local_start: Offset) {
         if let Some(role) = partition.follower() {
             let now = self.context.clock().monotonic();
@@ -139,8 +139,8 @@ impl Truncations {
         }
     }
 
-    /// Makes a follower that lacks the log's first records replicate the whole log again. This takes the steps of a repair, so the replica
-    /// deletes nothing until no election relies on it and the leader has verified that it can read the same records.
+    /// Makes a follower that lacks the log's first records replicate the whole log again, by marking it as damaged. As in any repair, it then
+    /// deletes nothing until the controller cannot elect it and the leader has verified that it can resend the records.
     fn request_recopy(&self, partition: &HostedPartition) {
         if let Some(role) = partition.follower().filter(|_| partition.has_evicted()) {
             let (from, found_in) = (partition.evicted_end(), role.epoch());
@@ -181,7 +181,7 @@ impl Truncations {
         let replica = partition.replica();
         let is_compacted = partition.config().cleanup_policy.compact;
         let from = if partition.reset().wants_recopy() {
-            // The leader must also be able to read the records that this replica has evicted.
+            // Include the records that this replica no longer has on disk: it will fetch them again, so the leader must be able to read them.
             replica.log().start().min(replica.log().base())
         } else if is_compacted && !replica.producers().transactions().is_empty() {
             replica.log().base()
@@ -202,7 +202,7 @@ impl Truncations {
         }
     }
 
-    /// Replaces the log of a replica that does not lead with `start`.
+    /// Queues a reset: the log is emptied and continues from `start`, the state at the end of a remote segment. The replica must not be leading.
     pub fn reset(&self, partition: &Rc<HostedPartition>, start: LocalStart, evicted: Removed) {
         if let Some(epoch) = self.newest_epoch(partition) {
             // Record a failure only to end the follower's replication subscription.

@@ -6,7 +6,7 @@
 //!   reassignments      completes reassignments
 //!   short_replicas     handles replicas that lack the first records of a log
 //!   leaderless         handles partitions without a leader
-//!   unverified         handles partitions whose leader waits for a second replica
+//!   unverified         handles a leader that may have lost records in a crash, and waits to compare logs with a second replica
 //!   alter_partition    sends the requests to the controller
 //! ```
 //!

@@ -13,8 +13,8 @@ pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) 
     config.min_in_sync_count(state.target_replicas().len())
 }
 
-/// Returns the request that completes the reassignment, if the removing replicas are no longer needed. A new leader first waits until the
-/// target replicas in the ISR have the log that it inherited, and a leader that is damaged or cannot write keeps all replicas.
+/// Returns the request that completes the reassignment, if the replicas to be removed are no longer needed. A new leader first waits until
+/// the target replicas in the ISR have the log that it had at its election. A leader that is damaged or cannot write keeps all replicas.
 pub(super) fn completion(
     partition: &HostedPartition,
     state: &Partition,
@@ -27,8 +27,8 @@ pub(super) fn completion(
     let leader = replica.leader().ok()?;
     let followers = leader.followers();
     let target = state.target_replicas().iter().copied();
-    // A newly added leader must first sync the log that it inherited. The old replicas synced those records long ago, and a power loss just
-    // after the old replicas are deleted must not lose them.
+    // A leader that the reassignment has added must first sync the log that it had at its election. The old replicas synced those records long
+    // ago, and a power loss just after the old replicas are deleted must not lose them.
     let is_synced = !state.leader.is_some_and(|me| state.adding.contains(&me))
         || replica.log().marks().durable_synced().offset >= leader.inherited_end();
     let is_due = state.can_complete_reassignment(min_in_sync_count)

@@ -113,8 +113,8 @@ impl IsrReview {
         let (requested_change, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
-                // While the first segments are missing, the local log start offset is above the one in the metadata. Keep that damage on
-                // record.
+                // Forget damage that lies below the local log. Not if the log starts above the log start offset in the metadata: its first
+                // segments are then missing, and that damage must stay on record.
                 let start = partition.replica().log().start();
                 if start <= state.log_start {
                     let local_start = partition.replica().log().local_start();
@@ -134,8 +134,8 @@ impl IsrReview {
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
                 };
-                // Under an unverified leader, the controller compares the replicas' log ends. A damaged or full replica withdraws from the
-                // ISR only after that, because its log may be the longer one.
+                // If the leader may have lost records in a crash (unverified), the controller first compares the replicas' log ends. A replica
+                // with damage or a full disk leaves the ISR only after that, because its log may be the longer one.
                 let is_compared = state.has_unverified_leader() && partition.check_usable().is_ok();
                 let loss = self
                     .loss(&partition, state)
@@ -200,7 +200,8 @@ impl IsrReview {
         }
         self.fail_pending_acks(partition);
         if !state.has_log_start() {
-            // Report the log start offset first: no follower joins before the controller knows it. Include a deletion that is still in flight.
+            // Report the log start offset first, because no follower can join the ISR before the controller knows it. Report the offset that a
+            // deletion in progress is about to set.
             let start = partition.replica().log().planned_start();
             return Some(RequestedChange::RaiseStart(
                 start.max(partition.replica().log().start()),
@@ -214,7 +215,7 @@ impl IsrReview {
             .is_none()
             .then(|| partition.replica().log().start());
         let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
-        // Report the log start offset again if it was stored at a lower cluster level (metadata version), which had no `deleted_end`.
+        // Report the log start offset again if it was stored under an older metadata version, which did not record it in `deleted_end`.
         let is_unrecorded =
             has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start

@@ -1,5 +1,5 @@
-//! The leader's decisions about short replicas: those that have evicted the log's first records although they need them, for example after
-//! tiering was switched off. `hosted::local_starts` has the rules.
+//! The leader's decisions about *short* replicas: those that have deleted the log's first records locally after uploading them, but need them
+//! again, for example because tiered storage was switched off. `hosted::local_starts` has the rules.
 
 use crate::context::ShardContext;
 use crate::hosted::local_starts::Prefix;
@@ -7,7 +7,7 @@ use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{NodeId, Offset};
 use corelog_metadata::Partition;
 
-/// The end of the log's first records, if they are lost: neither the remote store nor any replica has them.
+/// If the log's first records are lost, returns the offset after them. Lost means that neither the remote store nor any replica has them.
 pub(super) fn lost_end(partition: &HostedPartition, context: &ShardContext) -> Option<Offset> {
     let (prefix, end) = (partition.locate_prefix(context)?, partition.evicted_end());
     if !partition.is_unstored_below(end, &context.newest_image()) {
@@ -21,7 +21,7 @@ pub(super) fn lost_end(partition: &HostedPartition, context: &ShardContext) -> O
     (prefix == Prefix::OnNoReplica).then_some(end)
 }
 
-/// Whether a running follower may have records that this leader should have. A reassignment then removes no replica.
+/// Whether a running follower may have the log's first records, which this leader lacks and needs. A reassignment then removes no replica.
 pub(super) fn needs_followers(partition: &HostedPartition, context: &ShardContext) -> bool {
     matches!(
         partition.locate_prefix(context),
@@ -30,7 +30,8 @@ pub(super) fn needs_followers(partition: &HostedPartition, context: &ShardContex
 }
 
 /// Picks a follower that lacks the log's first records and should now replicate the whole log again. It leaves the ISR for that, so only one
-/// follower does it at a time, and only if the ISR can spare one. Only a reassignment that has no other successor for the leader does not wait.
+/// follower does it at a time, and only if the ISR can spare one. Exception: if all target replicas of a reassignment lack those records,
+/// none could take over from the leader, so one is picked even if the ISR cannot spare it.
 pub(super) fn next_to_recopy(
     partition: &HostedPartition,
     state: &Partition,

@@ -161,8 +161,8 @@ impl LeadershipTransfers {
         }
     }
 
-    /// Starts a leadership transfer if one is needed. Returns the request that the leader sends to the controller to complete or decline
-    /// it.
+    /// Starts a leadership transfer if one is needed. Returns the leader's request to the controller, if one is due: to elect the successor, or
+    /// to decline the successor that the controller has proposed.
     pub fn requested_change(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -212,8 +212,8 @@ impl LeadershipTransfers {
         Some(RequestedChange::HandOver(successor))
     }
 
-    /// Whether this replica may withdraw from the ISR now. A leader first transfers leadership, because it may be the last to learn that
-    /// its withdrawal took effect. If no follower can take over, the leader names itself as successor.
+    /// Whether this replica may ask to leave the ISR now. A leader first transfers leadership, because it might otherwise go on leading after
+    /// the controller has removed it. If no follower can take over, the leader names itself as successor.
     pub fn may_withdraw(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> bool {
         self.begin(partition, Some(self.context.me()));
         partition.leader_epoch().is_err()
@@ -308,7 +308,7 @@ impl LeadershipTransfers {
         room.is_some_and(|room| !can_lead(room, partition))
     }
 
-    /// Returns the intended successor if it has the whole log. A leader that is shutting down or withdrawing accepts any in-sync follower
+    /// Returns the intended successor if it has the whole log. A leader that is shutting down or leaving the ISR accepts any in-sync follower
     /// that has the whole log.
     fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
         let replica = partition.replica();

@@ -16,7 +16,7 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::{Partition, RequestedChange};
 use corelog_partition::replication::divergence;
 
-/// Tracks how long each unverified leader on this shard has waited for a second replica to report its log end.
+/// Tracks how long each leader that may have lost records in a crash (unverified) has waited for a second replica to report its log end.
 #[derive(Default)]
 pub struct UnverifiedLeaders {
     waits: RefCell<FxHashMap<TopicPartition, Wait>>,

@@ -72,7 +72,7 @@ impl CatchUp {
         self.throttled.wake();
     }
 
-    /// Queues a partition whose subscription has moved to `priority`.
+    /// Queues a partition for the catch-up task of class `priority`, after its follower has fallen behind.
     pub fn add(&self, id: TopicPartition, priority: PriorityClass) {
         self.queue(priority).enqueue(id);
     }
@@ -99,7 +99,7 @@ impl CatchUp {
 
     pub fn request_repair(&self, ticket: Ticket, span: Span) {
         self.repairs.ask(ticket, span);
-        // Requests for unknown partitions wait for a heartbeat. Otherwise they would pile up in the queue while catch-up is stalled.
+        // If the partition is not open here, retry at the next heartbeat. Otherwise such requests would pile up while catch-up is stalled.
         match self.table.get(ticket.partition) {
             Some(_) => self.backlog.enqueue(ticket.partition),
             None => self.retry_later(ticket.partition),
@@ -157,7 +157,8 @@ impl CatchUp {
         Ok(())
     }
 
-    /// Sends one run of batches, and hands the subscription back to the send task. Does nothing if the subscription has ended or has left `priority`.
+    /// Sends the follower its next run of batches, and then lets the connection's send task decide how to continue. Does nothing if the
+    /// subscription has ended or is no longer in the class `priority`.
     async fn send_run(
         &self,
         id: TopicPartition,

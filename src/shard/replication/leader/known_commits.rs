@@ -1,8 +1,8 @@
 //! Raises a new leader's high watermark to that of a follower, while the ISR is too small to commit anything.
 //!
 //! A leader can start with a lower high watermark than a follower has learned from an earlier leader. Records above the leader's high
-//! watermark are never deleted, and a follower never truncates below its own, so a full follower could not free their space. The
-//! follower's log is a prefix of the leader's log, so the leader's records below that offset are the committed ones.
+//! watermark are never deleted, and a follower never truncates below its own, so a follower with a full disk could not free their space.
+//! Raising it is safe: the follower's log is a prefix of the leader's, so the leader's records below the follower's high watermark are committed.
 
 use std::rc::Rc;
 

@@ -69,7 +69,8 @@ impl Outbox {
         queue.unsent_bytes < MESSAGE_BYTES && queue.items.len() < ITEMS_PER_MESSAGE_MAX / 2
     }
 
-    /// Whether the live queue has more than two items for each possible partition. A follower that reads the leader's responses never causes this.
+    /// Whether the queue of live items has grown beyond two for each possible partition. Only a follower that keeps sending requests without
+    /// reading the responses can cause this.
     pub fn overflows(&self) -> bool {
         self.live.items.len() > 2 * PARTITIONS_PER_CLUSTER_MAX
     }
@@ -136,7 +137,7 @@ impl Queue {
     }
 
     /// Moves queued items into `message` and returns the number of bytes moved. Without `part_bytes`, it takes whole items until it reaches
-    /// `MESSAGE_BYTES`. With `part_bytes`, it takes items or parts of items until it reaches that size, and marks them with `makes_way`.
+    /// `MESSAGE_BYTES`. With `part_bytes`, it takes items or parts of items up to that size, and flags them as low priority (`makes_way`).
     fn take_into(&mut self, message: &mut Message, part_bytes: Option<usize>) -> usize {
         let mut taken_bytes = 0;
         while taken_bytes < part_bytes.unwrap_or(MESSAGE_BYTES)

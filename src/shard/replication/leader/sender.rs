@@ -35,8 +35,8 @@ impl Sender {
         self.window.is_open(priority) && self.outbox.has_room(priority)
     }
 
-    /// The size of the next run of batches. Two catch-up runs fit into their share of the flow-control window, so that the leader's sending
-    /// overlaps with the follower's writing.
+    /// The size of the next run of batches to send. A catch-up run takes at most half of catch-up's share of the flow-control window, so that
+    /// the leader can send one run while the follower writes the previous one.
     pub fn run_bytes(&self, priority: PriorityClass) -> usize {
         match priority {
             PriorityClass::Live => RUN_BYTES_MAX,
@@ -76,7 +76,8 @@ impl Sender {
         self.receipts.on_received(catch_up_count, now);
     }
 
-    /// Returns the probes that the follower has answered. Call this after all `item_count` items of its report have been applied.
+    /// Returns the probes (checks that this broker still leads) that the follower has answered. Call this after all `item_count` items of its
+    /// report have been applied.
     pub fn take_answered_probes(&mut self, item_count: usize) -> Probed {
         self.probes.take_answered(item_count)
     }

@@ -90,8 +90,8 @@ impl Subscription {
         self.throttles.current(context)
     }
 
-    /// Sends batches directly from the in-memory buffers that are being written to disk. A lagging follower goes to a catch-up task if the high
-    /// watermark does not wait for it, or if its next batches are no longer in memory.
+    /// Sends batches directly from the in-memory buffers that are being written to disk. Hands a lagging follower to a catch-up task instead if
+    /// the high watermark does not wait for that follower, or if its next batches are no longer in memory.
     pub fn send_live(&mut self, context: &ShardContext, sender: &mut Sender) -> LiveStep {
         let replica = self.partition.replica();
         let (written, high_watermark) = (replica.log().durable().offset, replica.high_watermark());
@@ -140,7 +140,7 @@ impl Subscription {
         Some(Run { bytes, end })
     }
 
-    /// Queues `run` in the current priority class. Afterwards `send_live` chooses the class again.
+    /// Queues `run` for sending, as live or catch-up data according to the subscription's priority. `send_live` then chooses the priority again.
     pub fn send_run(&mut self, run: Run, context: &ShardContext, sender: &mut Sender) {
         let log_end = self.partition.replica().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);

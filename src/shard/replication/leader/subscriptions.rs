@@ -183,8 +183,8 @@ impl Subscriptions {
         }
     }
 
-    /// Whether a follower with a full disk can free space only by truncating to the log start offset. All committed records are deleted, but
-    /// its last segment also has uncommitted records, and nothing can be committed until a follower has disk space again.
+    /// Whether a follower with a full disk can free space only by truncating to the log start offset. That is so if retention has passed all
+    /// committed records, but uncommitted ones keep the follower's last segment on disk, and cannot be committed until a follower has space again.
     fn is_pinned(&self, replica: &HostedReplica, position: Position) -> bool {
         let start = replica.log().start();
         self.room() == Room::Full
@@ -197,7 +197,8 @@ impl Subscriptions {
             })
     }
 
-    /// `None` unless the metadata shows the follower as a replica of the partition, in the broker epoch of this connection.
+    /// The id of the subscription with this `ticket`. `None` unless the metadata shows the follower as a replica of the partition, in the broker
+    /// epoch of this connection.
     fn id_of(&self, ticket: Ticket) -> Option<SubscriptionId> {
         let (image, node) = (self.context.newest_image(), self.follower.node);
         let is_replica = node != self.context.me()
@@ -234,8 +235,8 @@ impl Subscriptions {
         self.due.wake();
     }
 
-    /// Adjusts `truncation` for a leader that has evicted local segments to the remote store. Without that, the follower could mistake the
-    /// evicted records for deleted ones, or expect to get them from the leader.
+    /// Adjusts `truncation` for a leader that has deleted uploaded segments from its disk. Without that, the follower could conclude that those
+    /// records are gone from the log, or expect to get them from the leader instead of the remote store.
     fn allow_for_eviction(&self, partition: &HostedPartition, truncation: Cut) -> Cut {
         let are_all_upgraded = self.context.newest_image().level() >= ClusterLevel::StoreIdentity;
         let local_start = match truncation {
@@ -247,8 +248,8 @@ impl Subscriptions {
         };
         let starts = partition.replication().local_starts();
         if !are_all_upgraded {
-            // The follower may run an older release that cannot set its records aside. It can continue only once the log start offset is
-            // `local_start`.
+            // The follower may run an older release that does not know `Cut::Unavailable`. Record that it lacks the records below `local_start`,
+            // because it can continue only once the log start offset has reached that offset.
             starts.set(self.follower.node, FollowerStart::Reported(local_start));
         } else {
             starts.set(self.follower.node, FollowerStart::Detached);
@@ -301,7 +302,7 @@ impl Subscriptions {
         });
     }
 
-    /// Records how far the follower has evicted its local segments. Ignores a report whose subscription has ended.
+    /// Records how far tiered storage has deleted the follower's local segments. Ignores a report whose subscription has ended.
     pub fn on_evicted(&self, ticket: Ticket, end: Offset) {
         self.with(ticket.partition, |subscription, _| {
             let partition = subscription.partition();

@@ -28,8 +28,8 @@ pub struct Scrubber {
 
 struct Unread {
     id: TopicPartition,
-    /// The log that `rest` refers to, or `None` until the log is open. A truncation replaces the log, and `rest` might not start at a batch
-    /// boundary of the new log.
+    /// The log that the offsets in `rest` refer to, or `None` until the log is open. It detects a truncation, which replaces the log: `rest`
+    /// might not start at a batch boundary of the new log.
     log: Option<LogId>,
     rest: Range<Offset>,
 }

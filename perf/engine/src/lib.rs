@@ -1,4 +1,5 @@
-//! The part of `corelog-perf` whose speed affects a measurement: producers, consumers, the audit, histograms and baselines.
+//! The part of `corelog-perf` whose speed affects a measurement: producers, consumers, the audit (the check for lost records), histograms
+//! and baselines (measurements of the hardware without a broker).
 //!
 //! Release builds optimize this crate but not `corelog-perf` itself. A generic function is compiled in the calling crate, so it would run
 //! unoptimized. A function that `corelog-perf` calls and that loops over records or batches must therefore take `&mut dyn FnMut`, not a generic.

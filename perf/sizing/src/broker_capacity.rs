@@ -32,13 +32,14 @@ pub struct BrokerCapacity {
     pub partitions_max: Sourced<u64>,
     /// The memory per replica.
     pub partition_memory_bytes: Sourced<u64>,
-    /// `log.ack.buffer.bytes`: the size of each shard's ack buffer, from which small batches are acknowledged. None: the broker's default.
+    /// `log.ack.buffer.bytes`: the size of each shard's ack buffer, a page-cache file that holds small batches until they are written to their
+    /// segments. None: the broker's default.
     pub ack_buffer_bytes: Option<Sourced<u64>>,
     /// The write amplification: the bytes that a replica writes to disk per MB of compressed payload. If the model derives it, it depends on
     /// the cluster's size, and this is the value for the chosen cluster.
     pub written_bytes_per_mb: Sourced<u64>,
-    /// A measured `written_bytes_per_mb` is valid only for partitions that accumulate about this many bytes in the ack buffer per write, or
-    /// enough to bypass the journal (the shard's write-ahead log).
+    /// How many bytes a partition had buffered for each disk write when `written_bytes_per_mb` was measured. That measurement holds only for
+    /// loads whose writes are about as large, or large enough to bypass the journal (the shard's write-ahead log).
     #[serde(skip)]
     pub measured_gather_bytes: u64,
     /// The bytes sent to one follower per MB of compressed payload.
@@ -60,7 +61,7 @@ impl BrokerCapacity {
         u128::from(millicores) * CPU_UNITS_PER_CORE / 1000
     }
 
-    /// The highest rate at which a broker can replicate from other brokers in a rebuild, if its disks are fast enough.
+    /// The highest rate at which an empty replacement broker can copy its replicas from the other brokers, if its disks are fast enough.
     pub(crate) fn rebuild_bytes_per_s_max(&self) -> u64 {
         let (nic, stored) = (self.nic_bytes_per_s.value, &self.stored_bytes_per_s_max);
         stored.as_ref().map_or(nic, |stored| stored.value.min(nic))

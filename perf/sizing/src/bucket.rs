@@ -11,7 +11,8 @@ use crate::notation::{self, bytes, bytes_per_s, count};
 const UPLOAD_PART_BYTES: f64 = (8 << 20) as f64;
 const DOWNLOAD_BYTES: f64 = (8 << 20) as f64;
 
-/// The PUT requests per segment other than for its data: the index, the manifest, and the manifest's second copy (its mirror).
+/// The PUT requests per segment other than for its data: the segment's index, the partition's manifest (its list of uploaded segments), and
+/// a second copy of that manifest.
 const PUTS_PER_SEGMENT: f64 = 3.0;
 
 /// The extra requests of a multipart upload: its start, its completion, and the PUT of the marker object that stores its upload id.

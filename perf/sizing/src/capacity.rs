@@ -11,7 +11,7 @@ use crate::plan::{Planner, Target, highest};
 use crate::resource::Resource;
 use crate::spread::Spread;
 
-/// Prefer a layout with more partitions, which spread more reliably, even if it lowers the highest ingest rate by up to this fraction.
+/// A higher partition count is preferred, because it spreads more reliably, even if it lowers the highest ingest rate by up to this fraction.
 const INGEST_TOLERANCE: f64 = 0.001;
 
 #[derive(Clone, Debug, Serialize)]
@@ -88,7 +88,8 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Whether disk space limits the ingest rate. It does not if neither ingest nor retention is given: the retention is then computed instead.
+    /// Whether disk space limits the ingest rate. It does not if the user gave neither an ingest rate nor a retention: the model then finds the
+    /// highest rate first, and computes the retention that fits the disks.
     fn counts_space(&self) -> bool {
         self.broker.disk_bytes.is_some() && self.demand.has_fixed_retention()
     }

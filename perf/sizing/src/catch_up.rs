@@ -1,7 +1,7 @@
 //! How fast a follower catches up while clients are active.
 //!
-//! Catch-up then yields to the clients: each shard keeps two writes of 256 KiB in flight and syncs after each (see the broker's
-//! `disk_scheduler`). A round of two writes costs its transfer time and a pause, so the rate is well below that of a fast disk.
+//! Catch-up then gives priority to the clients: each shard keeps only two writes of 256 KiB in flight and syncs after each (see the broker's
+//! `disk_scheduler`). Each such round of two writes takes its transfer time plus a pause, so the rate is well below that of a fast disk.
 
 const ROUND_BYTES: f64 = 2.0 * 256.0 * 1024.0;
 
@@ -9,7 +9,7 @@ const ROUND_BYTES: f64 = 2.0 * 256.0 * 1024.0;
 /// slower syncs, the real pause is longer.
 const ROUND_PAUSE_S: f64 = 0.0012;
 
-/// Catch-up stops yielding to clients if it would otherwise be less than this many times as fast as the rate of new writes.
+/// The lowest catch-up rate, as a multiple of the rate of new writes. To reach it, the broker stops giving priority to clients.
 const GAIN_MIN: f64 = 2.0;
 
 /// The write rate of a follower that is catching up, including new records. `available_bytes_per_s` is its rate if no clients are active.

@@ -21,7 +21,7 @@ pub struct Constraint {
     follower_needs: u128,
     pub cluster_needs: u128,
     pub broker_has: u128,
-    /// Converts the needed amount into a broker's utilization. It is proportional for every resource except CPU.
+    /// Converts the fraction of a broker's resource that the model predicts into the utilization to expect. The two differ only for CPU.
     curve: CpuCurve,
     /// The number of disks among which `broker_has` is divided. It is 1 for a resource that all replicas on a broker share.
     pub(crate) disks: u64,
@@ -163,12 +163,12 @@ impl Constraint {
         self.cluster_needs as f64 / brokers as f64
     }
 
-    /// The highest utilization of this resource on any broker (1 is 100 %), with all brokers up and after each failure up to `worst`.
+    /// The highest utilization of this resource on any broker (1 is 100 %), with all brokers up or after any failure no worse than `worst`.
     pub fn utilisation(&self, spread: &Spread, worst: Failure) -> f64 {
         self.curve.use_at(self.load(spread, worst))
     }
 
-    /// The fullest broker's load, divided by the load at which its utilization would be `allowed`. Above 1, it exceeds the limit.
+    /// The busiest broker's load, divided by the load at which its utilization would reach the limit `allowed`. Above 1 means over the limit.
     pub(crate) fn excess(&self, spread: &Spread, worst: Failure, allowed: f64) -> f64 {
         self.load(spread, worst) / self.curve.load_at(allowed)
     }
@@ -197,8 +197,9 @@ impl Constraint {
     }
 }
 
-/// The leader's and follower's needs of `Resource::BrokerThroughput`, if CPU limited the benchmarked broker. Bytes are weighted by their CPU
-/// cost relative to the benchmark's: a byte that a broker only follows counts less, and a byte with many consumers counts more.
+/// How much `Resource::BrokerThroughput` the leaders and one set of followers need, if CPU limited the benchmarked broker. It converts their
+/// CPU needs `cpu` into the byte rate that cost as much CPU in the benchmark. So a follower's byte counts less, and a byte with many
+/// consumers counts more.
 fn throughput_needs(broker: &BrokerCapacity, cpu: [u128; 2]) -> Option<[u128; 2]> {
     let reached = broker.stored_bytes_per_s_max.as_ref()?.value as f64;
     let used = broker.saturated_millicores? as f64 * (CPU_UNITS_PER_CORE / 1000) as f64;
@@ -287,8 +288,8 @@ pub struct BrokerCounts {
 }
 
 impl BrokerCounts {
-    /// The counts by the simple arithmetic of the reference estimate (see `docs/sizing.md`), for an even spread: one extra broker makes up for
-    /// a lost one, and there are at least as many brokers as the replication factor.
+    /// The broker counts by simple division, as in the example calculation in `docs/sizing.md`. It assumes an even spread, one extra broker to
+    /// make up for a lost one, and at least as many brokers as the replication factor.
     pub(crate) fn even(
         constraints: &[Constraint],
         replication_factor: u64,

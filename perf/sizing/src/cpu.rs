@@ -29,15 +29,16 @@ pub struct UnitCosts {
     pub fetch_request_ns: Sourced<u64>,
     /// The cost per replica and second, even if the replica is idle.
     pub partition_ns_per_s: Sourced<u64>,
-    /// How CPU use at lower rates deviates from these costs. None: CPU use is proportional to the load.
+    /// How actual CPU use at low rates deviates from what the costs above predict. None: CPU use is proportional to the load.
     pub curve: Option<Sourced<CpuCurve>>,
 }
 
-/// One core, in the unit in which this crate counts CPU: bytes/s * ns/GB, which needs no rounding. It is 10^9 ns/s times 10^9 bytes/GB.
+/// One CPU core, in this crate's unit of CPU use. That unit is a rate in bytes/s times a cost in ns/GB, so the product needs no rounding.
+/// One core is 10^9 ns/s times 10^9 bytes/GB.
 pub const CPU_UNITS_PER_CORE: u128 = CPU_UNITS_PER_NS_PER_S * 1_000_000_000;
 const CPU_UNITS_PER_NS_PER_S: u128 = 1_000_000_000;
 
-/// All results are for the load's peak rate, in units of which one core has `CPU_UNITS_PER_CORE`.
+/// These methods return the CPU use at the load's peak rate. Divide a result by `CPU_UNITS_PER_CORE` to get cores.
 impl UnitCosts {
     pub fn curve(&self) -> CpuCurve {
         self.curve
@@ -52,7 +53,7 @@ impl UnitCosts {
         self.leader_cpu(demand).saturating_add(following)
     }
 
-    /// CPU for leading all partitions. A consumer that keeps up gets new data once per Produce request.
+    /// The CPU use for leading all partitions. It assumes that a consumer that keeps up fetches once for each Produce request.
     pub fn leader_cpu(&self, demand: &Demand) -> u128 {
         let followers = u128::from(demand.replication_factor.value - 1);
         let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
@@ -70,7 +71,7 @@ impl UnitCosts {
             .saturating_add(receiving)
     }
 
-    /// CPU for one follower of every partition.
+    /// The CPU use for running one follower replica of every partition.
     pub fn follower_cpu(&self, demand: &Demand) -> u128 {
         self.cpu(demand, ns(&self.follow_ns_per_gb) + self.tls_ns(), 0)
     }

@@ -3,19 +3,19 @@
 
 use serde::Serialize;
 
-/// The exponent assumed below the measured rate if a report has only one rate. That is usually the maximum rate, below which requests
-/// also get smaller.
+/// At low load, CPU use is modeled as a power of the load. This exponent is assumed if the benchmark measured only one rate. That is usually
+/// the maximum rate, below which requests also get smaller.
 const ONE_RATE_EXPONENT: f64 = 0.5;
 
-/// The exponents assumed below (if no lower rate was measured) and above a report's light load. Requests keep their size in that range,
-/// but a request costs more after the broker has slept for long.
+/// The assumed exponents below and above `light_load`, the load at a rate below the benchmark's highest. The first applies only if no lower
+/// rate was measured. Both are under 1: requests keep their size in that range, but each costs more after the broker has been idle for long.
 const LIGHTER_EXPONENT: f64 = 0.7;
 const HEAVIER_EXPONENT: f64 = 0.85;
 
 /// The lower bound on a fitted exponent, because measurement noise between two close rates can give any value.
 const EXPONENT_MIN: f64 = 0.2;
 
-/// Two samples are used to fit the curve only if the lower rate is at most this fraction of the higher. Closer rates say too little.
+/// Two samples are used to fit the curve only if the lower rate is at most this fraction of the higher. With closer rates, noise dominates.
 const DISTINCT_RATE_MAX: f64 = 0.8;
 
 /// Maps "load", the fraction of a broker's CPU that the unit costs predict, to "use", the fraction that monitoring would show.
@@ -100,8 +100,8 @@ impl CpuCurve {
         }
     }
 
-    /// The CPU use on the flat part of the curve. It can be `light_use`, because half of the maximum rate can need more CPU than the maximum
-    /// rate, whose requests are larger.
+    /// The CPU use on the flat part of the curve. It is usually `measured_use`, but `light_use` can be higher: at half of the maximum rate,
+    /// requests are smaller, so the broker can need more CPU than at the maximum rate.
     fn plateau(self) -> f64 {
         self.measured_use.max(self.light_use)
     }

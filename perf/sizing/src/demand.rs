@@ -17,11 +17,13 @@ const SEGMENT_S_MAX: u64 = 7 * 86_400;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WritePath {
-    /// The broker's default: batches accumulate in the ack buffer (a memory-mapped file), and are then written to their segment once.
+    /// The broker's default: batches are acked from the ack buffer (a memory-mapped file that holds unwritten log bytes), and are later written
+    /// to their segment in larger writes.
     AckBuffer,
-    /// With transactions or `log.ack.buffer.bytes=0`: small batches are first written to the journal (the shard's write-ahead log).
+    /// With transactions or `log.ack.buffer.bytes=0`: small batches are first written to the journal (the shard's write-ahead log), and later
+    /// again to their segment.
     Journal,
-    /// With `flush.messages=1`: larger batches also go to the journal first, and each write is synced.
+    /// With `flush.messages=1`: like `Journal`, but the size limit for going through the journal is higher, and each write is synced.
     Flush,
 }
 
@@ -71,7 +73,7 @@ pub struct Demand {
     pub reader_groups: Sourced<Groups>,
     /// How many of `reader_groups` lag behind and read from disk.
     pub cold_reader_groups: Sourced<Groups>,
-    /// Payload that a producer puts into one request.
+    /// The payload bytes that a producer puts into one Produce request.
     pub request_bytes: Sourced<u64>,
     /// Size of a record batch as the broker receives it. None: a request is one batch.
     pub batch_bytes: Option<Sourced<u64>>,
@@ -166,7 +168,7 @@ impl Demand {
     }
 
     /// How many times a leader reads each byte from its disk, for lagging consumers and for tiered storage uploads. An upload needs no disk
-    /// read if its segment fills within `cached_s`.
+    /// read if a segment fills within `cached_s`, because the segment is then still in memory.
     pub fn disk_read_count(&self) -> Groups {
         let cached_bytes =
             u128::from(self.average_log_bytes_per_s()) * u128::from(self.cached_s.value);
@@ -277,7 +279,7 @@ impl Demand {
     }
 }
 
-/// Only one consumer of a group reads each partition, so a topic needs as many partitions as the group needs consumers.
+/// The partitions that a topic needs for a consumer group to keep up at the peak: one per consumer, because consumers cannot share a partition.
 pub fn partitions_for(topic_bytes_per_s: u64, peak_factor: f64, consumer_bytes_per_s: u64) -> u64 {
     let peak_bytes_per_s = (topic_bytes_per_s as f64 * peak_factor).round() as u64;
     peak_bytes_per_s.div_ceil(consumer_bytes_per_s)

@@ -9,12 +9,13 @@ use crate::source::{Source, Sourced};
 /// The largest read or write that cloud volumes count as one I/O operation.
 const OPERATION_BYTES_MAX: f64 = 256.0 * 1024.0;
 
-/// The default of `log.journal.bypass.bytes`. A partition's write that is smaller than this goes to the journal first.
+/// The default of `log.journal.bypass.bytes`. A partition's write that is smaller than this goes to the journal (the write-ahead log) first.
 const JOURNAL_BYPASS_BYTES: f64 = 24.0 * 1024.0;
 /// The size from which a write bypasses the journal with `flush.messages=1`.
 const FLUSH_BYPASS_BYTES: f64 = 8.0 * JOURNAL_BYPASS_BYTES;
 
-/// The bytes per write for which the advised ack buffer is sized: twice the journal bypass size, as a margin for partitions below the mean.
+/// The recommended `log.ack.buffer.bytes` lets an average partition buffer this many bytes for each disk write. It is twice
+/// `JOURNAL_BYPASS_BYTES`, so that slower partitions also write enough at once to bypass the journal.
 const ADVISED_GATHER_BYTES: f64 = 2.0 * JOURNAL_BYPASS_BYTES;
 
 /// One disk page. A batch that bypasses the journal still writes its last page to the journal.
@@ -24,22 +25,24 @@ const PAGE_BYTES: f64 = 4096.0;
 /// byte, of which 0.01 is record framing.
 pub const PADDING_FACTOR: f64 = 1.025;
 
-/// How long a partition's bytes may accumulate in the ack buffer before they are written: the default `flush.ms` minus 200 ms.
+/// How long a partition's bytes may wait in the ack buffer (a page-cache file of unwritten log bytes): the default `flush.ms` minus 200 ms.
 const GATHER_S_MAX: f64 = 0.8;
 
-/// A benchmark's measured write factor also applies to partitions that accumulate at least this fraction of its bytes per write.
+/// The write amplification measured in a benchmark is used for a load whose disk writes are at least this fraction of the benchmark's in size.
 const SIMILAR_GATHER_SHARE: f64 = 0.8;
 
-/// The default total size of a broker's ack buffers. Each shard's buffer is at least `SHARD_ACK_BUFFER_BYTES_MIN`, even if that is more.
+/// The default total size of a broker's ack buffers, of which each shard has one. The total is higher if a shard would otherwise get less
+/// than `SHARD_ACK_BUFFER_BYTES_MIN`.
 const ACK_BUFFERS_BYTES: u64 = 16 << 20;
 const SHARD_ACK_BUFFER_BYTES_MIN: u64 = 1 << 20;
 
-/// Why partitions accumulate too little in the ack buffer to bypass the journal, so that their bytes are written twice.
+/// Why a load's bytes are written twice, first to the journal (the write-ahead log) and then to their segment. That happens if a partition has
+/// buffered less than `JOURNAL_BYPASS_BYTES` by the time it must write.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Spill {
     /// A partition receives too little within `flush.ms`.
     SlowPartitions,
-    /// Too many partitions share the ack buffers. With `log.ack.buffer.bytes` set to `shard_bytes_needed`, each would accumulate enough.
+    /// Too many partitions share each shard's buffer for unwritten log bytes. Raising `log.ack.buffer.bytes` to `shard_bytes_needed` fixes that.
     SmallBuffer { shard_bytes_needed: u64 },
 }
 
@@ -51,8 +54,8 @@ pub struct DiskWrites {
     /// The disk operations per second for one replica of every partition.
     pub operations_per_s: u128,
     pub spill: Option<Spill>,
-    /// True if the measured write factor is too low for this load: the benchmark's partitions accumulated more per write, so it did not
-    /// include these journal writes.
+    /// True if the benchmark's write amplification is too low for this load. The benchmark's partitions buffered more bytes per write, so it
+    /// missed the extra writes to the journal (the write-ahead log) that this load causes.
     is_spill_unmeasured: bool,
 }
 
@@ -74,8 +77,8 @@ impl DiskWrites {
         }
     }
 
-    /// The writes with `WritePath::AckBuffer`. A partition writes its accumulated bytes when the oldest reaches the older half of the ack
-    /// buffer, or when `flush.ms` has nearly passed.
+    /// The writes with `WritePath::AckBuffer`, where unwritten log bytes wait in a circular buffer. A partition writes its waiting bytes when
+    /// half of that buffer has been filled since its oldest byte arrived, or when `flush.ms` has nearly passed.
     fn buffered(demand: &Demand, broker: &BrokerCapacity, brokers: u64) -> Self {
         let (bytes, batch) = (
             demand.peak_log_bytes_per_s() as f64,
@@ -93,9 +96,9 @@ impl DiskWrites {
         let once = demand.framing_factor.value * PADDING_FACTOR;
         if gathered >= JOURNAL_BYPASS_BYTES {
             let writes = bytes / gathered * (gathered / OPERATION_BYTES_MAX).ceil();
-            // Each partition that was written to is synced once in `flush.ms`.
+            // Count one fdatasync per partition and second (the default `flush.ms`), but no more than one per write.
             let syncs = partitions.min(bytes / gathered);
-            // Each write costs about a page more than its bytes. `PADDING_FACTOR` includes that page for the largest writes.
+            // Each write costs about one disk page more than its bytes. Add only the part that `PADDING_FACTOR` lacks: it assumes 256 KiB writes.
             let pages = (PAGE_BYTES / gathered - PAGE_BYTES / OPERATION_BYTES_MAX).max(0.0);
             return Self::new(once + pages, writes + syncs, None);
         }
@@ -107,7 +110,7 @@ impl DiskWrites {
                 shard_bytes_needed: needed.ceil() as u64,
             }
         };
-        // Count the journal writes as full-size operations: no ack waits for them, so they are as large as the later segment writes.
+        // Every byte is written twice. Count the journal writes as 256 KiB each, like the later segment writes: no ack waits for them.
         Self {
             is_spill_unmeasured: gathered
                 < SIMILAR_GATHER_SHARE * broker.measured_gather_bytes as f64,
@@ -115,7 +118,7 @@ impl DiskWrites {
         }
     }
 
-    /// The writes without an ack buffer. Each Produce request then causes one journal write on each shard that owns one of its partitions.
+    /// The writes for `WritePath::Journal` and `Flush`. Each Produce request causes one journal write on each shard that owns one of its partitions.
     fn unbuffered(demand: &Demand, shards: u64, bypass_bytes: f64) -> Self {
         let (bytes, batch) = (
             demand.peak_log_bytes_per_s() as f64,
@@ -142,7 +145,8 @@ impl DiskWrites {
         }
     }
 
-    /// The modeled bytes written per MB of payload, if that should replace `broker.written_bytes_per_mb`. None if the broker's value stands.
+    /// The write amplification that this model predicts, in bytes written per MB of payload. None if `broker.written_bytes_per_mb` should be
+    /// kept, because it is a fixed input or a measurement that holds for this load.
     pub fn bytes_per_mb(&self, broker: &BrokerCapacity) -> Option<Sourced<u64>> {
         let (derived, given) = (
             (self.factor * 1e6).round() as u64,
@@ -157,7 +161,8 @@ impl DiskWrites {
     }
 }
 
-/// The bytes that a partition accumulates in the ack buffer for one write, given its rate and its share (`buffer_bytes`) of the buffers.
+/// The size of a partition's typical disk write: the bytes that it buffers first, given its rate and its share (`buffer_bytes`) of the
+/// broker's ack buffers (the page-cache files that hold unwritten log bytes).
 pub fn gathered_bytes(bytes_per_s: f64, buffer_bytes: f64, batch_bytes: f64) -> f64 {
     let gathered = (bytes_per_s * GATHER_S_MAX).min(buffer_bytes / 2.0);
     gathered.min(OPERATION_BYTES_MAX).max(batch_bytes)

@@ -9,7 +9,7 @@ use crate::constraint::Constraint;
 use crate::resource::Resource;
 use crate::spread::{Failure, Spread};
 
-/// The most disks per broker, which is more than any server has. It is limited because the search for a partition count grows with it.
+/// The most disks per broker, which is more than any server has. The limit bounds the time of the search for the best partition count.
 pub const DISKS_MAX: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -32,7 +32,7 @@ pub struct OneRemoved {
 }
 
 impl Disks {
-    /// Returns None if the broker has only one disk. `broker_bytes` is the data that a rebuild of the fullest broker replicates.
+    /// Returns None if the broker has only one disk. `broker_bytes` is how much a replacement for the fullest broker would have to replicate.
     pub(crate) fn of(
         broker: &BrokerCapacity,
         constraints: &[Constraint],

@@ -93,7 +93,8 @@ pub struct Healed {
 }
 
 impl Healed {
-    /// `needed` is the plan's broker count. If the plan already assumes healing, that count is also `brokers_needed`, and no search runs.
+    /// Evaluates `healed`, the placement after a lost broker's replicas are reassigned. `needed` is the plan's broker count. If the plan already
+    /// allows for that reassignment, `needed` is reused as `brokers_needed` instead of searching again.
     fn of(planner: &Planner<'_>, healed: &Spread, target: Target, needed: u64) -> Self {
         let constraints = planner.constraints(healed.shape);
         let after_loss = Target {
@@ -347,13 +348,15 @@ impl Estimate {
         let lag_seconds = self.cache.lag_seconds_max_at_peak;
         found.extend(warnings::of_cluster(demand, broker, spread, lag_seconds));
         let mut minor = measured.remarks.clone();
-        // An uneven spread is a warning only with `--brokers`, where the cluster could carry more. A recommended count already allows for it.
+        // Warn about unevenly spread replicas only with `--brokers`, where an even spread would carry more. Otherwise it is a minor remark,
+        // because the recommended broker count already allows for it.
         match self.capacity {
             Some(_) => found.extend(warnings::uneven(spread)),
             None => minor.extend(warnings::uneven(spread)),
         }
         let spill = warnings::spill(demand, broker, spread).filter(|_| !measured.is_other_product);
-        // Journal writes are a warning if disk bandwidth is the limit, or if a report gave a write factor from which the plan's may differ.
+        // Bytes that are written twice (to the write-ahead log and the segment) get a warning if disk bandwidth is the limit, or if the plan's
+        // write amplification may differ from a measured one. Otherwise they are a minor remark.
         if self.binding == Resource::DiskBandwidth || measured.written_bytes_per_mb.is_some() {
             found.extend(spill);
         } else {
@@ -364,7 +367,7 @@ impl Estimate {
     }
 }
 
-/// The fewest brokers that meet a target.
+/// The fewest brokers that stay within the utilization limit of a `Target`, even after the failure that it names.
 struct Needed {
     brokers: u64,
     /// Why no such cluster can exist.
@@ -374,7 +377,8 @@ struct Needed {
 }
 
 impl Needed {
-    /// `has_corelog_limits` is false for another product, whose clusters may be larger.
+    /// Searches for the broker count. `has_corelog_limits` is false when sizing another product, to which Corelog's limits on broker and
+    /// partition counts do not apply.
     fn of(planner: &Planner<'_>, target: Target, has_corelog_limits: bool) -> Self {
         let even = planner.even_brokers(target);
         let needed = |brokers, obstacle, advice| Self {
@@ -450,7 +454,7 @@ fn counts(planner: &Planner<'_>, headroom: Percent) -> BrokerCounts {
     }
 }
 
-/// The limiting resource: the one closest to its limit, or `ReplicationFactor` if fewer brokers than that would have enough of everything.
+/// The limiting resource: the one closest to its limit. It is `ReplicationFactor` if the load would fit on fewer brokers than there are replicas.
 fn binding(
     constraints: &[Constraint],
     spread: &Spread,

@@ -23,7 +23,7 @@ impl Groups {
         }
     }
 
-    /// Multiplies `amount`, the need of one group that reads everything, by this number of groups.
+    /// Scales `amount`, the resource use of one consumer group that reads all records, to this number of groups.
     pub fn times(self, amount: u128) -> u128 {
         amount * u128::from(self.thousandths) / 1_000
     }

@@ -1,4 +1,4 @@
-//! One line of the estimate.
+//! One row of the sizing output: a value and how it was calculated.
 
 use serde::Serialize;
 
@@ -16,7 +16,8 @@ pub struct Line {
     pub unit: &'static str,
     /// The value, formatted for display.
     pub shown: String,
-    /// The value computed with days of 86,400 s. Set only where `value` follows the reference estimate in rounding a day to 100,000 s.
+    /// The value computed with real days of 86,400 s. Set only if `value` rounds a day to 100,000 s, as the example calculation of
+    /// `size --reference` does.
     pub exact: Option<f64>,
     pub remark: Option<String>,
 }

@@ -6,7 +6,7 @@ use crate::cpu_curve::CpuCurve;
 use crate::notation::count;
 use crate::source::Sourced;
 
-/// The inputs taken from reports. Each value is the median of the reports that have it.
+/// The sizing inputs that come from benchmark reports. Each value is the median over the reports that have it.
 #[derive(Clone, Debug, Default)]
 pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
@@ -20,7 +20,7 @@ pub struct Measured {
     pub is_limited_by_disk: bool,
     /// The broker's CPU use at `stored_bytes_per_s_max`, in thousandths of a core. Set only if CPU was what limited that rate.
     pub saturated_millicores: Option<u64>,
-    /// How CPU use varies with the rate. Set only if the CPU costs come from the report of a `run`.
+    /// How CPU use varies with the rate. Set only if the CPU costs come from a report of `corelog-perf run`.
     pub cpu_curve: Option<Sourced<CpuCurve>>,
     pub cpu_quota_millicores: Option<Sourced<u64>>,
     /// The rate at which one broker stored data, and the request size, while `lead_ns_per_gb` was measured.
@@ -31,12 +31,12 @@ pub struct Measured {
     pub send_ns_per_gb: Option<Sourced<u64>>,
     pub follow_ns_per_gb: Option<Sourced<u64>>,
     pub written_bytes_per_mb: Option<Sourced<u64>>,
-    /// The bytes that a partition accumulated in the ack buffer per write while `written_bytes_per_mb` was measured. None if unknown.
+    /// How many bytes a partition had buffered for each disk write while `written_bytes_per_mb` was measured. None if unknown.
     pub gathered_bytes: Option<u64>,
     pub wire_bytes_per_mb: Option<Sourced<u64>>,
     pub cold_ns_per_gb: Option<Sourced<u64>>,
     pub tls_ns_per_gb: Option<Sourced<u64>>,
-    /// Whether the reports' clients used TLS, so that their costs include it.
+    /// Whether the benchmarks' clients used TLS. If so, the measured CPU costs already include the cost of TLS.
     pub includes_tls: bool,
     pub request_ns: Option<Sourced<u64>>,
     pub fetch_request_ns: Option<Sourced<u64>>,

@@ -16,16 +16,17 @@ use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
 /// The default of `log.dirs.high.watermark`, above which a broker rejects produce requests.
 const DISK_USAGE_MAX: f64 = 0.95;
 
-/// The highest accepted `Target::excess`: 1 plus a tolerance, so that rounding errors do not reject a cluster that is exactly at its limit.
+/// The highest accepted ratio of a broker's load to its limit (`Target::excess`). It is slightly above 1, so that rounding errors do not
+/// reject a cluster that is exactly at its limit.
 const EXCESS_MAX: f64 = 1.0 + 1e-12;
 
 /// Without `--partitions`, the search also tries each of these partition counts per broker, and per disk.
 const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
 
-/// Above this total partition count, the search tries only one partition per disk, because computing each placement takes long.
+/// The search skips partition counts above this that would put several partitions on each disk, because computing their placement takes long.
 const PARTITIONS_FOR_DISKS_MAX: u64 = 4_096;
 
-/// The upper bound on brokers per rack when searching for the broker count of a load that no real cluster can carry.
+/// If a load exceeds the largest possible cluster, the search for the broker count that it would need stops at this many brokers per rack.
 const RACK_SIZE_MAX: u64 = 1 << 48;
 
 /// The requirement for a cluster: its highest allowed utilization, and the worst failure after which that must still hold.
@@ -36,7 +37,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// No headroom and no failure.
+    /// The least demanding target: brokers may run at 100 % utilization, and no failure is allowed for.
     pub const FULL: Self = Self {
         utilisation_max: Percent::ALL,
         failure: Failure::None,
@@ -115,7 +116,7 @@ impl<'a> Planner<'a> {
         target.is_met(&self.constraints(shape), &Spread::even(shape))
     }
 
-    /// The placements on `brokers`, from few partitions to many. There is only one if `--partitions` is set.
+    /// The replica placements on `brokers` brokers, one for each candidate partition count in ascending order. Just one if `--partitions` is set.
     pub fn layouts(&self, brokers: u64) -> impl Iterator<Item = Rc<Spread>> {
         let least = self.demand.partitions.value;
         let mut counts = vec![least];
@@ -141,7 +142,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The fewest brokers that meet `target`. None if no cluster that can exist does.
+    /// The fewest brokers that meet `target`. None if no cluster within Corelog's limits on brokers and partitions meets it.
     pub fn brokers(&self, target: Target) -> Option<u64> {
         let is_enough = |spread: Rc<Spread>| {
             spread.shape.is_possible() && target.is_met(&self.constraints(spread.shape), &spread)
@@ -157,7 +158,8 @@ impl<'a> Planner<'a> {
             .unwrap_or_else(|| self.even_brokers(target))
     }
 
-    /// The increment of the broker count: the number of racks if every rack holds a replica of each partition, so that racks stay equal, or else 1.
+    /// The step by which the search raises the broker count. If every rack holds a replica of each partition, it is the number of racks, so that
+    /// all racks stay the same size. Otherwise it is 1.
     pub fn step(&self) -> u64 {
         match self.demand.racks.value {
             racks if racks <= self.demand.replication_factor.value => racks,
@@ -179,9 +181,9 @@ impl<'a> Planner<'a> {
         (too_few + 1) * step
     }
 
-    /// Chooses the placement to recommend on `brokers` brokers. It prefers the fewest partitions with which each broker and disk could take one
-    /// more replica, because other topics can shift the placement by that much. Failing that, it takes the most partitions that meet `target`,
-    /// or else the placement that exceeds `target` least.
+    /// Chooses the partition count and replica placement to recommend for `brokers` brokers. It prefers the fewest partitions with which `target`
+    /// would still be met if a broker or disk got one more replica, because other topics can shift the placement by that much. Failing that, it
+    /// takes the most partitions that meet `target`, or else the placement that exceeds `target` least.
     pub fn layout(&self, brokers: u64, target: Target) -> Rc<Spread> {
         let mut best: Option<(Rc<Spread>, f64)> = None;
         for spread in self.layouts(brokers) {

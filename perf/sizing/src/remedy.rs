@@ -40,7 +40,7 @@ impl Obstacle {
         }
     }
 
-    /// The obstacle if `--partitions` is too low for any broker count. `better` is a cluster with more partitions that meets `target`.
+    /// Explains that `--partitions` is too low for any broker count to carry the load. `better` is a cluster with more partitions that can.
     pub fn too_few_partitions(planner: &Planner<'_>, target: Target, better: Shape) -> Self {
         let partitions = planner.demand.partitions.value;
         let spread = planner.layout(planner.brokers_max(), target);
@@ -84,7 +84,7 @@ impl Obstacle {
     }
 }
 
-/// Changes with which the cluster of `spread` meets `target`.
+/// Suggests changes, such as larger brokers, with which a cluster with the replica placement `spread` would stay within `target`.
 fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<String> {
     let demand = planner.demand;
     let exceeded = exceeded(planner, spread, target);
@@ -130,7 +130,8 @@ fn larger_brokers(exceeded: &[Constraint], spread: &Spread, target: Target) -> S
     exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")
 }
 
-/// Suggests tiered storage, and also larger brokers if that alone is not enough. None unless the cluster of `spread` lacks disk space.
+/// Suggests tiered storage, and also larger brokers if that alone is not enough. None if tiered storage is already on, or if disk space
+/// is not one of the limits that the cluster exceeds.
 fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Option<String> {
     let is_space = |constraint: &Constraint| constraint.resource == Resource::DiskSpace;
     if planner.demand.tiering.is_some() || !exceeded(planner, spread, target).iter().any(is_space) {
@@ -154,7 +155,8 @@ fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Opt
             ));
         }
         let exceeded = exceeded(&tiered, spread, target);
-        // Replace the previous suggestion with this shorter local retention only if the previous one still lacked disk space.
+        // Tiered storage alone is not enough, so suggest larger brokers too. Keep the longest local retention that fits the disks: switch to
+        // this shorter one only if the previous one still lacked disk space.
         if with_larger_brokers
             .as_ref()
             .is_none_or(|(_, lacks_space)| *lacks_space)
@@ -175,7 +177,7 @@ fn retention_flag(demand: &Demand, retention_s: u64) -> Option<String> {
     Some(format!("--{local}retention {}{unit}", retention_s / unit_s))
 }
 
-/// The smallest cluster that meets `target` if the plan may add partitions to those of `--partitions`. None without that flag.
+/// The smallest cluster that meets `target` if it may have more partitions than `--partitions` asks for. None if that flag is not set.
 pub fn with_more_partitions(planner: &Planner<'_>, target: Target) -> Option<Shape> {
     if planner.demand.partitions.source != Source::Flag {
         return None;

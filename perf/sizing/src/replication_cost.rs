@@ -1,4 +1,4 @@
-//! Estimates the CPU cost of replication from a run without replication. The constants are ratios, so they hold on a faster machine too.
+//! Estimates the CPU cost of replication from a benchmark at replication factor 1. The constants are ratios, so they hold on a faster machine too.
 //!
 //! A leader's work has three parts. A follower repeats only two of them:
 //!

@@ -13,7 +13,7 @@ pub enum Source {
     Default,
     /// Follows from other inputs.
     Derived,
-    /// Given by the reference estimate, the example load in `docs/sizing.md`.
+    /// A fixed input of the example calculation in `docs/sizing.md` (1 GB/s for 7 days), which that page calls the reference estimate.
     Text,
     Report(Reports),
 }
@@ -23,7 +23,7 @@ pub enum Source {
 pub struct Reports {
     pub what: String,
     pub files: Vec<PathBuf>,
-    /// The smallest and the largest of the runs; the value itself is their median.
+    /// The smallest and the largest value that the runs measured. The estimate uses their median.
     pub least: f64,
     pub most: f64,
 }

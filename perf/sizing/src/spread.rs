@@ -18,11 +18,11 @@ pub const PARTITIONS_MAX: u64 = PARTITIONS_PER_CLUSTER_MAX as u64;
 /// The default partitions of `__consumer_offsets` and `__transaction_state`.
 pub const INTERNAL_PARTITIONS: u64 = 100;
 
-/// Up to this product of brokers and partitions, the replica reassignment is simulated for the loss of each broker. Above it, only one broker
-/// is simulated out of all that have the same replica count, leader count and rack size.
+/// Limits the simulation time. If brokers times partitions is at most this, the reassignment after a broker loss is simulated for every broker.
+/// Otherwise it is simulated once for each set of brokers that have the same replica count, leader count and rack size.
 const ALL_REPAIRS_MAX: u64 = 4_096;
 
-/// The worst failure that a plan allows for. Each includes the ones before it.
+/// The worst failure that a plan must survive. A plan for one variant must also survive those listed before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failure {
     None,
@@ -85,9 +85,9 @@ impl Share {
 #[derive(Clone, Debug)]
 pub struct Spread {
     pub shape: Shape,
-    /// Every distinct `Share` that any broker can have, each with the failure that leads to it.
+    /// Every distinct pair of led and followed fractions of the partitions that a broker can end up with, and the failure that leads to it.
     shares: Vec<(Failure, Share)>,
-    /// True if the shares come from a real placement. False for the ideal even spread, which treats partitions as divisible.
+    /// True if `shares` comes from the controller's replica placement. False for the ideal even spread, which treats partitions as divisible.
     is_placed: bool,
 }
 
@@ -158,10 +158,11 @@ impl Spread {
         possible.map(|(_, share)| *share)
     }
 
-    /// Scales a broker's `share` up as if all its `disks` were as full as its fullest disk.
+    /// Scales up `share`, the fractions of all partitions that a broker leads and follows, as if all its `disks` were as busy as its busiest disk.
     ///
-    /// A broker puts a new replica on the disk with the fewest, so the disks' replica counts differ by at most one. It ignores leadership when
-    /// doing so, and with the usual numbers of disks and racks, the partitions that it leads end up on the same few disks.
+    /// A broker puts a new replica on the disk with the fewest replicas, so the disks' replica counts differ by at most one. It ignores
+    /// leadership when doing so, and with the usual numbers of disks and racks, its leaders end up on the same few disks. So the busiest disk is
+    /// assumed to hold as many of the broker's leaders as it can.
     pub fn at_fullest_disk(&self, share: Share, disks: u64) -> Share {
         if disks == 1 || !self.is_placed {
             return share;
@@ -222,10 +223,11 @@ impl Placed {
         }
     }
 
-    /// Adds how many partitions each surviving broker leads and holds after each possible failure.
+    /// Inserts into `counts`, for each possible failure and each surviving broker, how many partitions that broker leads and holds afterwards.
     fn add_counts(&self, racks: &[usize], counts: &mut BTreeSet<(Failure, usize, usize)>) {
         let brokers = 0..racks.len();
-        // If a new leader can be chosen among several replicas, a broker may get one more leadership, depending on partition and failure order.
+        // If several replicas could become the new leader, the choice depends on the order of partitions and failures. Allow for that with
+        // one extra leadership on each broker that gains any.
         let depends_on_order = (3..self.shape.brokers).contains(&self.shape.replication_factor);
         let mut add = |failure, lost: &[usize]| {
             let led = self.led_after(lost);
@@ -267,8 +269,8 @@ impl Placed {
         (0..racks.len()).filter(is_new_kind).collect()
     }
 
-    /// Adds each broker's leader and replica counts after the replicas of broker `lost` are reassigned. It adds two cases: with the leaders
-    /// elected at the failure, and after the preferred leader election for the new replica lists.
+    /// Inserts into `counts` each broker's leader and replica counts after the replicas of broker `lost` are reassigned. It inserts two cases:
+    /// with the leaders that were elected at the failure, and after the preferred leader election for the new replica lists.
     fn add_healed_counts(
         &self,
         racks: &[usize],

@@ -18,7 +18,8 @@ use crate::spread::Spread;
 /// Warn if the planned rate is higher, or the planned request size smaller, than the measured one by more than this factor.
 const EXTRAPOLATION_MAX: f64 = 10.0;
 
-/// The stricter factor for the rate if the benchmark did not saturate the broker, because its cost per GB then falls quickly as the rate rises.
+/// Replaces `EXTRAPOLATION_MAX` for the rate if the benchmark did not saturate the broker. It is lower, because such a broker's CPU cost per
+/// GB falls quickly as the rate rises.
 const UNSATURATED_EXTRAPOLATION_MAX: f64 = 2.0;
 
 /// The fraction by which the fullest broker's replica count may exceed the mean before the spread is reported as uneven.
@@ -34,7 +35,8 @@ pub fn of_inputs(
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if matches!(broker.cost.lead_ns_per_gb.source, Source::Report(_)) {
-        // Use the broker count that the resources other than CPU need. Overestimated CPU costs add brokers, which would hide the extrapolation.
+        // Compute the planned rate per broker from the broker count that the resources other than CPU need. CPU costs measured at a low rate
+        // are too high and add brokers. That would lower the rate per broker, and so suppress the warning about those very costs.
         let brokers = Constraint::all(demand, broker, spread.shape.brokers)
             .iter()
             .filter(|constraint| constraint.resource != Resource::Cpu)
@@ -140,7 +142,8 @@ pub fn of_cluster(
     warnings
 }
 
-/// Warns if the partitions accumulate too little in the ack buffer to bypass the journal (the write-ahead log), and so are written twice.
+/// Warns if partitions buffer so few bytes per disk write that their data is written twice: to the journal (the write-ahead log), and later to
+/// the segment.
 pub fn spill(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Option<String> {
     let advice = match DiskWrites::of(demand, broker, spread.shape.brokers).spill? {
         Spill::SlowPartitions => "each partition receives less than 24 KiB within flush.ms. Use fewer partitions or larger batches".to_owned(),

@@ -1,5 +1,5 @@
-//! Baselines: the machine's limits without a broker, measured right before and after the load. They cover the disk, loopback network,
-//! memory, and the run's own requests against the null broker.
+//! Baselines: the machine's limits without a broker, measured right before and after the load. They cover the disk, loopback network and
+//! memory, and the rate that the producers reach against the null broker, which discards all records.
 //!
 //! This module removes its files and sockets afterwards, and does not know what the results are compared with.
 
@@ -27,7 +27,7 @@ pub struct BaselinePlan<'a> {
     pub file_bytes: Bytes,
     /// How long each single measurement takes.
     pub each: Duration,
-    /// How long the sustained write takes. Zero skips it; None means `SUSTAINED_TIMES_EACH` times `each`.
+    /// The duration of the long sequential write to fresh disk space. Zero skips it; None means `SUSTAINED_TIMES_EACH` times `each`.
     pub sustained: Option<Duration>,
     /// The load to send to the null broker, which discards all records. None skips that baseline.
     pub load: Option<NullLoad<'a>>,
@@ -40,7 +40,7 @@ pub struct Baseline {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkBaseline>,
     pub memory: MemoryBaseline,
-    /// None if the plan has no load for the null broker.
+    /// The result of producing to the null broker, which discards all records. None if `BaselinePlan::load` was None.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub null_broker: Option<NullLoadOutcome>,
 }
@@ -77,7 +77,8 @@ impl DiskOutcome {
     }
 }
 
-/// Measures all baselines, and passes the name of each to `now_measuring`. If the disk cannot be measured, the result gives the reason.
+/// Runs all measurements without a broker. Before each, it calls `now_measuring` with its name, for the progress display. If the disk cannot
+/// be measured, the result gives the reason.
 pub fn measure(plan: &BaselinePlan, mut now_measuring: impl FnMut(&str)) -> Baseline {
     let disk = match plan.directories {
         [] => DiskOutcome::NotMeasured {

@@ -1,4 +1,5 @@
-//! Sends the run's own requests to the null broker at the maximum rate, to measure the throughput and cost of client and network alone.
+//! Sends the benchmark's Produce requests at the maximum rate to the null broker, which discards all records. That measures the throughput
+//! and cost of the client and the network alone.
 
 use std::time::{Duration, Instant};
 
@@ -71,7 +72,7 @@ pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaselin
     // Let the load end as soon as the producers finish, because there are no consumers to wait for.
     thread_group.control().release();
     let (cpu_before_s, null_before_s) = (this_process_cpu_seconds(), broker.ended_sessions_cpu_s());
-    // Measure until the last ack. This load is short, so a late sample at the window's end would distort the rate.
+    // Compute the rate up to the last ack, not the last sample. This load is so short that a sample taken late would distort the rate.
     let (mut acked_bytes, mut last_ack_ns) = (0, 0);
     let start_ns = clock.now_ns() + START_DELAY.as_nanos() as u64;
     thread_group.work(start_ns, &mut |news| {

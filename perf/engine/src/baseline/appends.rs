@@ -41,7 +41,7 @@ pub struct PacedAppends {
 }
 
 impl PacedAppends {
-    /// Measures for the duration `each`, but for at least a second.
+    /// Measures the append latency for `each` (the duration of every baseline measurement), but for at least a second.
     pub fn measure(directory: &Path, each: Duration) -> Result<Self, DiskError> {
         let file = ScratchFile::create(directory, "appends")?;
         let count = each.max(AT_LEAST).as_millis() as u64 * APPENDS_PER_S / 1000;
@@ -106,7 +106,7 @@ fn append_on_schedule(
     Ok((latency, wake_up.summary()))
 }
 
-/// Runs an fdatasync for each message, until the sender is dropped.
+/// Runs an fdatasync of `file` whenever the appending thread asks for one on `is_due`, until that thread exits. Returns their latencies.
 fn sync_on_demand(
     file: &ScratchFile,
     is_due: Receiver<()>,

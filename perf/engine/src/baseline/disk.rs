@@ -66,7 +66,8 @@ pub struct TransferRate {
 }
 
 impl DiskBaseline {
-    /// The disk's write rate to compare a broker with: that of the sustained write or, if that was disabled, of the fastest short burst.
+    /// The disk's write rate, against which a broker's rate is compared. It is the rate of the long write to fresh space (`sustained_write`)
+    /// or, if that test was disabled, the best rate in `writes`.
     pub fn write_mb_per_s(&self) -> f64 {
         match &self.sustained_write {
             Some(sustained) => sustained.mb_per_s,
@@ -97,7 +98,7 @@ pub fn measure(
     // Measure the appends before the large test files exist: on a mount with `discard`, deleting those files would delay the appends.
     now_measuring("disk: small appends on a schedule");
     let appends = PacedAppends::measure(directory, each)?;
-    // Run the sustained write before the file for the bursts is created, so that the two large files never take up disk space together.
+    // Run the sustained write first, so that its file is deleted before the next test file is created. Both files are large.
     let sustained_write = if sustained.is_zero() {
         None
     } else {

@@ -85,13 +85,13 @@ pub struct Transferred {
 #[derive(Clone, Copy, Debug)]
 pub enum Until {
     EndOfFile,
-    /// Stops after this time. At the end of the file, it continues from the start.
+    /// Stops after this time. A transfer that reaches the end of the file sooner wraps around to the file's start.
     Elapsed(Duration),
     /// Stops at the end of the file or after this time, whichever comes first.
     EndOfFileOr(Duration),
 }
 
-/// Transfers consecutive blocks from the start of the file, `depth` at a time.
+/// Reads or writes the file sequentially from its start, in blocks of `block_bytes`, with up to `depth` operations in flight.
 pub fn transfer(
     file: &File,
     file_bytes: u64,

@@ -39,7 +39,7 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    /// Returns an interrupt without a signal handler, and the flag that triggers it.
+    /// Returns an `Interrupt` that ignores real signals, and a flag that a test sets to simulate Ctrl-C.
     #[cfg(any(test, feature = "testing"))]
     pub fn for_tests() -> (Self, Arc<AtomicBool>) {
         let asked = Arc::new(AtomicBool::new(false));

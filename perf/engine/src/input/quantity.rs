@@ -116,7 +116,7 @@ impl fmt::Display for Bytes {
     }
 }
 
-/// How much load one step of a run offers.
+/// The send rate of one load step. A benchmark run consists of one or more such steps.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rate {
     /// As fast as the limit on requests in flight allows. This is a closed loop, so its latency is not comparable with that at a fixed rate.
@@ -125,7 +125,7 @@ pub enum Rate {
     Bytes(u64),
     /// Records per second, over all producers.
     Records(u64),
-    /// A percentage of the rate that this run's last `max` step reached.
+    /// A percentage of the rate that the run reached in its most recent load step at `Rate::Max`.
     PercentOfMax(f64),
 }
 

@@ -19,7 +19,7 @@ pub struct ReplayFromError {
     reason: Option<String>,
 }
 
-/// The start position of a replay. It applies to every partition.
+/// Where a replay consumer (one that rereads old records during the load) starts reading. It applies to every partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayFrom {
     /// The log start offset.
@@ -28,7 +28,7 @@ pub enum ReplayFrom {
     Offset(i64),
     /// The first record at or after this timestamp.
     Time(Timestamp),
-    /// Like `Time`, with a timestamp that is this long before the start of each pass over the partition.
+    /// The first record that is at most this old. The age is converted to a timestamp each time the consumer starts reading the partition.
     Ago(Duration),
     /// Each replay consumer starts at a different offset. These offsets are evenly spaced over the partition.
     Spread,

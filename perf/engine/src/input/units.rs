@@ -58,7 +58,7 @@ pub(super) fn size(unit: &str) -> Result<f64, UnitError> {
         // Read a lower-case `gb` as bytes, because sizes are not given in bits. Reject `Gb`, which is the proper symbol of a gigabit.
         "b" if unit.starts_with(char::is_lowercase) => Ok(factor),
         "b" => Err(UnitError::Ambiguous(BITS_OR_BYTES)),
-        // Kubernetes writes `64Gi`.
+        // Accept a binary prefix without the `B`, because Kubernetes writes sizes as `64Gi`.
         "" if unit.ends_with(['i', 'I']) => Ok(factor),
         "" if !unit.is_empty() => Err(UnitError::Ambiguous(DECIMAL_OR_BINARY)),
         _ if is_one_of(base, &["byte"]) => Ok(factor),
@@ -112,7 +112,7 @@ pub(super) fn byte_rate(unit: &str) -> Result<f64, UnitError> {
         (factor, "bps") => return Ok(factor / 8.0),
         (factor, "Bps") => return Ok(factor),
         (_, "BPS") => return Err(UnitError::Ambiguous(BITS_OR_BYTES)),
-        // Networks are sold as `10GbE` or `10 Gigabit`.
+        // Read `10GbE` and `10 Gigabit`, as networks are sold, as bits per second.
         (factor, base) if is_one_of(base, &["be", "bit"]) => return Ok(factor / 8.0),
         _ => {}
     }

@@ -5,15 +5,15 @@
 /// Computes how a share (the contribution of some bytes to a CRC) changes when a fixed number of zero bytes is appended to those bytes.
 #[derive(Clone)]
 pub struct Shift {
-    /// One look-up table for each byte of the share.
+    /// Look-up tables: `shares[i][v]` is the shifted result for a 32-bit share whose byte `i` is `v` and whose other bytes are 0.
     shares: [[u32; 256]; 4],
 }
 
 impl Shift {
     pub fn new(zero_bytes: usize) -> Self {
-        // The shift is linear, so its results for the 32 single bits determine all others.
+        // Compute the shift only for the 32 inputs that have one bit set. It is linear, so every other result is an XOR of these.
         let bits: [u32; 32] = std::array::from_fn(|bit| {
-            // Combining with a CRC of 0 applies only the shift.
+            // Combining with a second CRC of 0 gives just the effect of appending `zero_bytes` zero bytes.
             crc32c::crc32c_combine(1 << bit, 0, zero_bytes)
         });
         let of_byte = |place: usize, value: usize| {
@@ -31,7 +31,7 @@ impl Shift {
         self.shares[0][a] ^ self.shares[1][b] ^ self.shares[2][c] ^ self.shares[3][d]
     }
 
-    /// Computes the CRC of `head ++ tail` from the CRCs of both. `self` must shift by the tail's length.
+    /// Computes the CRC of a head followed by a tail, from the CRC of each. `self` must have been created with the tail's length in bytes.
     pub fn append(&self, head_crc: u32, tail_crc: u32) -> u32 {
         self.of(head_crc) ^ tail_crc
     }

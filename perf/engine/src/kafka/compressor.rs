@@ -10,7 +10,7 @@ use crate::kafka::lz4_frame;
 /// Kafka's default of `compression.zstd.level`.
 const ZSTD_LEVEL: i32 = 3;
 
-/// A gzip header (RFC 1952): deflate, no file name, no time, unknown OS.
+/// A fixed gzip header (RFC 1952). Its fields say: deflate compression, no file name, no modification time, unknown OS.
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
 /// The output buffer grows by this much when the codec needs more space.

@@ -8,7 +8,7 @@ use std::io;
 
 use lz4::block::{compress_bound, compress_to_buffer, decompress_to_buffer};
 
-/// The magic number, independent blocks without checksums, blocks of 64 KiB, and the checksum of these flags.
+/// The LZ4 frame header: the magic number, two descriptor bytes (independent blocks of at most 64 KiB, no checksums), and their checksum.
 pub const HEADER: [u8; 7] = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82];
 const BLOCK_BYTES_MAX: usize = 64 * 1024;
 const STORED_BIT: u32 = 1 << 31;

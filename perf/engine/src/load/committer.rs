@@ -50,7 +50,7 @@ impl Watch {
     }
 }
 
-/// The work of one connection.
+/// The plan for one connection to a group coordinator: the groups and partitions for which it commits offsets, and at what rate.
 pub struct CommitterPlan {
     pub coordinator: String,
     pub topic: String,
@@ -65,7 +65,7 @@ pub struct CommitterPlan {
 
 struct Group {
     name: String,
-    /// The offset of the latest commit. Each commit of a group uses the next higher offset.
+    /// The offset in the group's most recently sent OffsetCommit. Each commit uses the next higher offset.
     last_sent: i64,
     last_acked: i64,
 }
@@ -86,7 +86,7 @@ pub struct Committer {
     clock: Clock,
 }
 
-/// A committer's measurements and audit.
+/// One connection's commit measurements, and the result of reading its committed offsets back.
 pub struct CommitterResult {
     /// Commits that were acknowledged within the measured window.
     pub commits: u64,

@@ -1,5 +1,5 @@
-//! Splits a producer's ledger (its account of sent and acked records) into parts that each fit one frame of the worker protocol.
-//! Each ack entry is delta-encoded against the previous one.
+//! Splits a producer's ledger (its account of sent and acked records) into parts, so that a worker (remote load generator) can send each part
+//! in one message of limited size. Each ack entry is delta-encoded against the previous one.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::load::thread_group::TopicLedger;
 /// The upper bound on the size of a `LedgerPart` as JSON.
 pub const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// An entry takes at most 63 characters of JSON, so a part with this many entries stays far below `PART_BYTES_MAX`.
+/// The most ledger entries in one part. An entry takes at most 63 characters of JSON, so a part stays far below `PART_BYTES_MAX`.
 const ENTRIES_PER_PART_MAX: usize = 100_000;
 
 /// Some of the ledger entries of one producer in one partition. The parts for the same producer and partition must stay in order.
@@ -25,7 +25,7 @@ pub struct LedgerPart {
     sent_count: u64,
     offset_sums: OffsetSums,
     acked: Vec<AckedStep>,
-    /// Half-open ranges of rejected sequences.
+    /// The sequence numbers of the records that the broker rejected, as half-open ranges.
     refused: Vec<(u64, u64)>,
     in_doubt: Vec<InDoubt>,
 }
@@ -79,7 +79,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
                 ..part.clone()
             })
         };
-        // Put half as many in-doubt entries into a part: their JSON is twice as long, because it has field names.
+        // Halve the entries per part for transactions with an unknown outcome: their JSON is twice as long, because it has field names.
         let in_doubt = stream.in_doubt().chunks(ENTRIES_PER_PART_MAX / 2);
         let with_in_doubt: Vec<_> = in_doubt
             .map(|chunk| LedgerPart {
@@ -95,7 +95,7 @@ pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
     }))
 }
 
-/// The sequence and offset at which the previous entry ended.
+/// The base for delta encoding: the sequence number and offset that follow the last record of the previous ack entry.
 #[derive(Clone, Copy, Default)]
 struct End {
     sequence: u64,
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    /// Batches of random sizes that are acked with or without an offset, refused, in doubt, or never answered.
+    /// Builds a ledger of randomly sized batches. Each is acked with or without an offset, rejected, in an unresolved transaction, or unanswered.
     fn ledger(seed: u64, batches: usize) -> TopicLedger {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut ledger = Ledger::new(ProducerNumber(7), 3);

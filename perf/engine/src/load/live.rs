@@ -33,11 +33,11 @@ pub struct Live {
     pub missed_records: AtomicU64,
     /// Fetch responses that consumers received, including empty responses.
     pub fetches: AtomicU64,
-    /// Records read by the replay consumers. `replayed_bytes` counts whole batches, not payload.
+    /// Records read by the replay consumers, which reread old data during the load. `replayed_bytes` counts whole batches, not payload.
     pub replayed_records: AtomicU64,
     pub replayed_bytes: AtomicU64,
     pub requests_in_flight: AtomicU64,
-    /// The times of the interval's first and last ack, or 0 if there was no ack.
+    /// The times of the first and last ack since `take_interval` was last called, or 0 if there was no ack.
     first_ack_ns: AtomicU64,
     last_ack_ns: AtomicU64,
     interval: Mutex<Interval>,
@@ -121,7 +121,7 @@ impl Live {
         LoadStage::of_code(self.stage.load(Relaxed)).expect("only `enter` stores it")
     }
 
-    /// Moves a thread's recorded latencies into the current interval.
+    /// Moves the latencies that one thread has recorded into the shared histogram, which the next `take_interval` returns.
     pub fn publish(&self, latencies: &mut LatencyHistogram) {
         if latencies.is_empty() {
             return;
@@ -136,7 +136,7 @@ impl Live {
     /// Records the time of an ack.
     pub fn acked_at(&self, now_ns: u64) {
         if self.first_ack_ns.load(Relaxed) == 0 {
-            // Ignore a failed exchange: another thread has then stored almost the same time.
+            // Ignore a failed compare-and-swap: another thread has then stored almost the same time.
             let _ = self
                 .first_ack_ns
                 .compare_exchange(0, now_ns, Relaxed, Relaxed);
@@ -161,7 +161,7 @@ impl Live {
         count(&mut self.lock().failures.consumer_retries, failure, 1);
     }
 
-    /// Returns the current interval and starts a new interval.
+    /// Returns and resets the latencies, failures and ack times that were recorded since the last call.
     pub fn take_interval(&self) -> Interval {
         let ack_ns = |at_ns: &AtomicU64| Some(at_ns.swap(0, Relaxed)).filter(|at_ns| *at_ns > 0);
         Interval {
@@ -230,7 +230,7 @@ impl Totals {
         self.consumed_records + self.missed_records
     }
 
-    /// Adds the counters of another thread group of the same load.
+    /// Adds the counters of another load generator process that takes part in the same load.
     pub fn add(&mut self, other: &Self) {
         // Destructure, so that the compiler catches a missing counter.
         let Self {

@@ -145,8 +145,8 @@ impl PayloadPool {
         }
     }
 
-    /// Returns between 1 and `count_max` fillers: payloads without the `STAMP_BYTES` that the record's stamp takes. A batch with more
-    /// records than there are fillers reuses them.
+    /// Returns between 1 and `count_max` fillers. A filler is the part of a record's value after the stamp (its 32-byte audit header). A batch
+    /// with more records than there are fillers reuses them.
     pub fn fillers(&self, message_bytes: usize, count_max: usize, seed: u64) -> Vec<Vec<u8>> {
         let filler_bytes = message_bytes - STAMP_BYTES;
         match self {

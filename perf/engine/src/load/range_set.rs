@@ -1,4 +1,4 @@
-//! A set of sequence numbers or offsets, stored as ranges. Its memory grows with the number of gaps, not with the number of members.
+//! A set of sequence numbers or offsets, stored as ranges. Its memory grows with the number of gaps, not with the number of values.
 
 use std::ops::Range;
 
@@ -32,7 +32,7 @@ impl<T: Copy + Ord + Into<i128>> RangeSet<T> {
         self.0.iter().map(|&(start, end)| start..end)
     }
 
-    /// The members inside `bounds`.
+    /// The ranges of this set, clipped to `bounds`.
     pub fn within(&self, bounds: Range<T>) -> impl Iterator<Item = Range<T>> + '_ {
         let first = self.0.partition_point(|range| range.1 <= bounds.start);
         self.0[first..]
@@ -55,7 +55,7 @@ impl<T: Copy + Ord + Into<i128>> RangeSet<T> {
         self.0.get(place).is_some_and(|range| range.0 <= member)
     }
 
-    /// The number after the highest member.
+    /// The highest value in the set, plus one. None if the set is empty.
     pub fn end(&self) -> Option<T> {
         self.0.last().map(|range| range.1)
     }

@@ -11,7 +11,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// "CLP1" as bytes.
+/// The first four bytes of every record value that this tool writes: "CLP1" in ASCII.
 const MAGIC: u32 = u32::from_le_bytes(*b"CLP1");
 
 /// The size of the stamp, and therefore the smallest message size.
@@ -20,7 +20,8 @@ pub const STAMP_BYTES: usize = 32;
 /// The part of the stamp that the checksum covers.
 pub const STAMP_CHECKED_BYTES: usize = STAMP_BYTES - 4;
 
-/// The positions of the two fields that differ between the records of a batch. They are adjacent, and each has eight bytes, little endian.
+/// The byte positions in the stamp of the sequence number and the intended send time, the only fields that differ between the records of a
+/// batch. They are adjacent, and each has eight bytes, little endian.
 pub const SEQUENCE_AT: usize = 8;
 pub const INTENDED_AT: usize = 16;
 
@@ -51,7 +52,7 @@ pub enum StampError {
 }
 
 impl Stamp {
-    /// Encodes the stamp without its checksum, which depends on the filler.
+    /// Encodes the stamp without its checksum, which also depends on the rest of the record's value.
     pub fn encode(&self) -> [u8; STAMP_CHECKED_BYTES] {
         let mut bytes = [0; STAMP_CHECKED_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC.to_le_bytes());

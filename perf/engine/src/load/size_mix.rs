@@ -58,7 +58,8 @@ impl SizeMix {
         RecordSizes {
             ends: self.0.iter().map(end).collect(),
             total_weight: self.total_weight(),
-            // Start consecutive producers far apart in the sequence of sizes, so that they do not send their large records at the same time.
+            // Reverse the bits of the producer number, so that producers start far apart in the cycle of sizes. They then do not send their
+            // large records at the same time.
             start: u64::from(producer.0).reverse_bits(),
         }
     }

@@ -6,7 +6,7 @@ use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
 use crate::load::thread_group::Sample;
 
-/// One second of a step. The last entry may be shorter.
+/// The rates and latencies in one second of a load step. The step's last entry may cover less than a second.
 #[derive(Clone, Debug, Serialize)]
 pub struct Second {
     /// The entry's time since the start of the load step, including the warm-up.
@@ -23,7 +23,7 @@ pub struct Second {
     pub failed_records: u64,
     #[serde(flatten)]
     pub failures: Failures,
-    /// The time since the step's start, like `at_s`. None if no ack arrived.
+    /// When this second's first ack arrived, counted from the step's start like `at_s`. None if no ack arrived.
     pub first_ack_s: Option<f64>,
     pub last_ack_s: Option<f64>,
     pub requests_in_flight: u64,

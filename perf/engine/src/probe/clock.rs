@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// Every thread gets a copy, so that all threads share the same time origin.
+/// A monotonic clock that counts from the run's start. Every thread gets a copy, so that all threads share the same time origin.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: Instant,
@@ -30,7 +30,7 @@ impl Clock {
         self.origin_unix_ns
     }
 
-    /// Returns the same monotonic clock, tied to another machine's wall clock.
+    /// Returns this clock with a different wall-clock time for its origin. A remote load generator uses it to adopt another machine's wall clock.
     pub fn with_origin_unix_ns(self, origin_unix_ns: i64) -> Self {
         Self {
             origin_unix_ns,

@@ -92,7 +92,7 @@ fn records(text: &str, separator: u8) -> Result<Vec<Record>, Problem> {
     for record in reader.into_records() {
         let record = record.map_err(|error| Problem::of_file(error.to_string()))?;
         let position = record.position().expect("the reader sets positions");
-        // Correct the line number: the `csv` crate reports the position before any empty lines that it skipped.
+        // Add the empty lines before this row to its line number, because the `csv` crate reports the position before it skipped them.
         let after = text.as_bytes()[position.byte() as usize..].iter();
         let line = position.line() as usize + after.take_while(|byte| **byte == b'\n').count();
         let cells: Vec<String> = record.iter().map(clean).collect();

@@ -51,7 +51,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The amount of a resource to plan with. The list's value overrides the flag's, unless it is only an upper bound and the flag's is lower.
+    /// The amount of a resource to plan with. The machine list's value overrides the command-line `flag`. If the list gives only an upper bound,
+    /// such as `Up to 25 Gigabit`, the lower of the two is used.
     pub fn amount(&self, field: Field, flag: Option<u64>) -> Option<u64> {
         match (self.resources.get(&field).copied(), flag) {
             (Some(ceiling), Some(flag)) if self.ceilings.contains(&field) => {
@@ -61,7 +62,7 @@ impl Machine {
         }
     }
 
-    /// The number of the machine's local disks. None if the list gives no exact disk space, in which case the flags describe the disks.
+    /// The number of the machine's local disks. None if the list gives no exact disk space: the command-line flags then describe the disks.
     pub fn own_disks(&self) -> Option<u64> {
         let is_listed = self.resources.contains_key(&Field::DiskSpace)
             && !self.ceilings.contains(&Field::DiskSpace);
@@ -341,7 +342,7 @@ impl MachineList {
         let number = number::split(text).ok_or_else(not_a_price)?;
         let (own, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
         let unit = own.or(&PriceUnit::parse(&header.unit).0);
-        // Read the comma in a monthly price such as `$1,200` as a thousands separator. Not so in an hourly price, which can have three decimals.
+        // Read the comma in a monthly price such as `$1,200` as a thousands separator. In an hourly price, it could be a decimal comma instead.
         let has_thousands = header.field == Field::Price
             && unit.periods_per_month.is_some_and(|count| count <= 1.0)
             && matches!(number.before, "$" | "£")

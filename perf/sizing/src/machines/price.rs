@@ -49,7 +49,7 @@ pub struct PriceUnit {
 }
 
 impl PriceUnit {
-    /// Returns the unit, and the words that are no part of it.
+    /// Parses a price's unit, such as `USD per hour`. Also returns the words that it did not recognize.
     pub fn parse(text: &str) -> (Self, Vec<String>) {
         let (mut unit, mut others) = (Self::default(), Vec::new());
         for word in words(text) {
@@ -68,7 +68,7 @@ impl PriceUnit {
         (unit, others)
     }
 
-    /// Fills in the currency, period or size that this unit lacks from the unit in the column's header.
+    /// Completes a cell's price unit: if it lacks a currency, period or data size, takes that from `header`, the unit in the column's header.
     pub fn or(self, header: &Self) -> Self {
         Self {
             currency: self.currency.or(header.currency),

@@ -152,7 +152,7 @@ impl Ranking {
                 named(&unpriced)
             ));
         }
-        // Put these warnings before those about the file, because they can change the ranking.
+        // Put the warnings about the estimates before those about parsing the machine list, because they can change the ranking.
         ranking.warnings.splice(0..0, doubts);
         ranking.add_warnings(incomplete);
         Ok(ranking)
@@ -266,7 +266,8 @@ fn at_ceiling(machine: &Machine, estimate: &Estimate) -> impl Iterator<Item = Fi
     })
 }
 
-/// The resources that neither the list nor a flag gives. The list's values have `Source::Flag` in the estimate, like those of real flags.
+/// The resources whose amount is assumed, because neither the machine list nor a command-line flag gives it. In `estimate`, values
+/// from either are marked `Source::Flag`.
 fn assumed(estimate: &Estimate) -> impl Iterator<Item = Field> {
     let resources = [
         (Field::Cores, Resource::Cpu),

@@ -86,7 +86,7 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
         value *= mark.read(each.digits)?;
         number = each;
     } else if let Some(burst) = next(&['/'], number.after).filter(|_| field.is_rate()) {
-        // The cell has a baseline rate and a burst rate, as in `0.75 / 12.5`. Use the lower.
+        // The cell has a sustained rate and a burst rate, as in `0.75 / 12.5`. Use the lower.
         value = value.min(mark.read(burst.digits)?);
         number = burst;
     }

@@ -5,7 +5,7 @@
 pub enum Place {
     /// The line and the column, both from 1.
     At(usize, usize),
-    /// The keys and indexes that lead to a YAML value. Finding its line takes another parse, so only errors do it.
+    /// The keys and indexes that lead to a YAML value. They are converted to a line number only for an error, because that needs another parse.
     Yaml(Vec<Step>),
 }
 
@@ -42,7 +42,7 @@ pub struct Sheet {
     pub other_keys: Vec<String>,
     /// The rows of cells. No row is empty.
     pub rows: Vec<Vec<Cell>>,
-    /// Whether the format suggests that `1.234` has a decimal point.
+    /// Whether the file's format suggests that the point in `1.234` is a decimal point and not a thousands separator.
     pub prefers_decimal_point: bool,
 }
 

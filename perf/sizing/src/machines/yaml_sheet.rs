@@ -103,7 +103,8 @@ impl<'de> DeserializeSeed<'de> for FailAt<'_> {
     }
 }
 
-/// Follows the path, and then fails. Scalars need no methods here, because the default methods of `Visitor` already fail on them.
+/// Descends along the path and returns an error at the value that it names, so that the parser reports that value's position. Scalars need no
+/// methods here, because the default methods of `Visitor` already fail on them.
 impl<'de> Visitor<'de> for FailAt<'_> {
     type Value = ();
 

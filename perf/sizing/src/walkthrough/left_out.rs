@@ -1,4 +1,4 @@
-//! Adds the factors that the reference estimate leaves out: broker failures, headroom and CPU.
+//! Adds the factors that the reference estimate (the example calculation in `docs/sizing.md`) leaves out: broker failures, headroom and CPU.
 
 use std::cmp::Ordering;
 
@@ -32,7 +32,8 @@ pub fn lines(
             demand.retention_s.value,
         )
     };
-    // Compute the rebuild for both day lengths (86,400 s and 100,000 s), so that it is compared with a retention in the same kind of days.
+    // Compute the time to rebuild a lost broker twice: with real days (86,400 s), and with the example's rounded days (100,000 s). Each
+    // result is compared with a retention that uses the same day length.
     let (rebuild, rebuild_rounded) = (of_days(exact), of_days(rounded));
     let left = n - 1;
     let after_loss = writes.per_broker(left);
@@ -100,7 +101,7 @@ pub fn lines(
     ]
 }
 
-/// Computes the load's CPU use from the unit costs. The reference estimate ignores CPU.
+/// Computes the load's CPU use from the CPU costs per byte, request and partition. The example calculation itself ignores CPU.
 pub fn cpu(estimate: &Estimate, machine_cores: Option<&Sourced<u64>>) -> Vec<Line> {
     let (load, costs, brokers) = (
         &estimate.demand,

@@ -1,5 +1,5 @@
-//! The reference estimate of `docs/sizing.md`, line by line, followed by the effects of failures and headroom.
-//! Identifiers and JSON fields call it "the walkthrough" or "the text".
+//! The reference estimate, line by line, followed by the effects of failures and headroom. It is the example calculation in `docs/sizing.md`:
+//! 1 GB/s for 7 days at replication factor 3. Identifiers and JSON fields call it "the walkthrough" or "the text".
 //!
 //! Only the inputs are constants here. Every result is computed.
 
@@ -31,7 +31,7 @@ pub struct Walkthrough {
     pub schema: &'static str,
     pub schema_version: u32,
     pub headroom_percent: Percent,
-    /// The calculation with the reference estimate's own inputs.
+    /// The calculation with the fixed inputs of the example in `docs/sizing.md`.
     pub text: Part,
     /// The calculation with measured inputs.
     pub measured: Option<Part>,
@@ -48,7 +48,7 @@ pub struct Part {
     pub in_the_text: Vec<Line>,
     pub left_out: Vec<Line>,
     pub tiered: Vec<Line>,
-    /// Present only with measured costs, because the reference estimate ignores CPU.
+    /// Present only with measured CPU costs, because the example in `docs/sizing.md` ignores CPU.
     pub cpu: Vec<Line>,
     pub warnings: Vec<String>,
     /// The warnings, followed by minor caveats.
@@ -56,7 +56,7 @@ pub struct Part {
 }
 
 impl Walkthrough {
-    /// `measured` is the estimate for the reference load on the measured brokers.
+    /// Builds the calculation. `measured`, if given, has benchmark results and the full model's estimate for the example load on those brokers.
     pub fn of(
         headroom: Percent,
         tiering: &Tiering,
@@ -74,7 +74,7 @@ impl Walkthrough {
     }
 }
 
-/// The broker counts by the reference estimate's simple arithmetic, for another ingest rate.
+/// The broker counts for another ingest rate, by the simple arithmetic and the assumed hardware of the example in `docs/sizing.md`.
 pub fn assumed_counts(ingest_bytes_per_s: u64, headroom: Percent) -> BrokerCounts {
     let load = demand(DAY_S).at_ingest(ingest_bytes_per_s);
     BrokerCounts::even(

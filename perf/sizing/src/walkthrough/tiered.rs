@@ -1,4 +1,4 @@
-//! The reference estimate with tiered storage.
+//! The reference estimate (the example calculation in `docs/sizing.md`), repeated with tiered storage.
 
 use super::inputs::{CONSUMER_BYTES_PER_S, DAY_S, REPLICATION_FACTOR, demand, limit};
 use crate::bucket::Bucket;
@@ -12,7 +12,7 @@ use crate::tiering::Tiering;
 /// The default local retention, used if `--local-retention` is not set.
 pub const LOCAL_RETENTION_S: u64 = 6 * 3_600;
 
-/// Builds the output lines for tiered storage. `brokers` is the count without it, which still applies because the disk writes are the same.
+/// Builds the output lines for tiered storage. `brokers` is the broker count without tiering, which still holds: the disk writes are the same.
 pub fn lines(tiering: &Tiering, writes: &Constraint, brokers: u64) -> Vec<Line> {
     let untiered = demand(DAY_S);
     let ingest = untiered.average_log_bytes_per_s();

@@ -286,7 +286,7 @@ fn pause(length: Duration, interrupt: &Interrupt) {
     }
 }
 
-/// Builds the arguments of a `run` that would measure the same brokers.
+/// Builds `corelog-perf run` arguments with the same `--broker-pid` values, so that `run::idle` can measure the brokers' CPU use.
 fn run_arguments(arguments: &CommitsArgs) -> Result<RunArgs, CommitsError> {
     let mut argv = vec!["corelog-perf".to_owned(), "run".to_owned()];
     for pid in &arguments.broker_pid {

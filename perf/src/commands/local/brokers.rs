@@ -179,7 +179,8 @@ impl Brokers {
         exits.map(|error| error.to_string()).collect()
     }
 
-    /// Kills the brokers and deletes their data; a controlled shutdown would only sync that data first. Returns a message for each leftover.
+    /// Kills the brokers and deletes their data. A controlled shutdown would be pointless, because it only syncs data that is about to be deleted.
+    /// Returns a message for each directory that could not be removed.
     pub fn remove(mut self) -> Vec<String> {
         // Ignore errors: `kill` and `wait` fail only for a process that is already gone.
         for broker in &mut self.brokers {
@@ -245,7 +246,7 @@ fn installed_program() -> PathBuf {
 }
 
 fn free_listeners(broker_count: u16) -> io::Result<Vec<Listeners>> {
-    // All sockets stay open until the last is bound, so the ports differ.
+    // Keep each socket open until all are bound, so that the kernel picks a different free port for each.
     let mut sockets = Vec::new();
     let mut free = || {
         let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;

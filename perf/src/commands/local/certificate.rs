@@ -1,4 +1,4 @@
-//! The self-signed TLS certificate of the temporary brokers. It provides their key store, and the trust store of brokers and load generator.
+//! The self-signed TLS certificate of the temporary brokers. The brokers present it, and both they and the load generator trust it.
 
 use std::error::Error;
 use std::fs;

@@ -55,7 +55,7 @@ pub struct LocalArgs {
     pub run: RunArgs,
 }
 
-/// Adapts a flag of `run` for the help of `local`: hides it if `check` rejects it, and corrects its text where `local` differs.
+/// Adapts a flag that `local` inherits from `run` for `--help`: hides the flag if `local` rejects it, or changes its text if `local` differs.
 fn adapt_run_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" => flag.hide(true),

@@ -1,5 +1,5 @@
 //! `corelog-perf local`: runs a workload against temporary brokers on this machine, and then uses the results to size a cluster for the
-//! reference estimate (1 GB/s, see `docs/sizing.md`).
+//! example load in `docs/sizing.md` (1 GB/s, called the reference estimate).
 //!
 //! A supervisor process owns the brokers' processes and directories. This module only starts the `corelog` program, and knows neither the
 //! broker's internals nor how a run measures. It runs on the main threads of this process and of the supervisor.
@@ -56,7 +56,7 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
     }
     run.bootstrap = Some(ready.bootstrap);
     run.broker_pid = ready.pids;
-    // With one directory, measure the disk baseline there. With several, the run finds each disk from the brokers' `log.dirs`.
+    // With one `--dir`, measure the raw disk speed in that directory. With several, the run finds each disk from the brokers' `log.dirs`.
     if arguments.dir.len() == 1 {
         run.baseline_dir.get_or_insert(ready.directory);
     }
@@ -67,8 +67,8 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
     })
 }
 
-/// Sizes a cluster for the reference estimate from the report in `directory`, and writes the sizing there. Returns a summary of the report
-/// and the sizing.
+/// Sizes a cluster for the example load in `docs/sizing.md` (1 GB/s) from the report in `directory`, and writes the sizing there. Returns a
+/// summary of the report and the sizing.
 ///
 /// It writes no JSON file, because `size --from` and `compare` treat every JSON file in a directory as a report.
 pub fn size_and_summarize(report: &Report, directory: &Path) -> Result<String, LocalError> {

@@ -56,7 +56,8 @@ fn throughput(step: &StepReport) -> String {
     )
 }
 
-/// Describes the latency of the fastest valid fixed-rate step. Without such a step, it says why the latency is unreliable.
+/// Describes the latency at the highest fixed rate that both the load generator and the broker kept up with. If the run had no such load
+/// step, the text says why the latency is unreliable.
 fn latency(steps: &[StepReport]) -> Option<String> {
     let measured = || steps.iter().filter(|step| step.publish_latency.is_some());
     let at_fixed_rate = || measured().filter(|step| step.load == Loop::Open);

@@ -7,7 +7,7 @@ use crate::results::report::{AuditOutcome, number};
 
 const BYTES_DIFFERENCE_MAX: f64 = 0.05;
 const CPU_DIFFERENCE_MAX: f64 = 0.15;
-/// The lowest accepted catch-up rate, as a fraction of the predicted rate. There is no upper limit.
+/// The lowest accepted rate at which a restarted broker catches up, as a fraction of the predicted rate. There is no upper limit.
 const CATCH_UP_SHARE_MIN: f64 = 0.7;
 /// The cluster has kept up if it acknowledged and delivered at least this fraction of the offered rate.
 const KEPT_UP_SHARE_MIN: f64 = 0.98;
@@ -73,8 +73,8 @@ impl Metric {
             .collect()
     }
 
-    /// The largest accepted relative difference from the prediction. For byte rates it is widened if the measurement window holds too few
-    /// batches for the usual tolerance, as a short window at a low rate does.
+    /// The largest accepted relative difference from the prediction. For byte rates, it is raised if the measurement window holds so few batches
+    /// that one batch more or less per producer and partition would exceed the usual tolerance.
     pub fn difference_max(&self, plan: &Plan, window: &Window) -> f64 {
         match self.unit {
             Unit::Count => 0.0,
@@ -84,8 +84,8 @@ impl Metric {
     }
 }
 
-/// The measured value's difference from the prediction, as a fraction of the prediction. That can be 0, as for the produce traffic of a
-/// broker that leads nothing: the result is then the measured value, capped at 1.
+/// The measured value's difference from the prediction, as a fraction of the prediction. If the prediction is 0, as for the produce traffic of
+/// a broker that leads no partition, it returns the measured value, capped at 1.
 pub fn difference([predicted, measured]: [f64; 2]) -> f64 {
     if predicted > 0.0 {
         measured / predicted - 1.0
@@ -162,7 +162,7 @@ pub fn judge(report: &mut ReproduceReport) {
     }
 }
 
-/// Whether every topic passed its throughput check and its audit in the prediction check (the continuous load at `--rate`).
+/// Whether every topic reached its offered rate, without lost or failed records, during the continuous load at `--rate`.
 pub fn has_kept_up(report: &ReproduceReport) -> bool {
     report.plan.topics.iter().all(|topic| {
         let load = report.loads.get(topic.label);
@@ -179,7 +179,8 @@ fn audit_failure(topic: &str, outcome: AuditOutcome) -> Option<String> {
     Some(format!("The audit of {topic} {finding}: see {topic}.json."))
 }
 
-/// The warnings about a full-load run. They are not failures, because a machine that is merely too slow for that load can cause each one.
+/// The warnings about a full-load run, which gives each broker its share of 1 GB/s in a six-broker cluster. They are not failures, because a
+/// machine that is merely too slow for that load can cause each one.
 fn full_load_doubts(run: &FullLoadRun) -> Vec<String> {
     let audit = run.audit;
     let unverified = audit.records_acked.saturating_sub(audit.records_verified);

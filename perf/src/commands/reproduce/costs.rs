@@ -24,7 +24,7 @@ const RUN_SHARE: f64 = 0.04;
 const RUN_S_MIN: f64 = 2.0;
 const RUN_S_MAX: f64 = 10.0;
 
-/// The lowest rate per producer for measuring the unit costs. At a lower rate, a short run holds too few of the largest batches.
+/// The lowest rate per producer at which the CPU costs are measured. At a lower rate, a short run with large batches would send too few of them.
 const PRODUCER_BYTES_PER_S_MIN: u64 = 5_000_000;
 
 /// A broker's measured CPU costs at the plan's batch size.
@@ -39,7 +39,7 @@ pub struct UnitCosts {
     pub partition_cores: f64,
     /// The highest rate that the whole cluster reached without replication.
     pub max_bytes_per_s: f64,
-    /// Set if the costs failed the self-check of `unit-costs`: the reason.
+    /// Why these costs may be wrong. Set only if `corelog-perf unit-costs` checked them against a measured load and that check failed.
     pub doubt: Option<String>,
     #[serde(skip)]
     pub path: PathBuf,

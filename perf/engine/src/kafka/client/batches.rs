@@ -1,5 +1,5 @@
-//! Parses fetched record batches. The code follows Kafka's format and shares nothing with the broker, so that the audit cannot
-//! repeat the broker's mistakes.
+//! Parses fetched record batches. The code follows Kafka's format and shares nothing with the broker, so that the audit (the check that no
+//! acked record was lost) cannot repeat the broker's mistakes.
 //!
 //! The byte layout of a batch is drawn in `producer/batch.rs`.
 

@@ -1,4 +1,4 @@
-//! The requests that a run sends before and after the load: for topics, leaders, offsets, configs and producer ids.
+//! The requests that a benchmark sends before and after the load: for topics, leaders, offsets, configs and producer ids.
 
 use crate::plural::counted;
 use std::collections::BTreeMap;

@@ -22,8 +22,8 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: Duration::from_secs(30),
 };
 
-/// The TLS and SASL settings of all connections of this process, which measures one cluster at a time. They are global, and not part of
-/// the load plans, because plans are sent to workers and written to reports.
+/// The TLS and SASL settings of all connections of this process, which measures one cluster at a time. They are global to keep credentials
+/// out of the load plans, which are sent to workers (load generators on other machines) and written to reports.
 static SECURITY: LazyLock<RwLock<Security>> = LazyLock::new(RwLock::default);
 
 pub fn security() -> Security {
@@ -33,7 +33,7 @@ pub fn security() -> Security {
         .clone()
 }
 
-/// Makes new connections use other TLS and SASL settings, until it is dropped.
+/// A guard that overrides the global TLS and SASL settings for new connections. Dropping it restores the previous settings.
 #[must_use]
 pub struct SecurityScope {
     outer: Security,

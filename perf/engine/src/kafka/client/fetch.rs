@@ -57,7 +57,7 @@ pub struct FetchedPartition<'a> {
     pub partition: i32,
     pub error: ErrorCode,
     pub high_watermark: i64,
-    /// The aborted transactions, as on the wire.
+    /// The raw entries of the response's `aborted_transactions` list: 16 bytes each, a producer id and a first offset.
     pub aborted: &'a [u8],
     /// Record batches. The last batch may be truncated.
     pub records: &'a [u8],

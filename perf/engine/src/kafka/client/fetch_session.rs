@@ -57,8 +57,8 @@ impl FetchSession {
             .with_session_epoch(self.next_epoch)
     }
 
-    /// Updates the session from a Fetch response's top-level error and session id. Returns that error, or NONE for a session error that
-    /// the next request resolves by being a full fetch.
+    /// Updates the session from a Fetch response's top-level error and session id, and returns that error. It returns NONE instead if only
+    /// the fetch session was invalid, because the next request then recovers with a full fetch.
     pub fn answered(&mut self, error: ErrorCode, session_id: i32) -> ErrorCode {
         let epoch = std::mem::replace(&mut self.next_epoch, INITIAL_EPOCH);
         let was_incremental = epoch != INITIAL_EPOCH;

@@ -127,7 +127,7 @@ impl TransactionCoordinator {
         })
     }
 
-    /// Sends a request or version that Corelog's client does not support.
+    /// Sends a request and decodes its response here, for an API or version that the `corelog_client` crate does not support.
     fn call<R: Request>(
         &mut self,
         key: ApiKey,

@@ -129,7 +129,7 @@ impl NullBroker {
         &self.totals
     }
 
-    /// CPU time of the threads whose connections have ended.
+    /// The CPU time that this broker has spent on connections that are now closed. Each connection's thread adds its time when it exits.
     pub fn ended_sessions_cpu_s(&self) -> f64 {
         self.totals.ended_sessions_cpu_ns.load(Relaxed) as f64 / 1e9
     }

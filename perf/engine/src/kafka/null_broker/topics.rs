@@ -70,7 +70,7 @@ impl Topics {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Topic>>> {
-        // Poisoning is harmless: the map is consistent between any two of its operations.
+        // Ignore a poisoned mutex: a thread that panicked cannot have left the map half updated.
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

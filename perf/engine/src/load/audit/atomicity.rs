@@ -18,14 +18,15 @@ pub(super) struct Part {
     pub missing_count: u64,
 }
 
-/// The per-partition audit results so far of each transaction in doubt. It serializes as just the number of these transactions.
+/// The audit results so far, by partition, for each transaction whose producer never learned whether it committed. In JSON, this is just
+/// the number of such transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TransactionsInDoubt(BTreeMap<(ProducerNumber, u64), Parts>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Parts {
     is_any_visible: bool,
-    /// The transaction's partitions that have missing records and have not been reported as torn yet.
+    /// The partitions in which records of this transaction are missing. Once another of its records is visible, they are reported and removed.
     incomplete: Vec<Part>,
 }
 

@@ -52,7 +52,7 @@ impl Anomalies {
         self.show(&finding);
     }
 
-    /// Adds the anomalies from a reader that read different offsets, so the counts are summed.
+    /// Adds the anomalies that another consumer found at different offsets. No record can be counted twice, so the counts are summed.
     pub fn merge(&mut self, other: &Self) {
         self.combine(other, |ours, theirs| ours + theirs);
     }
@@ -85,7 +85,7 @@ pub struct AuditFindings {
     pub records_read: u64,
     /// Records that were acknowledged and read back intact. Every other acknowledged record is lost or in `records_deleted_unverified`.
     pub records_verified: u64,
-    /// The subset of `records_verified` that was read during the load and was no longer in the log after it.
+    /// The subset of `records_verified` that a consumer checked during the load, and that the broker deleted before the final read of the log.
     pub records_verified_before_deletion: u64,
     /// Records that were acknowledged, but deleted before any reader reached them.
     pub records_deleted_unverified: u64,
@@ -93,9 +93,9 @@ pub struct AuditFindings {
     pub anomalies: BTreeMap<Anomaly, u64>,
     /// Records that are in the log although no ack arrived. This is allowed.
     pub records_unacked_but_present: u64,
-    /// Records of other runs or programs in the same topic.
+    /// Records in the same topic that this benchmark run did not write.
     pub records_foreign: u64,
-    /// Records that cannot be verified, because their producer's worker process was lost, and with it the ledger of sent and acked records.
+    /// Records that cannot be verified, because the worker (remote load generator) that produced them failed before it reported its acks.
     #[serde(skip_serializing_if = "is_zero")]
     pub records_of_lost_producers: u64,
     #[serde(skip_serializing_if = "TransactionsInDoubt::is_empty")]

@@ -15,7 +15,7 @@ use crate::load::record::{ProducerNumber, RunId};
 pub struct History<'a> {
     /// The topic's retention configs. None if the broker does not report them: the audit then accepts every deletion.
     pub retention: Option<Retention>,
-    /// What readers found during the load, for all partitions of the topic.
+    /// What consumers read and checked while the load was running, for all partitions of the topic.
     pub scans: &'a [Scan],
     /// The start time of the run. No record of the run is older.
     pub started_unix_ms: i64,
@@ -32,7 +32,7 @@ pub struct PartitionAudit<'a> {
     history: Option<History<'a>>,
     /// The log start offset. Set only if the broker deleted records of this run before the audit read them.
     log_start: Option<i64>,
-    /// The size of the batches read from the log start offset on.
+    /// The total size of the batches from the log start offset to the current position. It is compared with `retention.bytes`.
     retained_bytes: u64,
 }
 
@@ -59,7 +59,7 @@ impl<'a> PartitionAudit<'a> {
         }
     }
 
-    /// Marks the producers whose ledgers were lost with their workers. Their records are counted but cannot be verified.
+    /// Marks the producers whose worker (remote load generator) failed before it reported its acks. Their records are counted but not verified.
     pub fn without(mut self, lost: &BTreeSet<ProducerNumber>) -> Self {
         self.lost_producers = lost.clone();
         self
@@ -124,7 +124,7 @@ impl<'a> PartitionAudit<'a> {
         let Some(retention) = history.retention.filter(|rules| !rules.is_compacted) else {
             return;
         };
-        // If the topic has records from outside this run, their producer may have triggered `retention.bytes` after the run's last record.
+        // If another producer also writes to the topic, accept any deletion under `retention.bytes`: its later writes may have caused it.
         let is_shared = self.scans().any(|scan| scan.records_foreign > 0);
         if retention.explains_size(self.retained_bytes) || is_shared && retention.bytes.is_some() {
             return;

@@ -19,7 +19,7 @@ const TIMESTAMPS_MAX: usize = 64;
 
 const TIMESTAMP_INTERVAL_MS_MIN: i64 = 1000;
 
-/// What one reader found in one partition, in offset order.
+/// The offsets, sequence numbers and anomalies that a consumer has found so far while reading one partition in offset order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Scan {
     run: RunId,
@@ -30,10 +30,11 @@ pub struct Scan {
     /// The offset range that the reader has passed. It read all of these offsets except those in `unread`.
     pub(super) offsets: Range<i64>,
     pub(super) unread: RangeSet<i64>,
-    /// After `resume_at`, records before this offset are ignored, because the reader is reading them again. Reset at the first new record.
+    /// Records below this offset are ignored, because they were already checked: `resume_at` sets it, since a consumer may go back to its
+    /// group's committed offset. It is reset at the first new record.
     repeated_end: i64,
     pub(super) streams: BTreeMap<ProducerNumber, StreamScan>,
-    /// Samples of a batch's first offset and its timestamp in Unix ms.
+    /// Samples of a batch's first offset and its timestamp in Unix ms, to check that the broker deleted no record before `retention.ms`.
     pub(super) timestamps: Vec<(i64, i64)>,
     timestamp_interval_ms: i64,
     pub(super) records_read: u64,
@@ -95,7 +96,8 @@ impl Scan {
         self.offsets.end = self.offsets.end.max(offset);
     }
 
-    /// Checks a batch. Calls `each` with the offset, `Stamp` and value size of every intact record of this run that is new and in order.
+    /// Checks a batch. Calls `each` for every record that this run produced and that is intact, in order and not a duplicate. Its arguments
+    /// are the offset, the `Stamp` (the header in the record's value) and the value's size.
     pub fn batch(&mut self, batch: &Batch, mut each: impl FnMut(i64, Stamp, usize)) {
         if batch.next_offset() <= self.repeated_end {
             return;

@@ -10,7 +10,7 @@ use crate::load::range_set::RangeSet;
 pub(super) struct StreamScan {
     pub read: RangeSet<u64>,
     pub offset_sums: OffsetSums,
-    /// Gaps in the producer's sequence numbers that unread offsets cannot explain: the reader read every offset between the adjacent records.
+    /// Sequence numbers that were missing between two of the producer's records, although the reader read every offset between those two.
     skipped: RangeSet<u64>,
     /// The offset of the record with the highest sequence number so far.
     last_offset: Option<i64>,
@@ -48,8 +48,8 @@ impl StreamScan {
         self.skipped.without(&self.read)
     }
 
-    /// The sequence numbers after the producer's last record found, which are missing from the log. Empty if the reader skipped offsets after
-    /// that record, because they may be there. Call it only for a reader that reached the log end.
+    /// Returns all sequence numbers above the producer's highest one in the log: any that were sent are missing. Returns none if the reader
+    /// skipped offsets after that record, because later records may be at those offsets. Call it only for a reader that reached the log end.
     pub fn absent_at_end(&self, unread_end: Option<i64>) -> RangeSet<u64> {
         if unread_end <= self.last_offset {
             RangeSet::from(self.read.end().unwrap_or(0)..u64::MAX)

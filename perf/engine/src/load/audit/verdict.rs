@@ -17,9 +17,9 @@ use crate::load::record::ProducerNumber;
 pub(super) struct Verdict<'a> {
     during_load: &'a [&'a Scan],
     read_back: &'a Scan,
-    /// For each scan, the offsets that it read: if a record was at one of them, the scan found it.
+    /// The offsets that each scan read, in the order of `during_load` and then `read_back`. A record at one of them cannot have been missed.
     covered: Vec<RangeSet<i64>>,
-    /// The number of this run's offsets that no scan has read.
+    /// The number of offsets in this run's part of the log that no consumer read, neither during the load nor after it.
     unread_count: u64,
     anomalies: Anomalies,
     findings: AuditFindings,
@@ -34,7 +34,7 @@ impl<'a> Verdict<'a> {
             anomalies.merge(&scan.anomalies);
         }
         anomalies.merge_overlapping(&read_back.anomalies);
-        // The final read-back also covers all offsets after the log end: it proves that no record is there.
+        // Treat all offsets after the log end as read by `read_back` (the final read of the log), so that a record acked there counts as lost.
         covered.push(RangeSet::from(read_back.offsets.start..i64::MAX).without(&read_back.unread));
         let unread = covered
             .iter()
@@ -56,7 +56,8 @@ impl<'a> Verdict<'a> {
         }
     }
 
-    /// Classifies one producer's records and adds them to the findings. `ledger` is None if it was lost with the producer's worker.
+    /// Counts one producer's records as verified, lost or deleted, and adds them to the findings. `ledger`, the producer's account of its
+    /// sent and acked records, is None if its worker (remote load generator) failed.
     pub fn judge(&mut self, producer: ProducerNumber, ledger: Option<&StreamLedger>) {
         let read_back = self.read_back;
         let scans = self.during_load.iter().copied().chain([read_back]);
@@ -83,7 +84,8 @@ impl<'a> Verdict<'a> {
         if self.unread_count == 0 {
             absent = absent.union(&sent.without(&read));
         }
-        // A record that the final read-back found is not missing, even if a consumer saw another record at its offset before a log truncation.
+        // Do not count a record as missing if the final read of the log found it. Before a log truncation, a consumer may have seen a different
+        // record at the same offset.
         let absent = absent.without(&retained.read);
         let lost = acked.intersection(&absent);
         let verified = acked.intersection(&read).without(&lost);
@@ -131,8 +133,9 @@ impl<'a> Verdict<'a> {
         }
     }
 
-    /// Checks that records are at their acked offsets by comparing `OffsetSums`. This covers what the check of each record cannot: acks whose
-    /// offsets the ledger no longer stores, and records that were deleted before the final read-back.
+    /// Checks that records are at their acked offsets, by comparing the sums of the acked offsets with the sums of the offsets that consumers
+    /// saw. Unlike the check of each record, this also works for old acks whose offsets the producer has dropped to save memory, and for
+    /// records that were deleted before the final read of the log.
     fn compare_offsets(
         &mut self,
         producer: ProducerNumber,
@@ -162,7 +165,8 @@ impl<'a> Verdict<'a> {
     }
 
     pub fn into_findings(mut self) -> AuditFindings {
-        // Each deleted record needs an unread offset. If more records are missing than offsets are unread, the excess was lost.
+        // A missing record can count as deleted by the broker only if it was at an offset that no consumer read. So if more records are
+        // missing than offsets went unread, count the excess as lost.
         let missing_count = self.findings.records_deleted_unverified;
         if missing_count > self.unread_count {
             let detail = format!(
@@ -177,7 +181,7 @@ impl<'a> Verdict<'a> {
     }
 }
 
-/// The sequences that the ledger knows to be acknowledged at one of `offsets`.
+/// Returns the sequence numbers of the records whose ack gave an offset within `offsets`.
 fn acked_within(ledger: &StreamLedger, offsets: &RangeSet<i64>) -> RangeSet<u64> {
     let with_offset = ledger
         .acked()

@@ -1,5 +1,5 @@
-//! The consumers: tailing consumers with or without a group, replay consumers that run during the load, the read benchmarks, and the audit's
-//! readers.
+//! The load generator's consumers: those that read at the log end (with or without a group), replay consumers that reread old records during
+//! the load, the read benchmarks, and the consumers that read the log back to check for lost records (the audit).
 //!
 //! Each consumer owns its connections and positions, and does not know how the load was produced. There is one thread per consumer and
 //! leader, and one per group member.
@@ -26,8 +26,8 @@ use std::sync::Arc;
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::fetch::FetchLimits;
 
-/// Distributes the partitions over `consumers`, and returns one plan, for one thread, per consumer and leader. `ranges` holds each
-/// partition's start and end offset.
+/// Distributes the partitions over `consumers` consumers. Each consumer gets one plan for each leader of its partitions, and each plan is
+/// run by its own thread. `ranges` holds each partition's start and end offset.
 pub fn plans(
     topic: &Arc<Topic>,
     consumers: u32,

@@ -20,7 +20,7 @@ use crate::kafka::client::offsets::OffsetAt;
 use crate::load::live::Live;
 use crate::probe::clock::Clock;
 
-/// Which of a topic's replay consumers a thread belongs to.
+/// Identifies a replay consumer among those of its topic: it is number `index` of `count`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct ConsumerRank {
     /// Counts from 0 and is less than `count`.
@@ -95,7 +95,7 @@ impl PassesPlan {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PassesResult {
-    /// The number of completed passes. A pass ends at the log end offset that it saw at its start.
+    /// How many times the consumer has read from its start position to the log end. Each such pass uses the log end offset from when it began.
     pub passes: u64,
     pub fetches: u64,
     /// Failed fetches and connections, by cause.
@@ -203,7 +203,7 @@ fn pass(
     }
 }
 
-/// Returns the start and end offsets for a pass. Omits partitions that have nothing to read.
+/// Returns each partition's start and end offset for the next pass (one read to the log end). Omits partitions that have nothing to read.
 fn positions(
     reader: &mut Reader,
     plan: &PassesPlan,

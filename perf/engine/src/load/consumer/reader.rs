@@ -33,7 +33,8 @@ pub struct ReadPlan {
     pub brokers: Vec<BrokerAddress>,
     pub positions: Vec<Position>,
     pub limits: FetchLimits,
-    /// Whether the reader also checks its records for the audit. This applies only if the topic is verified during the load.
+    /// Whether the reader also checks its records for the audit (the check for lost records). This has an effect only if the topic is
+    /// audited while the load runs, because the broker may delete its records before the end.
     pub is_scanned: bool,
 }
 
@@ -78,7 +79,7 @@ pub struct Fetched<'a> {
     pub is_deleted: bool,
 }
 
-/// The location of one partition's records in a response.
+/// Where one partition's records are in a Fetch response: their offsets, and their byte range in the receive buffer.
 struct Place {
     partition: usize,
     offsets: Range<i64>,
@@ -166,7 +167,7 @@ impl Reader {
         let mut buffer = mem::take(&mut self.buffer);
         let size_bytes = self.connection.receive(&mut buffer)?;
         let (mut fetched, mut deleted) = (Vec::new(), Vec::new());
-        // Even if one of these calls fails, the records that have arrived are delivered.
+        // Return an error from these calls only at the end, so that the records that have arrived are still passed to `each`.
         let asked = self
             .take_answer(&buffer[..size_bytes], correlation_id, &mut fetched)
             .and_then(|out_of_range| self.move_to_log_start(&out_of_range, &mut deleted))

@@ -1,5 +1,5 @@
-//! Verification during the load: consumers record what they read in each partition's `Scan`, for the audit. Where no consumer does, extra
-//! readers do.
+//! Checks records while the load runs, before retention or compaction can delete them. Consumers note what they read in each partition's
+//! `Scan`, which the audit later compares with the producers' acks. If no consumer of the workload does this, extra readers are started.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -10,7 +10,7 @@ use super::reader::ReadPlan;
 use crate::load::audit::Scan;
 use crate::load::record::RunId;
 
-/// How records are verified during a load step. The default verifies none.
+/// The topics whose records are checked while a load step runs, and the extra consumers that this needs. The default checks no topic.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ScanPlan {
     pub topics: Vec<ScannedTopic>,
@@ -25,7 +25,8 @@ pub struct ScannedTopic {
     pub is_compacted: bool,
 }
 
-/// One `Scan` for each partition, by topic. The members of a consumer group share it, so that a rebalance does not interrupt it.
+/// One `Scan` (the account of what has been read and checked) for each partition, by topic. The members of a consumer group share a
+/// partition's scan, so that the check continues when a rebalance moves the partition.
 #[derive(Default)]
 pub struct Scans(BTreeMap<String, Vec<Mutex<Scan>>>);
 

@@ -61,7 +61,7 @@ pub trait OffsetTracker: Sync {
     fn missed(&self, partition: usize, offsets: Range<i64>);
 }
 
-/// The tracker for a consumer with a fixed assignment, which needs no tracking.
+/// An `OffsetTracker` that records nothing. It is for a consumer with a fixed assignment, which has no rebalances.
 pub struct Assigned;
 
 impl OffsetTracker for Assigned {
@@ -80,9 +80,9 @@ pub struct TailResult {
     pub errors: BTreeMap<String, u64>,
 }
 
-/// Consumes until `is_over` returns true or the plan's end offsets are reached. If the leader fails, it retries until that broker is back
-/// or another broker leads. If the partitions then have different leaders, it starts one thread per leader. While the benchmark builds
-/// a backlog, the consumer pauses and closes its connection, so that the connection does not stay idle for too long.
+/// Consumes until `is_over` returns true or the plan's end offsets are reached. If the leader fails, the consumer retries until that broker
+/// is back or another broker leads. If the partitions then have different leaders, it starts one thread per leader. While the benchmark
+/// deliberately builds up consumer lag, the consumer pauses and closes its connection, which would otherwise stay idle for too long.
 pub fn tail(
     mut plan: ReadPlan,
     following: &Following,
@@ -218,7 +218,7 @@ impl TailResult {
         Live::add(&live.consumed_bytes, value_bytes);
     }
 
-    /// Adds a result of the same consumer from another period or another broker.
+    /// Adds the latencies and errors that the same consumer had in another period or with another broker.
     pub fn merge(&mut self, other: Self) {
         self.end_to_end.merge(&other.end_to_end);
         for (error, count) in other.errors {

@@ -13,8 +13,9 @@ use crate::load::producer::ledger::Ledger;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::probe::clock::Clock;
 
-/// Audits each partition of `plan` from its start position to its end offset. `lost` names the producers whose ledgers were lost with their
-/// workers. Returns None if the run was stopped before the audit finished.
+/// Reads each partition of `plan` from its start position to its end offset, and compares the records with the producers' acks in `ledgers`.
+/// `lost` names the producers whose acks are unknown, because their worker (remote load generator) failed. Returns None if the run was
+/// stopped before the audit finished.
 pub fn verify(
     plan: ReadPlan,
     run: RunId,

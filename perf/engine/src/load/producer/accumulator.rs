@@ -1,5 +1,5 @@
-//! Collects keyed records into per-partition batches as they become due, like Java's `RecordAccumulator`. A record waits until its batch is
-//! full, `linger.ms` has passed, or a request to the partition's leader has space left for the batch.
+//! Collects keyed records into per-partition batches when their scheduled send time arrives, like Java's `RecordAccumulator`. A record waits
+//! until its batch is full, `linger.ms` has passed, or a request to the partition's leader has space left for the batch.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -41,7 +41,8 @@ struct Filling {
 struct Lingering {
     at_ns: u64,
     partition: usize,
-    /// Identifies the batch. If the partition's open batch now starts with a different record, this batch was completed earlier.
+    /// The batch's first record. If the partition's open batch starts with another record, this batch is already complete and this deadline
+    /// is ignored.
     first_record: u64,
 }
 
@@ -58,7 +59,7 @@ pub struct Accumulator {
     linger: Duration,
     /// An upper bound on the size of every open batch, in `BatchLimit` units.
     longest: usize,
-    /// The number of the first record that belongs to a later transaction.
+    /// The schedule number of the first record after the current transaction. No record from this number on is added to a batch yet.
     end_record: u64,
 }
 
@@ -89,8 +90,8 @@ impl Accumulator {
         self.limit = limit;
     }
 
-    /// Stops adding records at `end_record`, where the current transaction ends. Once all earlier records are due, their batches complete
-    /// without lingering, because a commit flushes them.
+    /// Stops adding records at record number `end_record`, where the current transaction ends. Once all earlier records have been added, their
+    /// batches complete without waiting for `linger.ms`, because a transaction commit flushes the producer.
     pub fn end_at(&mut self, end_record: u64) {
         self.end_record = end_record;
     }
@@ -161,7 +162,7 @@ impl Accumulator {
 
     fn complete(&mut self, partition: usize, since_ns: u64) {
         let batch = &mut self.filling[partition];
-        // Preallocate the partition's next batch at the same length, so that it probably needs only one allocation.
+        // Give the partition's next batch the capacity of the batch just completed, so that it probably needs only one allocation.
         let next = Vec::with_capacity(batch.records.len());
         self.complete.push_back(Complete {
             partition,

@@ -55,8 +55,8 @@ impl ProducerIdentity {
 pub struct BatchHeader {
     identity: ProducerIdentity,
     attributes: i16,
-    /// For each partition: the producer id and epoch, and the ledger sequence of the record that has sequence 0 on the wire in that epoch.
-    /// A missing entry means `identity` and ledger sequence 0.
+    /// For each partition: its current producer id and epoch, and how many records were sent to it before that epoch. Kafka's sequence numbers
+    /// restart at 0 in each epoch and the audit's do not, so that count is subtracted for the header. A missing entry means `identity` and 0.
     epochs: Vec<(ProducerIdentity, u64)>,
 }
 
@@ -82,7 +82,8 @@ impl BatchHeader {
         self.epochs.extend(epochs);
     }
 
-    /// Switches one partition to a new producer id and epoch. The record with ledger sequence `first_sequence` gets sequence 0 on the wire.
+    /// Switches one partition to a new producer id and epoch, in which Kafka's sequence numbers restart at 0. `first_sequence` is the audit's
+    /// sequence number, which never restarts, of the epoch's first record.
     pub fn begin_partition_epoch(
         &mut self,
         partition: usize,
@@ -127,30 +128,30 @@ impl BatchHeader {
     }
 }
 
-/// The layout of one producer's batches, with the constant parts of their checksums.
+/// A full record batch that is encoded once per producer, with precomputed checksum parts. Each send only patches a copy of it.
 pub struct BatchTemplate {
     pub header: BatchHeader,
     /// A full batch with first sequence 0 and all times 0. A shorter batch is a prefix of it.
     bytes: Vec<u8>,
     places: Vec<RecordPlace>,
-    /// One `Shift` for each distinct record length. It appends a record's CRC to the batch's CRC.
+    /// One `Shift` (a CRC look-up table) for each distinct record length. It extends the batch's CRC by one record, given that record's CRC.
     shifts: Vec<Shift>,
     sums: RecordSums,
     /// None: records have no keys.
     keys: Option<Arc<Keys>>,
-    /// The distance from a record's key to its stamp.
+    /// The bytes from the start of a record's key to the start of its value, which begins with the stamp (the audit's header).
     key_to_stamp_bytes: usize,
     /// The number of records after which the random payloads start to repeat.
     unrepeated_count: usize,
 }
 
-/// The constant properties of one record in a batch.
+/// The position of one record within the template batch, and its precomputed checksums.
 struct RecordPlace {
     stamp_start: u32,
     end: u32,
     /// The index into `shifts` for this record's length.
     shift: u32,
-    /// The record's checksums with sequence 0, intended time 0 and an empty key.
+    /// The record's two checksums in the template, where its sequence number, scheduled send time and key bytes are all zero.
     shares: Shares,
 }
 
@@ -235,8 +236,8 @@ impl BatchTemplate {
         self.bytes.len()
     }
 
-    /// How many records fit into `batch_bytes` after compression. The count stops before a random payload repeats, because compression
-    /// would remove the repetition.
+    /// How many records fit into `batch_bytes` after compression. The result is at most the number of distinct random payloads, because a batch
+    /// that repeats a payload would compress unrealistically well.
     pub(super) fn fitting_count(
         &self,
         batch_bytes: usize,
@@ -262,7 +263,7 @@ impl BatchTemplate {
         slot.extend_from_slice(&self.bytes[slot.len().min(end)..end]);
     }
 
-    /// Patches the buffer `slot` in place to become the batch that `span` describes. Returns the batch's size.
+    /// Patches `slot`, a copy of the template, in place to become the batch of the records in `span`. Returns the batch's size.
     pub fn encode(
         &self,
         slot: &mut [u8],

@@ -9,9 +9,9 @@ pub const RECORD_OVERHEAD_BYTES: usize = 10;
 /// The size limit of a batch, in units. A unit is one record if all records have the same size, and otherwise one byte before compression.
 #[derive(Clone, Debug)]
 pub struct BatchLimit {
-    /// The units in a full batch. A record that is larger than this gets a batch of its own.
+    /// The size of a full batch, in records or bytes (see above). A record that is larger than this gets a batch of its own.
     pub units_max: usize,
-    /// The bytes on the wire per unit. With compression, this is an estimate.
+    /// Converts units to bytes on the wire: the size of one record, or of one uncompressed byte. With compression, this is an estimate.
     pub bytes_per_unit: f64,
     /// Only with mixed sizes: the size of each record's value, and the encoding overhead per record in bytes.
     pub mixed: Option<(RecordSizes, usize)>,

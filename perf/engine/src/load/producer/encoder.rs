@@ -19,7 +19,8 @@ use crate::probe::clock::Clock;
 enum Records {
     OneSize {
         template: Box<BatchTemplate>,
-        /// The most records that fit `batch.size` after compression. Kafka's Java producer splits an oversized batch; this limit prevents one.
+        /// The most records that fit `batch.size` after compression. Kafka's Java producer splits an oversized batch afterwards; this producer
+        /// avoids building one.
         fitting_count: u32,
     },
     Mixed(MixedBatches),
@@ -163,7 +164,8 @@ impl BatchEncoder {
         self.batch_bytes_max
     }
 
-    /// Writes the batch that `span` describes to the start of the buffer `slot`, and returns its size. A new slot must be empty.
+    /// Writes the batch of the records in `span` to the start of the reusable buffer `slot`, and returns its size. `slot` must be empty the
+    /// first time that it is used.
     pub fn encode(
         &mut self,
         slot: &mut Vec<u8>,

@@ -43,7 +43,7 @@ impl Acks {
 }
 
 struct Part {
-    /// The range of `heads` that precedes the batch.
+    /// The byte range of `ProduceFrame::heads` that is sent just before this batch.
     head: Range<usize>,
     batch_bytes: usize,
 }
@@ -55,7 +55,7 @@ pub struct ProduceFrame {
     parts: Vec<Part>,
     /// The buffers of the batches; the first `parts.len()` are in use.
     slots: Vec<Vec<u8>>,
-    /// Where `heads` holds the number of partitions.
+    /// The byte position of the request's partition count in `heads`, which `seal` fills in.
     partition_count_at: usize,
     is_flexible: bool,
     sent_bytes: usize,
@@ -134,7 +134,7 @@ impl ProduceFrame {
     /// Adds a batch for `partition`. `encode` writes the batch into the given buffer and returns its size.
     pub fn push(&mut self, partition: i32, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
         let batch_bytes = encode(&mut self.slots[self.parts.len()]);
-        // The bytes before the first partition's batch also include the request header, so they start at 0.
+        // The first batch's range of `heads` starts at 0, so that it also covers the request header.
         let head_start = if self.parts.is_empty() {
             0
         } else {

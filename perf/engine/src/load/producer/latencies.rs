@@ -4,8 +4,8 @@ use super::Window;
 use crate::load::live::Live;
 use crate::probe::histogram::LatencyHistogram;
 
-/// Records each latency in one of two histograms: inside or outside the measured window. `publish` passes both to the per-second timeline,
-/// and adds the first to the final result.
+/// A producer's latencies, kept apart by whether the record was scheduled inside the measured window (the time after the warm-up).
+/// `publish` passes all of them to the per-second timeline, but only those inside the window count in the final result.
 pub struct Latencies {
     window: Window,
     within: LatencyHistogram,
@@ -32,7 +32,8 @@ impl Latencies {
         side.record_many_ns(acked_ns.saturating_sub(intended_ns), record_count);
     }
 
-    /// Records the wait of records that were never acknowledged as their latency. It counts in the final result, but not in the timeline.
+    /// For records that were never acked, records the time until `ended_ns` as their latency. It counts in the final result, but not in the
+    /// per-second timeline.
     pub fn record_unacked(&mut self, intended_ns: u64, ended_ns: u64, record_count: u64) {
         if self.window.contains(intended_ns) {
             self.within
@@ -48,7 +49,7 @@ impl Latencies {
         live.publish(&mut self.outside_since_published);
     }
 
-    /// Returns the latencies inside the window.
+    /// Returns the latencies of the records that were scheduled inside the measured window, which excludes the warm-up.
     pub fn into_histogram(mut self) -> LatencyHistogram {
         self.within.merge(&self.within_since_published);
         self.within

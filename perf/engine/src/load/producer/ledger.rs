@@ -27,7 +27,7 @@ impl Acked {
         self.first_sequence..self.first_sequence + self.record_count
     }
 
-    /// The expected offset of the record `sequence`, which must be in this entry.
+    /// The offset that the ack assigned to the record with sequence number `sequence`, which must be one of these records.
     pub fn offset_of(&self, sequence: u64) -> Option<i64> {
         self.base_offset
             .map(|base| base + (sequence - self.first_sequence) as i64)
@@ -50,7 +50,7 @@ pub struct InDoubt {
 /// The records of one producer in one partition. Those neither acked nor refused may or may not be in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamLedger {
-    /// All sequences below this value were sent.
+    /// The number of records sent, which are those with sequence numbers `0..sent_count`.
     pub sent_count: u64,
     acked: Vec<Acked>,
     offset_sums: OffsetSums,
@@ -59,7 +59,7 @@ pub struct StreamLedger {
 }
 
 impl StreamLedger {
-    /// Sorted by sequence.
+    /// The ranges of acked records, sorted by sequence number.
     pub fn acked(&self) -> &[Acked] {
         &self.acked
     }
@@ -90,7 +90,7 @@ impl StreamLedger {
         &self.refused
     }
 
-    /// Appends an entry received from a worker. It must follow the existing entries.
+    /// Appends a range of acked records, to rebuild a ledger that a worker (remote load generator) sent. Ranges must come in sequence order.
     pub fn append_acked(&mut self, acked: Acked) {
         self.acked.push(acked);
     }
@@ -142,7 +142,7 @@ impl StreamLedger {
     }
 
     fn add_acked(&mut self, acked: Acked) {
-        // Find the entry's position by sequence. It is nearly always the end, because a partition's acks arrive in order except after retries.
+        // Find where this ack belongs in sequence order. That is nearly always the end: a partition's acks arrive in order except after retries.
         let at = self
             .acked
             .partition_point(|earlier| earlier.first_sequence <= acked.first_sequence);
@@ -170,7 +170,7 @@ impl Ledger {
         }
     }
 
-    /// Reserves the next `record_count` sequences of a partition and returns the first.
+    /// Counts `record_count` more records as sent to the partition, and returns the sequence number of the first.
     pub fn send(&mut self, partition: usize, record_count: u32) -> u64 {
         let stream = &mut self.streams[partition];
         let first = stream.sent_count;

@@ -1,7 +1,8 @@
 //! A producer: one thread that sends on a fixed schedule, however slow the broker is.
 //!
-//! A producer owns its sockets, batches and ledger, and does not know how its results are used. It blocks only in `poll`, to wait for the
-//! next due batch, a response or a writable socket. A transactional producer also blocks on its coordinator.
+//! A producer owns its sockets, batches and ledger (its account of sent and acked records), and does not know how its results are used. It
+//! blocks only in `poll`, to wait for the next due batch, a response or a writable socket. A transactional producer also blocks on its
+//! coordinator.
 
 mod accumulator;
 pub mod batch;
@@ -218,7 +219,7 @@ impl Producer {
     }
 
     pub fn run(mut self) -> ProducerResult {
-        // Reduce the timer slack: the default of 50 us would dominate how late sends are. If the call fails, the reported `lag` shows it.
+        // Reduce the timer slack: the default of 50 us would be the main cause of late sends. If the call fails, the report shows the delays.
         let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
         loop {
             self.end_early_if_asked();
@@ -256,12 +257,12 @@ impl Producer {
         }
     }
 
-    /// Ends the schedule early in the `Ending` stage. Requests in flight still get the full drain time.
+    /// Stops scheduling new records once the load is in `LoadStage::Ending`. Requests in flight get as long to complete as at a normal end.
     fn end_early_if_asked(&mut self) {
         if self.live.stage() != LoadStage::Ending {
             return;
         }
-        // This takes effect only once: afterwards the window's end is in the past, so `early_ns` is 0.
+        // Move the end of the schedule and of the measured window to now. Later calls change nothing, because `early_ns` is then 0.
         let end_ns = self.clock.now_ns();
         let early_ns = self.plan.window.end_ns.saturating_sub(end_ns);
         if early_ns > 0 {
@@ -272,7 +273,7 @@ impl Producer {
         }
     }
 
-    /// Starts one request with batches of new records. `due_ns` is when the batches were ready to send, which is used to measure the lag.
+    /// Starts one request with batches of new records. `due_ns` is when they were ready to send, to measure how late this producer is (`lag`).
     fn start_request(&mut self, broker: usize, spans: Vec<BatchSpan>, due_ns: u64, now_ns: u64) {
         if let Path::Up { free_since_ns, .. } = &self.paths[broker] {
             let lag_ns = now_ns.saturating_sub(due_ns.max(*free_since_ns));
@@ -291,7 +292,8 @@ impl Producer {
         Live::add(&self.live.sent_bytes, sent_bytes);
         self.enter_transaction(&spans, now_ns);
         if self.outcomes.has_failed_transaction() {
-            // Do not send: if AddPartitionsToTxn failed, the batch would leave a hanging transaction on a broker that does not verify partitions.
+            // Discard the batches, because their transaction has failed. If AddPartitionsToTxn failed, sending them would leave a hanging
+            // transaction on a broker that does not verify partitions (`transaction.partition.verification.enable`).
             return self.outcomes.discard(spans, &self.live);
         }
         self.write_request(broker, spans);
@@ -418,8 +420,7 @@ impl Producer {
         }
     }
 
-    /// Waits until a socket can be read or written or until the next batch is due; writes and reads what the sockets
-    /// allow.
+    /// Waits until a socket is ready or the next batch is due. Then writes pending request bytes and reads responses, without blocking.
     fn exchange(&mut self, next: Next, now_ns: u64) {
         let latest_ns = (now_ns + PUBLISH_INTERVAL_NS).min(self.plan.drain_until_ns);
         let until_ns = match next {

@@ -1,7 +1,8 @@
 //! A checksum of the offsets of one producer's records in one partition, in constant space.
 //!
-//! The producer sums the offsets in its acks, and a reader sums the offsets at which it finds the records. Both keep one sum per block of
-//! consecutive sequence numbers, so a record that one side lacks prevents the comparison of only its own block.
+//! The producer sums the offsets in its acks, and a consumer sums the offsets at which it finds the records. Different sums mean that a record
+//! is not at its acked offset. Both keep one sum per block of consecutive sequence numbers. If one side lacks a record, only that record's
+//! block cannot be compared.
 
 use std::ops::Range;
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The most blocks of sequence numbers. If more are needed, adjacent blocks are merged in pairs.
 const BLOCKS_MAX: u64 = 64;
 
-/// The smallest block has 2^12 records.
+/// The initial block size: each sum covers 2^12 consecutive sequence numbers, until blocks are merged.
 const BLOCK_BITS_MIN: u32 = 12;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -87,7 +87,7 @@ impl Outcomes {
         }
     }
 
-    /// Ends the schedule at `end_ns`.
+    /// Ends the producer's send schedule early, so that records scheduled from `end_ns` on are not counted as unsent.
     pub fn end_at(&mut self, end_ns: u64) {
         self.schedule = self.schedule.ending_at(end_ns);
     }
@@ -164,7 +164,7 @@ impl Outcomes {
         self.pending.as_mut()?.failure.take()
     }
 
-    /// Applies the transaction's outcome to all its written batches.
+    /// Ends the open transaction in the producer's accounts: its written batches count as acked, rejected or unknown, depending on `fate`.
     pub fn settle(&mut self, fate: Fate, live: &Live) {
         let Some(pending) = self.pending.as_mut().map(std::mem::take) else {
             return;
@@ -308,8 +308,8 @@ impl Outcomes {
         self.gaps.first().copied()
     }
 
-    /// Closes a partition's sequence gap: assigns new sequences to its batches that await a retry, and returns the first sequence after the gap.
-    /// If the broker did write an earlier attempt, the audit counts that attempt as present without an ack.
+    /// Renumbers a partition's batches that await a retry, for the new producer epoch that follows a permanently failed batch. Returns the first
+    /// new sequence number. If the broker did write an earlier attempt of such a batch, the audit counts it as present without an ack.
     pub fn close_gap(&mut self, partition: usize) -> u64 {
         self.gaps.remove(&partition);
         let first_sequence = self.ledger.streams[partition].sent_count;
@@ -342,8 +342,8 @@ impl Outcomes {
             }
             !take
         });
-        // Without idempotence, give the retry new ledger sequences, because the first attempt may be in the log even after NOT_LEADER_OR_FOLLOWER.
-        // The audit then counts the first attempt as present without an ack, and can still detect duplication or reordering by the broker.
+        // Without idempotence, the audit treats a retry as new records with new sequence numbers, because the first attempt may be in the log
+        // even after NOT_LEADER_OR_FOLLOWER. That attempt then counts as present without an ack, so any duplicate or reordering is the broker's.
         if !self.is_idempotent {
             for span in &mut taken {
                 span.first_sequence = self.ledger.send(span.partition, span.record_count);

@@ -42,7 +42,7 @@ impl Window {
     }
 }
 
-/// The work of one producer. Its times are relative to the load's start until `Producer::begin_at` shifts them.
+/// What one producer sends, when, and with which configs. Times count from the load's start until `Producer::begin_at` makes them absolute.
 #[derive(Clone)]
 pub struct ProducerPlan {
     pub run: RunId,
@@ -51,7 +51,7 @@ pub struct ProducerPlan {
     pub topic: Arc<Topic>,
     pub schedule: Schedule,
     pub window: Window,
-    /// The deadline for outstanding responses.
+    /// The time until which the producer waits for outstanding responses after its schedule has ended.
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
@@ -85,15 +85,15 @@ pub struct ProducerResult {
     /// The time from the intended send to the ack, for records scheduled within the measured window. For a record that was never acked, it is
     /// the wait until the end of the load step, which understates the latency.
     pub latency: LatencyHistogram,
-    /// The generator's own lag per request: the time from when a request was due and could be sent until the send began.
+    /// How late the load generator itself was, per request: the time from when a request was due and could be sent until the send began.
     pub lag: LatencyHistogram,
-    /// The time from the intended send to the actual send, per record: the generator's lag plus the wait for the in-flight limit.
+    /// The time from the scheduled send to the actual send, per record: `lag` plus the time that the in-flight limit blocked the request.
     pub send_delay: LatencyHistogram,
     /// Failed records, by error name.
     pub errors: BTreeMap<String, u64>,
     /// Retried records, by cause.
     pub resent: BTreeMap<String, u64>,
-    /// Records that were due in the window but never sent, because the broker did not keep up.
+    /// Records that were scheduled in the measured window but never sent, because the broker did not keep up.
     pub unsent_records: u64,
     pub transactions: TransactionResult,
 }

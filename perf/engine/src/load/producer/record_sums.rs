@@ -1,4 +1,5 @@
-//! Computes the checksums of a batch's records from the only fields that change: sequence, intended time and key. It never reads the batch.
+//! Computes the checksums of a batch's records without reading the batch. Only the sequence number, scheduled send time and key differ from
+//! the pre-encoded template batch, so look-up tables for these fields suffice.
 
 use crate::kafka::checksum::{Shift, share_of};
 use crate::load::keys::KEY_BYTES;
@@ -7,8 +8,8 @@ use crate::load::record::{INTENDED_AT, SEQUENCE_AT, STAMP_BYTES, STAMP_CHECKED_B
 /// A record ends with its count of headers, which is 0.
 pub const HEADER_COUNT_BYTES: usize = 1;
 
-/// A field's contribution to two CRCs: the checksum in the record's stamp, and the CRC of the whole encoded record, which feeds the batch's
-/// CRC. Both are packed into one word, so one XOR combines the contributions of two fields.
+/// A field's contribution to two CRCs: the checksum in the record's stamp (the audit's header in its value), and the CRC of the whole encoded
+/// record, from which the batch's CRC is built. Both are packed into one word, so one XOR combines the contributions of two fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shares(u64);
 
@@ -17,7 +18,8 @@ impl Shares {
         Self(u64::from(own) << 32 | u64::from(in_batch))
     }
 
-    /// Computes a template record's two checksums, and writes the first into its stamp. The record must have sequence 0 and intended time 0.
+    /// Computes the two checksums of a record in the template batch, and writes the stamp's checksum into the record. The record must have
+    /// sequence 0 and intended send time 0.
     pub fn of_record(record: &mut [u8], stamp_start: usize) -> Self {
         let stamp_end = stamp_start + STAMP_BYTES;
         let checksum_at = stamp_start + STAMP_CHECKED_BYTES;
@@ -96,7 +98,8 @@ impl RecordSums {
     }
 }
 
-/// The CRC shifts from the end of the stamp to the end of each checksum's range.
+/// Tables that carry a CRC contribution past the bytes after the stamp (the value's 32-byte header). `own` covers the rest of the value, for
+/// the stamp's checksum. `in_batch` covers the rest of the record, for the batch's CRC.
 struct FillerShifts {
     own: Shift,
     in_batch: Shift,
@@ -126,7 +129,7 @@ impl FieldShares {
             let mut checked = [0; STAMP_CHECKED_BYTES];
             checked[at_byte] = value;
             let own = filler.own.of(share_of(&checked));
-            // The field also changes the stamp's checksum, which the batch's CRC covers.
+            // Changing this byte also changes the checksum stored in the stamp. The batch's CRC covers both, so include both in its contribution.
             let mut stamp = [0; STAMP_BYTES];
             stamp[at_byte] = value;
             stamp[STAMP_CHECKED_BYTES..].copy_from_slice(&own.to_le_bytes());

@@ -14,7 +14,7 @@ pub const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetryPolicy {
     pub retries: Retries,
-    /// The producer closes a connection whose oldest request is unanswered for so long. None: it waits until the step ends.
+    /// The producer closes a connection whose oldest request is unanswered for this long. None: it waits until the load ends.
     pub request_timeout: Option<Duration>,
 }
 
@@ -33,7 +33,7 @@ impl Retries {
     pub fn covers(self, failure: Failure) -> bool {
         match (self, failure) {
             (Self::Retriable, Failure::ConnectionLost) => true,
-            // With `transaction.version` 2, a leader returns this error if the previous transaction is slow to complete.
+            // Retry CONCURRENT_TRANSACTIONS: with `transaction.version` 2, a leader returns it if the previous transaction is slow to complete.
             (Self::Retriable, Failure::Code(ErrorCode::CONCURRENT_TRANSACTIONS)) => true,
             (Self::Retriable, Failure::Code(code)) => code.is_retriable(),
             (Self::LeaderChanges, Failure::Code(code)) => matches!(

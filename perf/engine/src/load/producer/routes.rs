@@ -1,4 +1,5 @@
-//! Maps partitions to leaders and picks the next partition round-robin. A broker keeps its index when leaders move.
+//! Maps partitions to leaders and picks the next partition round-robin. A broker is identified by its index in `addresses`, which does not
+//! change when leaders move.
 
 use std::collections::VecDeque;
 
@@ -9,9 +10,9 @@ pub struct Routes {
     addresses: Vec<BrokerAddress>,
     /// The broker index of each partition's leader.
     leaders: Vec<usize>,
-    /// The partitions that each broker leads, with the next to send to at the front.
+    /// For each broker, the partitions that it leads, in round-robin order. The partition at the front gets the next batch.
     led: Vec<VecDeque<usize>>,
-    /// For each partition, the value of `turn_count` when it last got a batch. The lowest value has waited longest.
+    /// For each partition, the value of the batch counter `turn_count` when it last got a batch. The lowest value has waited longest.
     last_turns: Vec<usize>,
     turn_count: usize,
 }
@@ -61,7 +62,7 @@ impl Routes {
         self.led[broker].len()
     }
 
-    /// Returns the ready broker whose next partition has waited longest.
+    /// Picks the broker for the next request: of those that `is_ready` accepts, the leader of the partition that has gone longest without a batch.
     pub fn next_broker(&self, is_ready: impl Fn(usize) -> bool) -> Option<usize> {
         let ready = (0..self.led.len()).filter(|it| self.led_count(*it) > 0 && is_ready(*it));
         ready.min_by_key(|it| self.last_turns[self.led[*it][0]])

@@ -6,7 +6,7 @@ use super::accumulator::KeyedRecord;
 use crate::load::schedule::Schedule;
 use crate::load::size_mix::RecordSizes;
 
-/// The payload bytes of one producer's records.
+/// The size in bytes of a producer's record values: one size for all records, or a mix of sizes.
 pub enum ValueSizes {
     One(u64),
     Mixed(RecordSizes),

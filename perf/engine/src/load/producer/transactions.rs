@@ -80,7 +80,7 @@ pub(super) struct Transactions {
     pub(super) identity: Identity,
     open: Option<Open>,
     ended_count: u64,
-    /// The records in all finished transactions.
+    /// The number of records in all finished transactions.
     ended_record_count: u64,
     /// The producer could not get a new epoch from the coordinator, so it sends nothing more.
     is_lost: bool,
@@ -94,7 +94,7 @@ struct Open {
     added: BTreeSet<i32>,
 }
 
-/// The connection to the coordinator, which is found again after an error.
+/// The connection to the transaction coordinator. After an error, the coordinator is looked up again.
 struct Contact {
     id: String,
     brokers: Vec<BrokerAddress>,
@@ -191,12 +191,13 @@ impl Transactions {
         self.plan.records_max.map_or(u32::MAX, room)
     }
 
-    /// The first record of the schedule that does not fit the current transaction.
+    /// The schedule number of the first record that will not fit into the current transaction. None if `records_max` is not set.
     pub(super) fn end_record(&self) -> Option<u64> {
         Some(self.ended_record_count + u64::from(self.plan.records_max?))
     }
 
-    /// Returns the results. First it tries once to abort a transaction that is still open, which would block the audit until it times out.
+    /// Returns the transaction metrics. First it tries once to abort a transaction that is still open: until it timed out, that transaction
+    /// would hold back the last stable offset and so block the final read of the log.
     pub(super) fn finish(mut self) -> TransactionResult {
         if self.open.is_some() {
             let _ = self.contact.init(0, self.plan.timeout);
@@ -336,7 +337,7 @@ impl Producer {
             }
             Err(_) => transactions.is_lost = true,
         }
-        // Do not count the wait for the coordinator as generator lag.
+        // Count the connections as free only from now, so that the wait for the coordinator is not reported as the load generator's own delay.
         for path in &mut self.paths {
             if let Path::Up { free_since_ns, .. } = path {
                 *free_since_ns = self.clock.now_ns();

@@ -51,7 +51,8 @@ impl Producer {
             return Due::At(now_ns);
         }
         let (schedule, first, linger) = (&self.plan.schedule, self.next_record, self.plan.linger);
-        // Look only at the records that are due before `linger.ms` expires, plus one. If that one fits too, the batch will not fill up in time.
+        // Limit the count to the records that are scheduled before `linger.ms` expires, plus one. If even these all fit, the batch cannot
+        // fill up before `linger.ms` expires, so its exact capacity does not matter.
         let due_count_max = || {
             let lingered_ns = schedule.intended_ns(first, now_ns) + linger.as_nanos() as u64;
             let due_count = schedule.record_count_before(lingered_ns.max(now_ns) + 1);

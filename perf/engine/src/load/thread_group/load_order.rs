@@ -19,7 +19,8 @@ use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
 use crate::load::size_mix::SizeMix;
 
-/// One thread group's part of a load step. All times count from the load's start, which is set once every thread group has connected.
+/// The producers and consumers that one process runs in a load step, with their settings. All times count from the load's start, which is
+/// set once every process has connected to the brokers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LoadOrder {
     pub run: RunId,
@@ -33,10 +34,10 @@ pub struct LoadOrder {
     pub replays: Vec<PassesPlan>,
     pub scan: ScanPlan,
     pub window: Window,
-    /// Whether the step builds a consumer backlog. If so, the measured window ends a fixed time after the backlog is drained, and the end in
-    /// `window` is only an upper bound.
+    /// Whether the consumers are paused for a while to build up lag. If so, the measured window ends a fixed time after they have caught up,
+    /// and the end in `window` is only an upper bound.
     pub has_backlog: bool,
-    /// The deadline for outstanding responses.
+    /// The time until which the producers wait for outstanding responses after their schedules have ended.
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
@@ -55,7 +56,7 @@ pub struct LoadOrder {
 }
 
 impl LoadOrder {
-    /// Distributes the producers and consumers round-robin over this many thread groups.
+    /// Splits this load into one `LoadOrder` per load generator process, and distributes the producers and consumers round-robin over them.
     pub fn deal(self, thread_group_count: usize) -> Vec<Self> {
         fn part<T: Clone>(all: &[T], thread_group: usize, thread_group_count: usize) -> Vec<T> {
             all.iter()

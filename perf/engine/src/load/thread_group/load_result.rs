@@ -33,10 +33,11 @@ pub struct LoadResult {
     pub resent: BTreeMap<String, u64>,
     pub unsent_records: u64,
     pub transactions: TransactionResult,
-    /// Each producer's account of its sent and acked records. They are too large for one message, so a worker sends them separately, in parts.
+    /// Each producer's account of its sent and acked records. They are too large for one message, so a worker (remote load generator) sends
+    /// them separately, in parts.
     #[serde(skip)]
     pub ledgers: Vec<TopicLedger>,
-    /// What readers verified during the load, per partition. A worker sends these separately too, one per message.
+    /// What consumers read and checked during the load, per partition. A worker sends these separately too, one per message.
     #[serde(skip)]
     pub scans: Vec<Scan>,
 }
@@ -50,7 +51,7 @@ pub struct Edges {
     pub after: Totals,
 }
 
-/// The results of one consumer group's members within a thread group.
+/// The merged results of those members of one consumer group that ran in this process.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GroupResult {
     /// The index into `LoadOrder::topics`.
@@ -67,7 +68,7 @@ pub struct GroupResult {
     pub partitions: Vec<usize>,
 }
 
-/// The ledger of one producer.
+/// One producer's account of its sent and acked records, with the topic that it wrote to.
 #[derive(Debug)]
 pub struct TopicLedger {
     /// The index into `LoadOrder::topics`.
@@ -201,7 +202,7 @@ fn with_group(
 }
 
 impl Edges {
-    /// Adds the counters, and widens the window to cover both measurements.
+    /// Merges another process's measurement: sums the counters, and keeps the earlier start and the later end of the measured window.
     fn merge(&mut self, other: Self) {
         self.opened_ns = self.opened_ns.min(other.opened_ns);
         self.closed_ns = self.closed_ns.max(other.closed_ns);

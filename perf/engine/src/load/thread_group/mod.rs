@@ -31,7 +31,7 @@ use crate::load::producer::{Producer, ProducerPlan, ProducerResult, Window};
 use crate::probe::clock::Clock;
 
 const TICK: Duration = Duration::from_millis(100);
-/// How often the counters are reported while a backlog grows or shrinks.
+/// How often the counters are reported while consumer lag is deliberately built up or worked off.
 const COUNT_TICK: Duration = Duration::from_millis(20);
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -68,7 +68,7 @@ impl ThreadGroupControl {
         self.live.enter(stage);
     }
 
-    /// Signals that the consumers have read enough, so that the thread group exits once its producers finish.
+    /// Tells the consumers that they have read enough. All load threads then exit as soon as the producers finish.
     pub fn release(&self) {
         self.released.store(true, Relaxed);
     }
@@ -84,8 +84,8 @@ pub struct ThreadGroup {
 }
 
 impl ThreadGroup {
-    /// Connects every producer, and waits until every consumer group is complete. An unreachable broker is an error here. During the load, it
-    /// is part of the measurement.
+    /// Connects every producer, and waits until all members have joined each consumer group. An unreachable broker is an error here, whereas
+    /// during the load it is only counted in the results.
     pub fn gather(mut order: LoadOrder, clock: Clock) -> Result<Self, ClientError> {
         let control = ThreadGroupControl::default();
         let keys = Keys::new(
@@ -145,7 +145,8 @@ impl ThreadGroup {
         self.control.clone()
     }
 
-    /// Starts the load at `start_ns` on the thread group's clock. Returns when all threads have exited, which needs [`ThreadGroupControl::release`].
+    /// Starts the load at `start_ns` on the thread group's clock. Returns when all threads have exited, which happens only after the caller has
+    /// called [`ThreadGroupControl::release`].
     pub fn work(self, start_ns: u64, on_event: &mut dyn FnMut(LoadEvent)) -> LoadResult {
         let Self {
             order,

@@ -1,4 +1,4 @@
-//! The sample that a thread group reports every second.
+//! The counters and latencies that each load generator process reports every second.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::probe::histogram::LatencyHistogram;
 pub struct Sample {
     /// The time of the sample, since the load's start.
     pub elapsed_ns: u64,
-    /// The stage during the whole time since the previous sample.
+    /// The load's stage, such as building or draining a consumer backlog. It is the same for the whole time since the previous sample.
     pub stage: LoadStage,
     pub totals: Totals,
     pub latency: LatencyHistogram,
@@ -38,7 +38,8 @@ impl Sample {
         }
     }
 
-    /// Returns the same counters without latencies, failures or ack times.
+    /// Returns a copy with only the cumulative counters. It stands in for later samples of a process that has finished, so that the totals
+    /// over all processes do not drop.
     pub fn standing(&self) -> Self {
         Self {
             elapsed_ns: self.elapsed_ns,

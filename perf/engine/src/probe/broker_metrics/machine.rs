@@ -29,8 +29,8 @@ impl BrokerMachine {
         let value = |name: &str| named(name).map(|sample| sample.value as u64);
         let info = named("corelog_node_info")?;
         let node = info.label("node")?;
-        // Sum the per-`log_dir` series, counting a shared file system once. Fall back to the unlabelled series, which describe only the fullest
-        // directory, because releases up to 0.2.0 export no others.
+        // Sum the per-`log_dir` series, counting a shared file system once. Releases up to 0.2.0 lack these series, so fall back to the
+        // unlabelled `corelog_log_directory_*` series, which describe only the fullest directory.
         let total = |kind: &str| {
             let name = format!("corelog_log_dir_{kind}_bytes");
             let parts = samples.iter().filter(|sample| sample.name == name);

@@ -24,8 +24,8 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size limit of a metrics page. A broker with thousands of partitions has a page of some megabytes.
 const PAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The alternative names of each metric, in order: Corelog's, then Kafka's in the JMX exporter (with and without its usual rules, and with
-/// `lowercaseOutputName`), then the name in Prometheus' own client libraries.
+/// Each of these lists has the names under which brokers export one metric, in order of preference: Corelog's, then Kafka's in the JMX
+/// exporter (with and without its usual rules, and with `lowercaseOutputName`), then the name in Prometheus' own client libraries.
 const DISK_WRITTEN: [Name; 4] = [
     Name::plain("corelog_disk_write_bytes_total"),
     Name::plain("kafka_server_kafkaserver_linux_disk_write_bytes"),

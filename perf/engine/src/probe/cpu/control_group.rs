@@ -75,7 +75,8 @@ impl ControlGroups {
         }
     }
 
-    /// The directories of the process's cgroup and then of its ancestors. A container sees only some. An empty `controller` selects cgroup v2.
+    /// The directories of the process's cgroup and then of its ancestors. Inside a container, only some of these directories are visible. An
+    /// empty `controller` selects cgroup v2.
     fn directories(&self, controller: &str) -> Vec<PathBuf> {
         let path = self.membership.lines().find_map(|line| {
             let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;

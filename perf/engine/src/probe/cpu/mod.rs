@@ -206,7 +206,7 @@ impl CpuSnapshot {
 /// The resource use of one or more processes during an interval. A field is None if it could not be measured.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CpuUse {
-    /// None for several processes, or for one on another machine.
+    /// None if this is a sum over several processes, or if the process runs on another machine.
     pub pid: Option<Pid>,
     pub cpu_s: f64,
     pub user_s: Option<f64>,
@@ -223,7 +223,7 @@ pub struct CpuUse {
     /// The CPU quota of the process's cgroup, in cores.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_quota_cores: Option<f64>,
-    /// The devices under a local broker's log directories.
+    /// The write statistics of the block devices that hold a local broker's log directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeUse>,
     /// Network bytes, from the broker's metrics.

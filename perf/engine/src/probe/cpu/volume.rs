@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Pid;
 use super::control_group::{ControlGroups, WriteThrottle};
 
-/// Corelog and Kafka keep this file open in each log directory.
+/// Corelog and Kafka keep this file open in each log directory, so a broker's open file descriptors reveal its log directories.
 const LOCK_FILE: &str = ".lock";
 
 /// How many of the broker's file descriptors to search for `LOCK_FILE`. A broker locks its directories before it opens segments and
@@ -21,7 +21,7 @@ const DESCRIPTORS_MAX: usize = 1024;
 /// The unit of `/sys/dev/block/*/stat`, whatever the device's own sector size.
 const SECTOR_BYTES: u64 = 512;
 
-/// The counters of a whole device, which include the I/O of other processes.
+/// The write counters of a whole block device. They include the I/O of processes other than the broker.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct VolumeUse {
     pub device: String,

@@ -48,7 +48,7 @@ pub struct Member {
     shared: Arc<Shared>,
     member_positions: MemberPositions,
     commits: Commits,
-    /// Whether its generation contains all planned members of the group.
+    /// Whether all planned members have joined the group in this member's generation. The load starts only when this is true for all members.
     complete: Arc<AtomicBool>,
     member: Membership,
     paused_at: Option<Instant>,
@@ -274,7 +274,7 @@ impl Member {
         let _left = opened.and_then(|mut coordinator| self.member.leave(&mut coordinator));
     }
 
-    /// Waits for one heartbeat interval, so that the other members notice the rebalance.
+    /// Stays out of the group for one heartbeat interval after leaving it, so that the other members notice and rebalance before it rejoins.
     fn stay_away(&self) {
         let until = Instant::now() + self.plan.settings.heartbeat_interval;
         while Instant::now() < until && !self.is_done() {

@@ -1,4 +1,4 @@
-//! A member's positions: its reader threads advance them, and its main thread commits them.
+//! A consumer group member's next offset in each partition. Its fetching threads advance these offsets, and its main thread commits them.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};

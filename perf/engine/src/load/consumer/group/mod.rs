@@ -55,14 +55,14 @@ pub struct GroupSettings {
     pub rebalance_every: Option<Duration>,
 }
 
-/// One member of a group.
+/// The settings of one consumer group member: its group, topic, start offsets and fetch configs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MemberPlan {
     pub group: String,
-    /// The member's index in its consumer group, over all workers.
+    /// The member's index in its consumer group, counted over all load generator processes.
     pub number: u32,
     pub members: u32,
-    /// The index into the load's topics.
+    /// The index of `topic` in `LoadOrder::topics`.
     pub topic_place: usize,
     pub topic: Topic,
     /// The start offset of each partition, used if the group has no committed offset.
@@ -70,11 +70,12 @@ pub struct MemberPlan {
     pub bootstrap: BrokerAddress,
     pub limits: FetchLimits,
     pub settings: GroupSettings,
-    /// Whether the member also checks its records for the audit. This applies only if the topic is verified during the load.
+    /// Whether the member also checks its records for the audit (the check for lost records). This has an effect only if the topic is
+    /// audited while the load runs, because the broker may delete its records before the end.
     pub is_scanned: bool,
 }
 
-/// The state that all consumer group members in one thread group share.
+/// The state that all consumer group members of this process share during one load step.
 struct Shared {
     /// Tells all members to leave.
     done: AtomicBool,
@@ -85,7 +86,7 @@ struct Shared {
 /// A group's position in each partition: the offset after the last record that a member in this process received.
 struct Seen(Vec<AtomicI64>);
 
-/// The consumer group members that one thread group runs, from before the load until they leave their groups.
+/// The consumer group members that this process runs for one load step, from before the load until they leave their groups.
 pub struct Members {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<MemberResult>>,
@@ -93,7 +94,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Starts the members, and waits until each is in a generation with all members of its group, including those on other workers.
+    /// Starts the members, and waits until each is in a generation with all members of its group, including those in other processes.
     pub fn gather(plans: Vec<MemberPlan>, following: Following) -> Result<Self, ClientError> {
         let shared = Arc::new(Shared {
             done: AtomicBool::new(false),
@@ -146,7 +147,7 @@ impl Members {
         failure.take()
     }
 
-    /// Starts the measurement.
+    /// Tells the members that the load has begun, and when its measured window is.
     pub fn begin(&self, begun: Begun) {
         self.following
             .begun

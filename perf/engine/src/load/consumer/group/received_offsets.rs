@@ -19,7 +19,7 @@ pub struct ReceivedOffsets {
     deleted: BTreeMap<usize, RangeSet<i64>>,
 }
 
-/// Classifies the offsets from the load's start to the log end, for one partition or for all.
+/// Counts how a consumer group received the records between the load's first offset and the log end, for one partition or for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Consumption {
     /// All records that the group should have received.

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 /// One member's schedule for leaving the group. The members leave in round-robin order, one per interval. Times count from the load's start.
 ///
-/// Leaving and rejoining can take longer than a whole round. So a member skips any departures that fall due before it has an assignment again,
-/// and keeps each assignment for at least half an interval. Otherwise every member would leave right after joining, and none would consume.
+/// Leaving and rejoining can take longer than the time between two of a member's scheduled departures. So a member skips the departures that
+/// fall due before it has an assignment again, and keeps each assignment for at least half an interval. Otherwise every member would leave
+/// right after joining, and none would consume.
 pub struct Rotation {
     interval: Duration,
     member_count: u32,
-    /// The member's next departure is due after this many intervals.
+    /// When the member next leaves the group, as a multiple of `interval` since the load's start.
     turn: u32,
     has_left: bool,
     assigned_at: Duration,

@@ -11,6 +11,8 @@ from .client_run import Metrics
 
 UNITS = {"throughput": "MB/s", "consumed": "MB/s", "broker-cpu": "CPU-s/GB", "client-cpu": "CPU-s/GB", "write-factor": "B/B"}
 KEPT_UP_SHARE_MIN = 0.95
+SPREAD_RUNS_MIN = 3
+MORE_IS_BETTER = {"throughput", "consumed"}
 
 
 @dataclasses.dataclass
@@ -36,6 +38,21 @@ class Comparison:
                 ratios[metric] = statistics.median(second) / statistics.median(first)
         return ratios
 
+    def verdicts(self) -> dict[str, str]:
+        """As in `corelog-perf compare`, a difference counts only if it exceeds the spread of each side's runs."""
+        verdicts = {}
+        for metric, ratio in self.ratios().items():
+            sides = self.values(metric)
+            if metric not in UNITS:
+                continue
+            if any(len(values) < SPREAD_RUNS_MIN or not statistics.median(values) for values in sides):
+                verdicts[metric] = "spread_unknown"
+            elif abs(ratio - 1) <= max((max(values) - min(values)) / statistics.median(values) for values in sides):
+                verdicts[metric] = "within_spread"
+            else:
+                verdicts[metric] = "better" if (ratio > 1) == (metric in MORE_IS_BETTER) else "worse"
+        return verdicts
+
     def warnings(self) -> Iterator[str]:
         offered_mb_per_s = (records_per_s(self.rate) or 0) * RECORD_BYTES / 1e6
         for side, runs in self.runs.items():
@@ -48,16 +65,20 @@ class Comparison:
                     yield f"{side}-{number}: no write factor, because the file system has no block device"
 
     def text(self) -> str:
-        rows, ratios = [["", *self.runs, "ratio"]], self.ratios()
+        rows, ratios, verdicts = [["", *self.runs, "ratio", "verdict"]], self.ratios(), self.verdicts()
         for metric in self.metrics():
             ratio = f"{ratios[metric]:.2f}" if metric in ratios else "-"
-            rows.append([f"{metric} {UNITS.get(metric, '')}", *map(results.spread, self.values(metric)), ratio])
+            verdict = verdicts.get(metric, "-").replace("_", " ")
+            rows.append([f"{metric} {UNITS.get(metric, '')}", *map(results.spread, self.values(metric)), ratio, verdict])
         notes = [*(f"WARNING {warning}" for warning in self.warnings()), *(f"FAILED {failure}" for failure in self.failures)]
         return "\n".join(["", f"{self.case.name} at {self.rate}", self.case.describe(), results.table(rows), *notes])
 
 
 def write(folder: pathlib.Path, comparisons: Sequence[Comparison], notes: Sequence[str], provenance: object, is_complete: bool) -> None:
-    cases = [{**dataclasses.asdict(each), "ratios": each.ratios(), "warnings": list(each.warnings())} for each in comparisons]
+    cases = [
+        {**dataclasses.asdict(each), "ratios": each.ratios(), "verdicts": each.verdicts(), "warnings": list(each.warnings())}
+        for each in comparisons
+    ]
     header = {"schema": "corelog-client-cases", "schema_version": 1, "complete": is_complete, "provenance": provenance}
     results.write_json(folder / "clients.json", {**header, "notes": notes, "cases": cases})
     lines = [] if is_complete else ["Partial: the series was interrupted."]

@@ -48,6 +48,20 @@ def test_a_report_names_the_runs_that_did_not_keep_up():
     assert "FAILED why" in Comparison(CASES[0], "max", {"a": [good], "b": []}, ["why"]).text()
 
 
+@pytest.mark.parametrize(
+    ("metric", "values", "verdict"),
+    [
+        ("throughput", [20, 21, 22], "better"),
+        ("broker-cpu", [20, 21, 22], "worse"),
+        ("broker-cpu", [1, 12, 30], "within_spread"),
+        ("broker-cpu", [1, 1], "spread_unknown"),
+    ],
+)
+def test_a_difference_counts_only_beyond_the_spread_of_three_runs(metric, values, verdict):
+    runs = {"a": [{metric: value} for value in (9, 10, 11)], "b": [{metric: value} for value in values]}
+    assert Comparison(CASES[0], "max", runs).verdicts() == {metric: verdict}
+
+
 def test_a_client_that_exits_fails_the_run(folder):
     with running(["echo", "reason"], folder / "producer.log") as client, pytest.raises(RunError, match="reason"):
         client.process.wait()

@@ -94,7 +94,7 @@ impl Announcements {
 }
 
 /// Builds the refusal for a node that does not support the cluster's `level` (metadata version). It uses `Refusal::NoPlace`, because even an
-/// early release (commit e9d3564) can decode that variant, and exits with its text as the error.
+/// early release (0.1.1) can decode that variant, and exits with its text as the error.
 pub(super) fn refusal_of(process: &Identity, level: ClusterLevel) -> Refusal {
     Refusal::NoPlace(format!(
         "the cluster is at level {level}, but node {} supports only {}; run a release that supports level {level}",

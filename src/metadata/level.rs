@@ -8,7 +8,7 @@ use corelog_io::planted::Planted;
 /// includes the levels below it. The level of a cluster never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClusterLevel {
-    /// Raft and replicated partitions. An early release (commit e9d3564) supports only this level.
+    /// Raft and replicated partitions. Release 0.1.1 supports only this level.
     Replication = 1,
     /// Adds partition reassignment, and the configs for recompression, segment jitter and write caching.
     Reassignment = 2,
@@ -97,7 +97,7 @@ pub struct LevelSupport {
 }
 
 impl LevelSupport {
-    /// The cluster levels assumed for a node that announces none, such as a node of an early release (commit e9d3564).
+    /// The cluster levels assumed for a node that announces none, such as a node of release 0.1.1.
     pub const UNANNOUNCED: Self = Self {
         oldest: 1,
         newest: 1,

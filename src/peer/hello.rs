@@ -5,8 +5,8 @@
 //! | mark | oldest | newest | pin | zero | Hello (rkyv) ...
 //! ```
 //!
-//! The first 16 bytes announce the cluster levels (metadata versions) that the sender supports, little-endian. An early release (commit
-//! e9d3564) does not send them, and ignores them because rkyv reads a value from the end of its buffer. `mark` begins with the byte 0xff.
+//! The first 16 bytes announce the cluster levels (metadata versions) that the sender supports, little-endian. An early release
+//! (0.1.1) does not send them, and ignores them because rkyv reads a value from the end of its buffer. `mark` begins with the byte 0xff.
 //! A hello without the 16 bytes never does: it starts with a host name or an `Option` tag.
 
 use std::net::IpAddr;

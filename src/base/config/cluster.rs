@@ -57,7 +57,7 @@ pub struct ClusterConfig {
     pub election_timeout_ms: u64,
     pub level_pin: Option<u16>,
     /// Whether the node announces which cluster levels (metadata versions) it supports. Always true, except where the simulation tests imitate
-    /// a node of the old release e9d3564.
+    /// a node of release 0.1.1.
     pub announces_levels: bool,
 }
 

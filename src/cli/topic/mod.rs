@@ -119,7 +119,7 @@ pub(super) struct DeleteArguments {
     /// Succeed if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
-    /// Only show what would be deleted from the remote store.
+    /// Delete nothing, and show what would be deleted from the remote store.
     #[arg(long)]
     dry_run: bool,
     /// Print JSON.

@@ -1,4 +1,4 @@
-//! The health types as an early release (commit 5df8be1c) published them in the Rust API. `Cluster::cluster_state` returns them to programs.
+//! The health types as release 0.1.2 published them in the Rust API. `Cluster::cluster_state` returns them to programs.
 //!
 //! A program may build, destructure and exhaustively match them, so they must not change. They cannot express a leader that is read-only after
 //! a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. The checks themselves use the types of

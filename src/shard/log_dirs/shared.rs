@@ -378,7 +378,7 @@ impl LogDirs {
         }
     }
 
-    /// The controller has learnt of all stale replicas.
+    /// Clears the stale mark of every replica. Call it once the controller knows of all stale replicas.
     pub fn clear_stale_marks(&self) {
         if let Some(mut state) = self.lock() {
             let locations = state.table.replicas.values_mut();

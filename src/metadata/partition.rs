@@ -49,7 +49,7 @@ pub struct Partition {
     /// Replicas that had all committed records, but may have lost some. If no in-sync or eligible replica is left, the controller waits
     /// until all of these have reported their log ends, and elects the one with the longest log.
     pub last_known: Vec<NodeId>,
-    /// The replicas that have reported their log ends for an election, while the partition has no leader or one that may have lost records.
+    /// The replicas that have reported their log ends for an election, while the partition has no leader or an unverified one.
     pub candidates: Vec<Candidate>,
     pub verification: Verification,
     /// `None` while no replica can lead.
@@ -203,7 +203,7 @@ impl Partition {
     }
 
     /// Takes the replica on `node` out of the ISR, and ends its leadership. Depending on `loss`, the replica ends up in the ELR, in `last_known`
-    /// or in neither. Call [`Self::elect`] afterwards.
+    /// or in neither. A partition's only replica stays in the ISR. Call [`Self::elect`] afterwards.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
         let (was_eligible, was_known) = (self.is_eligible(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
@@ -224,9 +224,8 @@ impl Partition {
         }
     }
 
-    /// Elects a leader for a partition that has none, or has one that may have lost records in a crash (an unverified leader). Does so only if
-    /// that loses no committed record that any replica still has.
-    /// Among equally suitable replicas, one that is not being removed wins, and then the one whose broker has the lowest load by `burden`.
+    /// Elects a leader for a partition that has none or an unverified one, if that loses no committed record that any replica still has. Among
+    /// equally suitable replicas, one that is not being removed wins, and then the one whose broker has the lowest load by `burden`.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
         if self.leader.is_some() && !self.has_unverified_leader() {
             return;

@@ -9,7 +9,7 @@ use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 use corelog_metadata::{IsrChange, Nodes};
 
-/// A follower outside the ISR and the ELR (`IsrStatus::Out`) that lags by at most this long is *near*, and the high watermark waits for it too.
+/// A follower in state `IsrStatus::Out` that lags by at most this long is *near*, and the high watermark waits for it too.
 /// Otherwise a busy leader could stay ahead of the follower forever, and the follower could never join the ISR.
 const NEAR: Duration = Duration::from_millis(50);
 

@@ -67,7 +67,7 @@ impl<A, W> Default for Progress<A, W> {
     }
 }
 
-/// The `inherited_end` of an unverified leader (one that may have lost records in a crash), whose log may lack any number of committed records.
+/// The `inherited_end` of an unverified leader, whose log may lack any number of committed records.
 pub(super) const UNKNOWN_END: Offset = Offset(i64::MAX);
 
 impl<A> Leader<A> {

@@ -49,11 +49,11 @@ pub struct TailWrite {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
     Awaited,
-    /// No client waits: the bytes are acknowledged through the journal (the shard's write-ahead log) or from memory.
+    /// No client waits: the bytes are acknowledged through the journal or from memory.
     Background,
 }
 
-/// A chunk (aligned write buffer) that no append will touch again.
+/// A chunk that no append will touch again.
 #[derive(Clone)]
 pub struct FrozenChunk {
     pub segment: Offset,
@@ -133,7 +133,7 @@ pub struct Appender {
     write_back_bytes: u64,
     /// The end of the last chunk that was frozen to bypass the journal.
     bypass_bytes: u64,
-    /// The bytes below this position are in the ack buffer (a page-cache file of unwritten log bytes), and must now be written to the journal.
+    /// The bytes below this position are in the ack buffer, and must now be written to the journal.
     journal_due_bytes: u64,
     /// The length of the last frozen chunk, which the next chunk is expected to reach.
     last_chunk_len: usize,
@@ -297,7 +297,7 @@ impl Appender {
         }
     }
 
-    // ---- choosing which bytes go to the journal (the shard's write-ahead log)
+    // ---- choosing which bytes go to the journal
 
     /// The number of new bytes at the log end: those not yet passed to the journal, nor assigned to a segment write instead.
     pub fn uncovered_bytes(&self) -> u64 {
@@ -358,7 +358,7 @@ impl Appender {
         }
     }
 
-    // ---- the ack buffer: a page-cache file that holds unwritten log bytes, so that they can be acknowledged before a disk write
+    // ---- the ack buffer, from which bytes are acknowledged before they are written to disk
 
     /// Sends the bytes after `durable_bytes` straight to the segment, so that at most `rest_bytes_max` are left for the ack buffer. Acks wait for
     /// those segment writes.
@@ -371,7 +371,7 @@ impl Appender {
     }
 
     /// Requests that the ack buffer's bytes below `end_bytes` be written to disk: to the segment if `threshold_bytes` have gathered, and otherwise
-    /// to the journal. Returns false if that write was already requested.
+    /// to the journal. Returns false if those bytes are already written or on their way.
     pub(crate) fn flush_buffered(&mut self, end_bytes: u64, threshold_bytes: u64) -> bool {
         let taken_bytes = self.covered_bytes.max(self.frozen_bytes);
         if end_bytes

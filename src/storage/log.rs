@@ -1,6 +1,6 @@
 //! Combines the parts of one partition's log and enforces the invariants between them. Nothing here awaits.
 //!
-//! The invariants, most of which `invariants.rs` checks. "Durable" means that a process kill cannot lose the bytes:
+//! The invariants, most of which `invariants.rs` checks. "Durable" means safe from a process kill, except with `write.caching`:
 //! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
 //! - `log start <= planned start <= durable <= end`, and none of them ever decreases. [`LogMarks`] orders the write progress. A truncation
 //!   closes this `Log` and opens a new one.
@@ -232,7 +232,7 @@ impl Log {
         &self.marks
     }
 
-    /// The end of the records that survive a process kill, and that may therefore be acknowledged and read.
+    /// The end of the records that may be acknowledged and read. They survive a process kill, unless the topic has `write.caching`.
     pub fn durable(&self) -> LogMark {
         self.marks.durable()
     }
@@ -485,7 +485,8 @@ impl Log {
         key == self.active_key() || sealed.is_some_and(|it| it.key(self.id) == key)
     }
 
-    /// Whether the active segment has records and is older than `segment.ms`. Compaction cannot reach those records until the log rolls.
+    /// Whether the active segment has records, all of them durable, and is older than `segment.ms` or, in a compacted topic,
+    /// `max.compaction.lag.ms`. Compaction cannot reach those records until the log rolls.
     pub fn is_active_aged(&self, now: TimestampMs) -> bool {
         let has_records = self.active.size() > FilePosition::ZERO && self.is_all_durable();
         has_records && self.active.is_aged(self.settings.roll, now)

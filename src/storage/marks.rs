@@ -53,7 +53,7 @@ pub struct SyncPlan {
 #[derive(Debug)]
 pub struct LogMarks {
     written: Reach,
-    /// The end of the bytes copied to the ack buffer, the page-cache file that keeps unwritten log bytes across a process kill.
+    /// The end of the bytes copied to the ack buffer.
     buffered: Reach,
     durable_synced: Reach,
     in_segment: Reach,
@@ -95,21 +95,21 @@ impl LogMarks {
         self.written.bytes
     }
 
-    /// The end of the bytes copied to the ack buffer (a page-cache file), counted in bytes since the log was opened.
+    /// The end of the bytes copied to the ack buffer, counted in bytes since the log was opened.
     #[doc(hidden)]
     #[inline]
     pub fn buffered_bytes(&self) -> u64 {
         self.buffered.bytes
     }
 
-    /// Whether some durable bytes are only in the ack buffer (a page-cache file), and not yet written to the journal or the segment.
+    /// Whether some durable bytes are only in the ack buffer, and not yet written to the journal or the segment.
     #[doc(hidden)]
     #[inline]
     pub fn has_buffered_writes(&self) -> bool {
         self.buffered.bytes > self.written.bytes
     }
 
-    /// Records that the log's bytes up to `end` were copied to the ack buffer, a page-cache file. They now survive a process kill.
+    /// Records that the log's bytes up to `end` were copied to the ack buffer. They now survive a process kill.
     pub(crate) fn on_buffered(&mut self, end: Reach) {
         assert!(
             !self.has_cached_writes(),

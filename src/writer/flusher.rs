@@ -185,7 +185,7 @@ impl Flusher {
         self.start_awaited_writes(partition);
     }
 
-    /// The component that copies appends into the ack buffer (a file in the page cache). `None` if this partition may not use that buffer now.
+    /// The component that copies appends into the ack buffer. `None` if this partition may not use that buffer now.
     fn buffering_of(&self, partition: &OpenPartition) -> Option<&Buffering> {
         self.buffering
             .as_ref()
@@ -267,7 +267,7 @@ impl Flusher {
                     );
                     continue;
                 }
-                // If the partition gets no entry, it has a segment write in flight. The completion of that write queues the partition again.
+                // If the partition gets no entry, it must first wait for a segment write, whose completion queues the partition again.
                 let mut replica = partition.replica_mut();
                 let log = replica.log_mut();
                 if let Some(range) = log.add_to_block(&mut block, partition.id(), bypass_bytes) {

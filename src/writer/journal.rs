@@ -207,8 +207,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes and syncs a revoke entry, which makes recovery skip all earlier journal entries of the closed partition `id`. The partition's log
-    /// must already be in synced segments, unless the partition is being deleted.
+    /// Completes when no journal entry of the closed partition `id` can be replayed any more. Unless its entries are already freed, this writes
+    /// and syncs a revoke entry. The partition's log must already be in synced segments, unless the partition is being deleted.
     pub async fn revoke(
         self: &Rc<Self>,
         id: TopicPartition,

@@ -57,7 +57,7 @@ struct Fetch {
     min_bytes: u64,
     /// The request's `max_bytes`, capped by `fetch.max.bytes` and by the client's fetch quota.
     response_bytes_max: usize,
-    /// The most record bytes to read, limited by what is free in the reply budget (the memory limit for unsent responses).
+    /// The most record bytes to read, limited by what is free in the reply budget.
     max_bytes: usize,
     max_wait: Duration,
     /// The memory reserved for this fetch's response in the reply budget.

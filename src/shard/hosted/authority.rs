@@ -30,7 +30,7 @@ use corelog_io::planted::Planted;
 use corelog_partition::followers::{Followers, ProbeRound};
 use corelog_partition::leader::Leader;
 
-/// How long a request waits for a leader check. After that, the request fails with NOT_LEADER_OR_FOLLOWER.
+/// How long a request waits for a leader check. After that, the request fails with NOT_LEADER_OR_FOLLOWER or NOT_COORDINATOR.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A leader check in progress: the leader has sent probes that ask its followers whether they still follow it.
@@ -41,7 +41,8 @@ pub struct LeaderCheck {
 }
 
 impl HostedPartition {
-    /// Whether the lease is valid, so the controller cannot have fenced this broker for missed heartbeats. A single replica needs no lease.
+    /// Whether the lease is valid, so the controller cannot have fenced this broker for missed heartbeats. A single replica has no successor, and
+    /// so needs no lease.
     pub fn has_lease(&self, context: &ShardContext) -> bool {
         !self.replication().is_replicated() || context.holds_lease()
     }
@@ -69,7 +70,8 @@ impl HostedPartition {
             .ok_or(PartitionError::NotLeader)
     }
 
-    /// Whether a coordinator on this partition accepts requests. It does not during a leadership transfer, which would delay its appends.
+    /// Whether a coordinator on this partition accepts requests. With a lease, it does except during a leadership transfer, which would hold its
+    /// appends back. Without a lease, it must be in contact with every possible successor.
     pub fn may_coordinate(&self, context: &ShardContext) -> bool {
         if self.has_lease(context) {
             !self.is_transferring()

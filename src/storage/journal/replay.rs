@@ -21,7 +21,7 @@ use corelog_io::fs::File;
 /// The most memory in which the replay of one journal ring file merges entries into larger writes. Above it, all buffered entries are written.
 const GATHERED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// How far beyond the end of its segment file an entry from a damaged journal block may start. An entry further away is assumed to have a
+/// How far beyond the end of its segment file a `Trust::Unverified` entry may start. An entry further away is assumed to have a
 /// damaged position, and is ignored.
 const UNVERIFIED_HOLE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
@@ -31,7 +31,7 @@ pub struct ReplayTarget {
     pub partition: TopicPartition,
     pub dir: PathBuf,
     /// Whether the partition has no other replica, so that no leader can restore what a damaged journal has lost. If so, replay also writes
-    /// the entries that were salvaged from damaged blocks, and the entries after a lost one.
+    /// unverified entries, such as those salvaged from damaged blocks, and the entries after a lost one.
     pub is_only_replica: bool,
 }
 

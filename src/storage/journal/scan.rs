@@ -50,7 +50,7 @@ pub enum Trust {
     Continuation,
     /// The entry's block is damaged, or nothing shows that the entry is still valid.
     Unverified,
-    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block's summary, of which later blocks hold copies.
+    /// The entry's block is damaged, but the entry's bytes match the CRCs in the block's summary, which later blocks and the file's header repeat.
     Summarized,
     /// The entry's block passes its CRC after one flipped bit is corrected.
     Corrected,

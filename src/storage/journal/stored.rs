@@ -126,7 +126,7 @@ impl RingEntries {
     ) {
         if read.trust > Trust::Unverified {
             // Discard the partition's earlier entries in two cases. (1) They came from another shard's journal file, where a damaged entry may have
-            // named this partition by mistake. (2) This entry overlaps them after a damaged block, so the entry that cancelled them is lost.
+            // named this partition by mistake. (2) This entry overlaps them after a damaged block, so the revoke entry between them is lost.
             if self.ring != ring
                 || source == Source::Ring && read.follows_damage && start < self.end
             {
@@ -482,7 +482,7 @@ impl StoredJournal {
         Ok(self.hold(|partition| unopened.contains(partition))?)
     }
 
-    /// Syncs the ack buffer files. They are normally never synced, but entries that are kept for a later start must survive a power loss.
+    /// Syncs the ack buffer files. Their blocks are normally not synced, but entries that are kept for a later start must survive a power loss.
     fn sync_ack_buffers(&self) -> Result<(), FileError> {
         for ScannedRing { path, .. } in &self.rings[Source::AckBuffer as usize] {
             match File::open(path) {

@@ -135,7 +135,7 @@ impl IsrReview {
                     Some(_) => None,
                 };
                 // If the leader may have lost records in a crash (unverified), the controller first compares the replicas' log ends. A replica
-                // with damage or a full disk leaves the ISR only after that, because its log may be the longer one.
+                // with damage or a full disk withdraws only after that, because its log may be the longer one.
                 let is_compared = state.has_unverified_leader() && partition.check_usable().is_ok();
                 let loss = self
                     .loss(&partition, state)
@@ -154,8 +154,8 @@ impl IsrReview {
             .set(id, state, nodes, withdrawal.or(requested_change));
     }
 
-    /// Whether this replica must withdraw from the ISR because it is damaged or cannot write, and if so, how much data it may have lost. `None`
-    /// also if the controller and the leader no longer rely on the replica.
+    /// How much data this replica may have lost, if it is damaged or cannot write and so must withdraw from the ISR, the ELR or `last_known`.
+    /// `None` if the replica is healthy, or if the controller and the leader no longer rely on it.
     fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
         if let Some(damage) = partition.health().damage() {
             // Report a total loss, because the repair may start by emptying the log.
@@ -215,7 +215,7 @@ impl IsrReview {
             .is_none()
             .then(|| partition.replica().log().start());
         let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
-        // Report the log start offset again if it was stored under an older metadata version, which did not record it in `deleted_end`.
+        // Report the log start offset again if it was stored at a lower cluster level, which did not record it in `deleted_end`.
         let is_unrecorded =
             has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start

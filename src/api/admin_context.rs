@@ -9,8 +9,8 @@ use corelog_controller::ControllerClient;
 use corelog_metadata::MetadataImage;
 use corelog_tiering::Store;
 
-/// Gives the admin APIs access to this shard's metadata and to the controller. This is a trait so that tests can run the handlers against
-/// a controller without shards.
+/// Gives the admin APIs access to the cluster metadata and to the controller. This is a trait so that tests can run the handlers without a
+/// whole broker.
 pub trait AdminContext: Gate {
     /// The newest metadata image that the shard has received. It may list new partitions that return NOT_LEADER_OR_FOLLOWER until they are open.
     /// While its disk hangs, this node cannot replicate the metadata log, so this is then an image that the active controller sent directly.

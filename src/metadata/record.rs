@@ -19,7 +19,7 @@ use corelog_io::archive;
 /// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
 ///
 /// The archived (rkyv) layout is the file format. Existing variants never change, and a test pins their bytes. A new variant goes last and
-/// boxes its fields. `layout_version` must map it to the layout version of an unreleased [`ClusterLevel`].
+/// boxes its fields. The method `layout_version` must assign it to a [`ClusterLevel`] (metadata version) that no release has yet.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum MetadataRecord {
     /// The first record in a cluster's metadata log.

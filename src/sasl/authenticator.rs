@@ -43,8 +43,8 @@ impl Authenticator {
         &self.mechanisms
     }
 
-    /// Whether a login hashes a password or verifies a signature, which must not happen on a shard. In a SCRAM exchange the client
-    /// hashes the password.
+    /// Whether a login hashes a password or verifies a signature, which is too slow for a thread that serves partitions. In a SCRAM exchange the
+    /// client hashes the password.
     pub fn is_slow(&self, mechanism: Mechanism) -> bool {
         match mechanism {
             Mechanism::Plain => self.scram_mechanisms().next().is_some(),

@@ -107,7 +107,7 @@ impl LogDir {
         self.inner.is_only
     }
 
-    /// The journal entries that an earlier process left. They are replayed when their partitions are opened.
+    /// The entries that an earlier process left in the journal (the write-ahead log). They are replayed when their partitions are opened.
     pub fn stored_journal(&self) -> &StoredJournal {
         &self.inner.journal
     }

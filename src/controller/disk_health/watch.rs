@@ -25,7 +25,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Locked {
-    /// The timestamps of each executor's disk operations, by log directory. The key `None` is the directory of the metadata log.
+    /// Each thread's record of when its disk operations last made progress, by log directory. The key `None` is the metadata log's directory.
     activities: BTreeMap<Option<String>, Vec<Arc<ActivityTimes>>>,
     relayed_image: Option<Arc<MetadataImage>>,
     directory: String,

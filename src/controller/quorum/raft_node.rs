@@ -3,7 +3,7 @@
 //! Rules:
 //! - A vote or an append is answered only after it is saved. One save is in flight at a time, and later changes are batched into the next.
 //! - Heartbeats and their responses do not wait for a save, so a disk that is busy with partition data does not cause an election.
-//! - An entry is applied only after it is saved *as committed*, so a node never restarts from an image older than one its shards acted on.
+//! - An entry is applied only after it is saved *as committed*. So after a restart, a node's metadata is never older than what it has acted on.
 //! - A saved term never decreases, and a saved vote never changes within its term.
 //! - Raft's voters and learners are those of the applied image, unless a newer snapshot waits to be saved.
 

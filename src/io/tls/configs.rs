@@ -69,8 +69,8 @@ impl Materials {
         })
     }
 
-    /// Keeps only the key whose certificate other nodes are most likely to accept, and returns that prediction. A node must present the same
-    /// subject as a TLS client and as a TLS server.
+    /// Keeps only one key, because a node must present the same subject as a TLS client and as a TLS server. Chooses the key whose certificate
+    /// other nodes are most likely to accept, and returns what is known about that certificate.
     pub fn keep_node_key(&mut self, settings: &TlsSettings) -> Result<NodeCertificate, TlsError> {
         let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
         let trust = self.trust.as_ref().ok_or(TlsError::NoTrustStore)?;

@@ -55,7 +55,7 @@ pub struct Window {
     grown_count: Cell<i64>,
 }
 
-/// The runs of batches that one replication subscription has sent and that are not acknowledged yet. Dropping this frees their window bytes.
+/// The runs of one partition's batches that were sent to the follower and are not acknowledged yet. Dropping this frees their window bytes.
 #[derive(Debug)]
 pub struct InFlight {
     window: Rc<Window>,

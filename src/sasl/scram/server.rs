@@ -23,7 +23,7 @@ pub struct Challenged {
     /// The client's nonce, and then the server's.
     nonce: String,
     client_nonce_bytes: usize,
-    /// The client's first message without its header, a comma, and the server's first message.
+    /// The start of SCRAM's AuthMessage: `client-first-message-bare`, a comma and `server-first-message`.
     transcript: String,
 }
 

@@ -114,7 +114,7 @@ impl ParkedBatches {
         }
     }
 
-    /// Whether the next batch to append must wait while the shard's memory for appends is full.
+    /// Whether the next batch is subject to the shard's memory limit for appends. Markers and coordinator records are not.
     pub fn first_needs_memory(&self) -> bool {
         match self.queue.borrow().front() {
             Some(Parked::Checked { token, .. }) => !token.is_of_broker(),

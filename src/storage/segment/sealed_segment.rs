@@ -1,4 +1,4 @@
-//! A sealed segment has its exact length and is never written again. Its indexes are loaded on demand, when a lookup needs them.
+//! A sealed segment has been rolled and trimmed of its preallocated space, and is never written again. Its indexes are loaded on demand.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};

@@ -20,7 +20,7 @@ pub struct UnitCostsArgs {
     /// Replaces the 50MB/s in the default of --rate
     #[arg(skip)]
     pub preferred_bytes_per_s: Option<u64>,
-    /// The runs show no progress of their own
+    /// Whether the measurement runs print no progress output.
     #[arg(skip)]
     pub is_quiet: bool,
     /// Bootstrap server; the broker should be otherwise idle. With three or more brokers, their CPU time is summed and

@@ -34,6 +34,10 @@ pub struct Options {
     #[arg(long, group = "which")]
     pub all_planted: bool,
 
+    /// Of the seeds that once failed, leaves out the slow ones of the cluster scenarios
+    #[arg(long, group = "which")]
+    pub short: bool,
+
     /// Clusters of three and five nodes in place of single brokers
     #[arg(long)]
     pub cluster: bool,

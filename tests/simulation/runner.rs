@@ -326,19 +326,26 @@ fn run_pinned(options: &Options) -> bool {
         shares: kind == Kind::Shares,
         ..options.clone()
     };
-    let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
-        & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
-        & pass_again(pinned::ONCE_FAILED_WITH_REPLICATION, &of(Kind::Copies))
-        & pass_again(pinned::ONCE_FAILED_WITH_DISKS, &of(Kind::Disks))
-        & pass_again(pinned::ONCE_FAILED_WITH_TIERING, &of(Kind::Tiered))
-        & pass_again(
-            pinned::ONCE_FAILED_WITH_TRANSACTIONS,
-            &of(Kind::Transactions),
-        )
-        & pass_again(
+    let mut lists = vec![
+        (pinned::ONCE_FAILED, Kind::Single),
+        (pinned::ONCE_FAILED_WITH_DISKS, Kind::Disks),
+        (
             pinned::ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS,
-            &of(Kind::SingleBrokerTransactions),
-        );
+            Kind::SingleBrokerTransactions,
+        ),
+    ];
+    if !options.short {
+        lists.extend([
+            (pinned::ONCE_FAILED_IN_CLUSTER, Kind::Cluster),
+            (pinned::ONCE_FAILED_WITH_REPLICATION, Kind::Copies),
+            (pinned::ONCE_FAILED_WITH_TIERING, Kind::Tiered),
+            (pinned::ONCE_FAILED_WITH_TRANSACTIONS, Kind::Transactions),
+        ]);
+    }
+    let mut once_failed = true;
+    for (seeds, kind) in lists {
+        once_failed &= pass_again(seeds, &of(kind));
+    }
     let planted = for_all(&all_planted(), |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
         find(planted, iter::once(pinned_seed).chain(0..PLANTED_WITHIN))

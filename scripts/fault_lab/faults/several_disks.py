@@ -4,6 +4,7 @@ import contextlib
 import errno
 import pathlib
 import random
+import re
 import shutil
 import tempfile
 import threading
@@ -20,6 +21,7 @@ from .copies import copy
 
 MOVE_INTERVAL_S = 0.15
 CRASH_COUNT = 3
+MOVED = re.compile(r"moved a replica to another log directory topic=(\S+) partition=(\d+) directory=(\S+)")
 
 
 def replicas_in(lab: Round, log_dir: pathlib.Path) -> list[Partition]:
@@ -80,13 +82,21 @@ def moving(lab: Round, broker: int) -> Iterator[None]:
     lab.rig.sleep(1)
 
 
+def moved_to_second_disk(lab: Round, broker: int) -> set[Partition]:
+    """If the second disk fails just as such a move completes, the broker keeps the replica's old directory on the first disk."""
+    log = lab.rig.log(broker).read_text(errors="replace").rpartition("starting Corelog")[2]
+    targets = {Partition(topic, int(number)): directory for topic, number, directory in MOVED.findall(log)}
+    return {partition for partition, directory in targets.items() if directory == str(lab.rig.spare_disk.data)}
+
+
 def hold_with_first_disk_in_sync(lab: Round, broker: int) -> None:
     """The caller must have stopped the reassignments."""
     lab.hold(broker)
 
     def are_in_sync() -> bool:
         with contextlib.suppress(*requests.FAILURES):
-            address, own = lab.rig.cluster.clients[broker], replicas_in(lab, lab.rig.disks[broker].data)
+            address = lab.rig.cluster.clients[broker]
+            own = set(replicas_in(lab, lab.rig.disks[broker].data)) - moved_to_second_disk(lab, broker)
             states = [replicated.states(address, topic, requests.TIMEOUT_S)[number] for topic, number in own]
             return all(broker in state.isr for state in states if broker in state.replicas)
         return False

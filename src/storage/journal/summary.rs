@@ -11,7 +11,7 @@
 //!
 //! The *lead* is the bytes of an append before its first listed batch. It is usually empty, and then has no CRC.
 //!
-//! A block holds summaries in a last append entry for [`NO_PARTITION`], and a header page holds them after its frame. Releases up to 0.2.0
+//! A block holds summaries in a last append entry for `NO_PARTITION`, and a header page holds them after its frame. Releases up to 0.2.0
 //! ignore both.
 
 use std::collections::VecDeque;

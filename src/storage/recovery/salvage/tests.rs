@@ -269,6 +269,14 @@ fn damage_together_with_any_missing_state_files_costs_only_the_damaged_batches()
 }
 
 #[test]
+fn a_first_segment_that_a_power_loss_returns_to_its_recovered_length_ends_the_log() {
+    let log = TestLog::unsynced(plain(6), 4);
+    log.resize(0, log.batches[2].1);
+    log.resize(4, 2 * PAGE_BYTES);
+    assert_eq!(log.recover(), (2, vec![2, 3, 4, 5]));
+}
+
+#[test]
 fn offsets_that_are_known_to_have_been_used_are_not_used_again() {
     let log = TestLog::checkpointed(plain(7), 4);
     log.resize(4, 1_000);

@@ -414,8 +414,21 @@ impl<'a> Walk<'a> {
                     SegmentFileKind::OffsetIndex | SegmentFileKind::TimeIndex
                 )
         });
-        self.segment_end.is_some()
-            && (has_index || !self.bytes.size_bytes().is_multiple_of(SECTOR_BYTES))
+        let Some(next_segment) = self.segment_end else {
+            return false;
+        };
+        // Recovery also leaves an exact length, and writes no checkpoint while a log has only its first segment. A power loss can bring that
+        // length back. So at the end of that file, only the length of the next segment proves a sync.
+        let own_bytes = self.bytes.size_bytes();
+        let size_bytes = match self.log.files.segments.get(&next_segment) {
+            Some(next_bytes)
+                if self.place.segment == Offset::ZERO && self.place.position.0 >= own_bytes =>
+            {
+                *next_bytes
+            }
+            _ => own_bytes,
+        };
+        has_index || !size_bytes.is_multiple_of(SECTOR_BYTES)
     }
 
     /// Whether the bad batch was written in full, and so is damaged rather than torn. Without a `declared` header, only the header's own bytes

@@ -50,7 +50,11 @@ class Release:
         eventually("the brokers stop", lambda: not self.pods())
 
     def await_rollout(self):
-        self.kubectl("rollout", "status", "statefulset/corelog", "--timeout=5m")
+        try:
+            self.kubectl("rollout", "status", "statefulset/corelog", "--timeout=5m")
+        except AssertionError:
+            print(self.kubectl("get", "pods,events", code=None), *map(self.log, self.pods()), sep="\n")
+            raise
 
         def is_done():
             stateful_set = self.get("statefulset/corelog")

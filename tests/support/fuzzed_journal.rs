@@ -6,6 +6,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use corelog_base::model::limits::SECTOR_BYTES;
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog_io::checksum_frame::NumberedFrame;
 use corelog_storage::journal::block::{Block, Entry};
@@ -88,7 +89,9 @@ pub fn journal(input: &[u8]) {
     assert!(!is_valid || shown[0].1 == b"abcd");
     let journal = StoredJournal::read(data).expect("the journal is read");
     journal.replay(PARTITION, &dir).expect("it is replayed");
-    for (path, bytes) in shown {
+    for (path, mut bytes) in shown {
+        // Replay writes whole sectors.
+        bytes.resize(bytes.len().next_multiple_of(SECTOR_BYTES as usize), 0);
         assert_eq!(fs::read(path).expect("replay created it"), bytes);
     }
     journal.hold_only(&BTreeSet::new()).expect("it is voided");

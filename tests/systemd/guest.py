@@ -22,7 +22,8 @@ for kernel in "$tools"/linux-*; do
     cp -a "$modules" root/usr/lib/modules/
     depmod --basedir root "${{modules##*/}}"
 done
-install -D -m 600 key.pub root/root/.ssh/authorized_keys
+guest_home=root/root
+install -D -m 600 key.pub "$guest_home/.ssh/authorized_keys"
 printf '[Match]\nType=ether\n[Network]\nAddress={ADDRESS}/24\n' >root/etc/systemd/network/guest.network
 echo guest >root/etc/hostname
 echo 127.0.0.1 localhost guest >root/etc/hosts

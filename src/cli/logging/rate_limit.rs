@@ -39,7 +39,7 @@ struct Suppressed {
 }
 
 impl RateLimit {
-    /// Refills the burst of each statement that had no line suppressed by one line, and logs the suppressed counts. Call this once per `PERIOD`.
+    /// Logs the suppressed counts. A statement with no suppressed line regains one line of its burst. Call this once per `PERIOD`.
     pub(super) fn end_period(&self) {
         self.lock().retain(|_, statement| {
             if statement.suppressed.is_none() {

@@ -5,7 +5,7 @@
 //! Must never know: what the bytes mean. This module has no notion of records, requests or partitions.
 //! Runs on: every executor. Each has its own pools, files, sockets and queues, which must not move to another executor. The types that may
 //! move (`Chunk`, `ReadBytes`, received `Bytes`) are `Send`.
-//! After a crash: the bytes of every completed `LogFile::write` and `MappedFile::store` are in the file. Nothing else in this module survives.
+//! After a crash: the bytes of every completed `LogFile::write` and `MappedFile::store` are in the file. Only a sync makes them survive a power loss.
 
 // Without the `simulation` feature, each match on a real or simulated handle has only one arm.
 #![cfg_attr(

@@ -22,13 +22,13 @@ impl LogBounds {
     }
 
     /// The end of the deleted records, as an offset and a leader epoch: a record below the offset is deleted if it is from that epoch or an earlier
-    /// one. A log that lost records reuses their offsets only in later epochs, so unlike [`Partition::log_start`] no election and no reassignment
-    /// has to reset this value.
+    /// one. Unlike [`Partition::log_start`], this value needs no reset after an election or a reassignment, because a log that has lost records
+    /// reuses their offsets only in later epochs.
     pub fn deleted_end(&self) -> Option<LogEnd> {
         self.deleted_end
     }
 
-    /// Whether the log start offset `start`, which the leader of `epoch` has, still has to be recorded in the metadata as `deleted_end`.
+    /// Whether `deleted_end` must still be updated for `start`, the log start offset on the leader of `epoch`.
     pub fn lacks_start(&self, start: Offset, epoch: LeaderEpoch) -> bool {
         start > Offset::ZERO
             && self.deleted_end.is_none_or(|known| {

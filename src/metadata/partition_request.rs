@@ -48,8 +48,8 @@ pub enum RequestedChange {
     RaiseCompactedEnd(Offset),
 }
 
-/// A change to the ISR. Granting it always increases the partition epoch, even if the ISR stays the same. The leader thus learns
-/// when the change can no longer be applied.
+/// A change to the ISR. Granting it always increases the partition epoch, even if the ISR stays the same. From the new partition epoch, the
+/// leader learns that its request is no longer pending and cannot be applied later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
     pub partition_epoch: i32,

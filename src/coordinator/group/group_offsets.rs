@@ -1,7 +1,7 @@
 //! The committed offsets of one group, and the pending offsets of open transactions.
 //!
-//! For each partition the last record in the log wins, among plain commits, tombstones and the commits of committed transactions. The
-//! position of a transaction's marker does not matter. Compaction keeps the same record, so a load restores the same offset.
+//! For each partition, the last of these records in the log wins: plain offset commits, tombstones, and offset commits of committed transactions.
+//! The position of a transaction's marker does not matter. Compaction also keeps the last record, so loading the log restores the same offset.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -325,7 +325,7 @@ impl GroupOffsets {
         }
     }
 
-    /// Applies a committed tombstone to every partition. See `remove`.
+    /// Applies a replicated tombstone to every partition. See `remove`.
     pub fn remove_all(&mut self) {
         let all: Vec<_> = self
             .iter()

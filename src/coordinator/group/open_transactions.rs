@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::id::GroupId;
 use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 
-/// The partitions for which one transaction has committed offsets, by group.
+/// The partitions for which one open transaction has pending offsets, by group.
 pub type CommittedPartitions = BTreeMap<GroupId, BTreeSet<(TopicName, PartitionIndex)>>;
 
 /// The partitions with pending offsets, by producer. A partition stays listed until the producer's transaction marker arrives, even if a

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::id::GroupId;
 use corelog_io::clock::Monotonic;
 
-/// At the groups' memory limit, scans for expired offsets run before `offsets.retention.check.interval.ms` has passed, but at most this often.
+/// The minimum interval between scans for expired offsets. It applies at the groups' memory limit, where a scan starts early instead of waiting for
+/// `offsets.retention.check.interval.ms`.
 const GROUP_SWEEP_WHEN_FULL_MS: u64 = 10_000;
 
 /// A periodic scan of all groups for expired offsets. Each step visits only a few groups, so that the scan does not stall the shard.

@@ -91,7 +91,7 @@ where
 /// The third keeps DNS lookups working.
 const SMALL_BLOCKING_THREADS: usize = 3;
 
-/// Like [`spawn`], for an executor that reads no partition logs, such as the controller's. It has fewer blocking threads, pinned to its own core.
+/// Like [`spawn`], for an executor that reads no partition logs, such as the controller's. It has fewer blocking threads, and they share `core`.
 pub fn spawn_small<T, F, M>(
     name: &str,
     core: Core,

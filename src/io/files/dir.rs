@@ -36,8 +36,8 @@ pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     match sync_dir(above) {
-        // Ignore these errors. A parent that this process cannot open is not one in which it created the directory, so it has nothing to sync.
-        // And some file systems cannot sync a directory at all.
+        // Ignore the error if the file system cannot sync directories, or if this process may not open the parent. In the second case
+        // the broker did not create `directory`, so it has no change to sync.
         Err(error) if has_nothing_to_sync(&error.source) => Ok(()),
         synced => synced,
     }

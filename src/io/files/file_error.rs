@@ -15,8 +15,8 @@ pub struct FileError {
 /// The `operation` name for an fsync of a directory.
 pub const SYNC_DIRECTORY: &str = "sync directory";
 
-/// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does, so callers
-/// do not take a lack of space in this operation to mean that other logs cannot be opened.
+/// The `operation` name for rewriting the damaged segments of one log. That needs far more free disk space than opening a log does, so if this
+/// operation runs out of space, other logs may still open.
 #[doc(hidden)]
 pub const SALVAGE: &str = "salvage";
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use super::memory_limit::MemoryLimit;
 
-/// The bytes that this process keeps dirty in the page cache are limited to its memory limit divided by this. The share is small because a cgroup
-/// starts background write-back at a tenth of its unused memory, and a busy broker uses most of its limit.
+/// This process keeps at most 1/`LIMIT_PART` of its memory limit dirty in the page cache. The share is small because a cgroup starts background
+/// write-back when dirty pages reach a tenth of its unused memory, and a busy broker leaves little unused.
 const LIMIT_PART: u64 = 64;
 
 /// The statfs(2) magic numbers of the file systems that overwrite data in place: ext4, XFS, tmpfs, and overlayfs, which in containers is

@@ -119,7 +119,7 @@ fn wait_ns(rng: &mut rand::rngs::StdRng) -> u64 {
     }
 }
 
-/// Delays the result of the current blocking call by `duration`. No other work runs during this pause.
+/// Delays the result of the current blocking call by `duration`. The call itself continues at once, so no other work runs at this point.
 pub(crate) fn pause(duration: Duration) {
     let world = world();
     let mut state = world.state.borrow_mut();

@@ -127,7 +127,7 @@ impl OneDisk<'_> {
         self.with(|disk| disk.mount_point = at.map(Path::to_owned));
     }
 
-    /// Sets fault rates for this disk, which override the node's. With `hangs`, only the blocking calls that use this disk hang.
+    /// Sets fault rates for this disk, which override the node's. With `hangs`, only the requests and blocking calls that use this disk hang.
     pub fn set_faults(self, faults: Option<DiskFaults>) {
         self.trace_line(format_args!("{faults:?}"));
         let mut state = self.world.shared.state.borrow_mut();

@@ -15,7 +15,7 @@ pub struct DiskFaults {
     pub no_space: f64,
     /// Reads and writes that transfer fewer bytes than requested.
     pub short: f64,
-    /// Operations that are delayed by `stall`.
+    /// Operations that are delayed: a blocking one by `stall`, an asynchronous one by up to `stall`.
     pub stalls: f64,
     pub stall: Duration,
     /// No asynchronous request and no blocking call completes while this is set.

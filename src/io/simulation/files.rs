@@ -185,7 +185,7 @@ fn locate(path: &Path) -> (Here, DiskId) {
     )
 }
 
-/// Performs one operation on a path of the current node. If the operation is a write, `effect` may be applied only partly.
+/// Performs one operation on a path of the current node. With an injected fault, `effect` is applied either fully or not at all.
 fn perform<T>(
     operation: Operation,
     path: &Path,
@@ -232,7 +232,7 @@ pub(crate) fn random_u64() -> u64 {
     world().state.borrow_mut().rng.random()
 }
 
-/// Used and free bytes of the current node's file system.
+/// The used and free bytes of the current node's disk that holds `path`.
 pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
     perform(Operation::Look, path, |disk, _| {
         disk.find(path)?;

@@ -4,7 +4,7 @@
 //! write -> in flight (FIFO, each packet after a delay) -> arrived -> read
 //! ```
 //!
-//! A link that is down keeps its data, because TCP would keep retransmitting it. When a process exits, its connections are reset.
+//! A link that is down keeps its data, because TCP would keep retransmitting it. When a process exits, each of its connections sends FIN or RST.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -221,7 +221,8 @@ impl Shared {
             let connection = state.network.connections.get_mut(&id);
             let end = &mut connection.expect("it was listed").ends[at];
             end.is_open = false;
-            // A kernel sends RST instead of FIN if bytes were unread (RFC 2525, 2.17). It may hold more than `arrived`, so also reset at random.
+            // A kernel sends RST instead of FIN if bytes were unread (RFC 2525, 2.17). A real socket may have unread bytes where `arrived` is
+            // empty, so also reset at random.
             let packet = match state.rng.random_bool(0.5) || !end.arrived.is_empty() {
                 true => Packet::Reset,
                 false => Packet::End,

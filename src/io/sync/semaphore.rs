@@ -12,7 +12,7 @@ pub struct Semaphore(Rc<Shared>);
 
 struct Shared {
     limit: usize,
-    /// With a soft limit, the most that must be free for any request: a larger request is granted anyway. `None` if the limit is strict.
+    /// With a soft limit: once this amount is free, a request of any size is granted. `None` if the limit is strict.
     needed_max: Option<usize>,
     used: Cell<usize>,
     /// The waiting tasks, each with the amount that it wants. Cancelled entries are removed before the queue grows, so it stays bounded.

@@ -74,7 +74,8 @@ impl Keys {
         Self(vec![key])
     }
 
-    /// The key that best suits `role` (TLS client or server). Among equally suitable keys the lowest `rank` wins, then the first in the key store.
+    /// The key that best suits `role` (TLS client or server). Keys whose certificate allows that role and is valid now come first, and among those
+    /// the lowest `rank` wins.
     pub fn best<R: Ord>(&self, role: Role, rank: impl Fn(&CertifiedKey) -> R) -> Arc<CertifiedKey> {
         self.choose(role, |_| true, rank)
     }

@@ -103,7 +103,7 @@ pub(super) fn chain(
         if may_have_issued(last, last) {
             break;
         }
-        // Find the issuer, and prefer one that has not expired. Java takes the first match, even if the file also has its renewal.
+        // Find the issuer, and prefer one that has not expired. Java takes the first match, even an expired one whose renewal is in the file.
         link = all
             .iter()
             .filter(|(bag, next)| {

@@ -207,8 +207,8 @@ fn intermediates_may_sign(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> 
         .ok_or(webpki::Error::EndEntityUsedAsCa)
 }
 
-/// Whether a trust store entry counts as a CA. Follows Java's rule for trust anchors, except that Java treats every X.509 version 1
-/// certificate as a CA. Version 1 has no extensions, so an old root CA is indistinguishable from a client's self-signed certificate.
+/// Whether a trust store entry counts as a CA. Follows Java's rule for trust anchors, except for X.509 version 1, which Java treats as a CA and
+/// this does not. Version 1 has no extensions, so an old root CA is indistinguishable from a client's self-signed certificate.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V1 {
         return usage::is_ca(certificate);

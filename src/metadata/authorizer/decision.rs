@@ -103,7 +103,7 @@ impl<'a> Authorizer<'a> {
         self.rights_from(patterns)
     }
 
-    /// Whether some topic name exists, or could exist, to which the client may write. An idempotent producer needs no more (KIP-679).
+    /// Whether the client may write to at least one topic name, existing or not. That is the only right that an idempotent producer needs (KIP-679).
     pub fn may_write_some_topic(&self) -> bool {
         let may_write = |name| {
             self.rights_on(Resource::Topic(name))

@@ -170,7 +170,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
     let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
     let replacements: Vec<_> = of_nodes.filter_map(replacement).collect();
     let offline = with(BrokerFault::DiskOffline).map(|nodes| {
-        // For a single offline log directory, advise "mount" and not "replace": replacing it needs `corelog log replace-dir`, the next remedy.
+        // If a log directory is offline, advise "mount" and not "replace": replacing it needs `corelog log replace-dir`, the next remedy.
         let action = if replacements.is_empty() {
             "repair or replace"
         } else {

@@ -1,8 +1,8 @@
 //! The health types as release 0.1.2 published them in the Rust API. `Cluster::cluster_state` returns them to programs.
 //!
-//! A program may build, destructure and exhaustively match them, so they must not change. They cannot express a leader that is read-only after
-//! a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. The checks themselves use the types of
-//! the module `detailed`.
+//! A program may build, destructure and exhaustively match these types, so they must not change. They have no problem kind for a leader that is
+//! read-only after a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. The health checks themselves
+//! use the types of the module `detailed`.
 
 use std::collections::BTreeMap;
 

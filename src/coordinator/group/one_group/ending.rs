@@ -34,7 +34,7 @@ impl<T> Group<T> {
             .collect();
         records.extend(self.protocol_tombstones());
         if records.is_empty() {
-            // No tombstone is needed, because the group has no records. Its only state is unused member ids from MEMBER_ID_REQUIRED.
+            // The group has no records, so no tombstone is needed. Its only state is member ids that MEMBER_ID_REQUIRED responses handed out.
             if let Some(token) = token {
                 context.answer(token, GroupAnswer::DeleteGroup(Ok(())));
             }

@@ -1,7 +1,8 @@
 //! Handles the outcome of a group's write: committed, timed out or refused.
 //!
 //! Offset commits and deletions are applied in memory only after their write is committed. Membership changes are applied in memory first, and
-//! written to the log afterwards. The outcome of a classic group's write is ignored once a protocol conversion has answered the waiting members.
+//! written to the log afterwards. A protocol conversion answers a classic group's waiting members when it starts, so the outcome of an earlier
+//! write of that group's membership is then ignored.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@
 //! 16    regex             topic names   metadata version i64   time i64
 //! ```
 //!
-//! Type 4 is obsolete since Kafka 4.1.
+//! Type 4 (partition metadata) is obsolete since Kafka 4.1, so Corelog neither writes nor decodes it.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Makes room for new transactional ids by expiring idle ones early. Flink uses each id once, so its ids would otherwise fill any memory.
 //!
 //! An id is kept for at least its transaction timeout after its last change. An application chooses that timeout to outlast its own restart,
-//! after which it repeats its last commit. The id that has been idle for longest beyond its timeout goes first.
+//! so it can still repeat its last commit after restarting. The id whose timeout passed longest ago is expired first.
 
 use super::{Coordinator, bytes_of};
 use corelog_base::model::{TimestampMs, TransactionalId};

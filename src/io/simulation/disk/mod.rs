@@ -352,7 +352,7 @@ impl Disk {
             bytes: Arc::from(bytes),
         };
         if let Ok(file) = self.file_mut(inode) {
-            // Record one unsynced write, which a power loss may lose entirely. Its sectors reach the disk in no particular order anyway.
+            // Record the range's resulting bytes as one unsynced write, not one per sector. A power loss can still lose that write or tear it.
             let before = file.now.allocated_bytes();
             file.now.apply_torn(&change, is_kept);
             let mut now = vec![0; bytes.len()];

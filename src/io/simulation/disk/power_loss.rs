@@ -67,7 +67,7 @@ impl Disk {
         self.used_bytes = self.count_used_bytes();
     }
 
-    /// Removes directory entries whose inode no longer exists, and inodes that no entry refers to.
+    /// Removes the inodes that cannot be reached from the root directory, and recounts the hard links of the others.
     fn drop_unreachable(&mut self) {
         let mut links: BTreeMap<Inode, u64> = BTreeMap::from([(ROOT, 1)]);
         let mut seen = BTreeSet::from([ROOT]);

@@ -20,7 +20,7 @@ use corelog_base::model::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, TimestampMs, TopicId, TopicPartition,
 };
 
-/// The partitions' `RemotePointer`s are stored in this many copy-on-write buckets. A change copies one bucket, and a reference to each other one.
+/// The partitions' `RemotePointer`s are stored in this many copy-on-write buckets. A change copies one bucket and shares the others.
 const BUCKET_COUNT: usize = 256;
 
 const FIRST_SEQUENCE: u64 = 1;

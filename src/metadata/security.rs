@@ -23,7 +23,7 @@ pub enum SecurityRecord {
         user: String,
         mechanism: ScramMechanism,
     },
-    /// Records that the cluster has had a SCRAM credential. Written in a metadata snapshot that contains no credentials.
+    /// Records that the cluster has had a SCRAM credential. A metadata snapshot carries it, so that the fact outlives the removal of all credentials.
     ScramCredentialsUsed,
     /// A `value` of `None` removes the quota.
     ClientQuotaSet {

@@ -9,7 +9,7 @@ use super::level::ClusterLevel;
 use super::record::MetadataRecord;
 use corelog_base::model::NodeId;
 
-/// The most earlier claims on the remote store that the metadata keeps. Older ones are forgotten, and their objects there count as garbage.
+/// The limit on the length of `StoreIdentity::earlier`. Older claims are forgotten, and their objects in the remote store count as garbage.
 const CLAIMS_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]

@@ -8,10 +8,10 @@ use corelog_base::model::Offset;
 /// ```text
 /// flush.messages = 1    every ack waits for an fdatasync that covers its batch
 /// flush.messages = n    the ack that brings the unsynced records to n waits for an fdatasync, and so do later acks
-/// unset                 an ack waits for the completed O_DIRECT write only, to the journal (write-ahead log) or the segment
+/// unset                 an ack waits for no sync, only for the write to the ack buffer (a mapped file), the journal (WAL) or the segment
 /// ```
 ///
-/// While the log has an unsynced transactional batch or marker, every ack waits for an fdatasync, whatever `flush.messages` is.
+/// With `transaction.flush.enable`, every ack also waits for an fdatasync while the log has an unsynced transactional batch or marker.
 #[derive(Debug)]
 pub struct DurableEnd {
     flush_messages: u64,

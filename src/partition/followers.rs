@@ -26,7 +26,7 @@ pub struct Followers {
     probe_round: ProbeRound,
 }
 
-/// Numbers the leader checks, in which a leader asks its followers whether they still follow it.
+/// The sequence number of a leader check, in which a leader asks its followers whether they still follow it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProbeRound(u64);
 

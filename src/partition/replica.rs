@@ -25,7 +25,8 @@ mod transactions;
 
 pub use producer_refusal::ProducerRefusal;
 
-/// How long a new leader waits for its followers to report their log ends. After that time, the controller has fenced any silent follower.
+/// How long a new leader waits for its followers to report their log ends before it serves fetches below its own high watermark. After that
+/// time, the controller has fenced any silent follower.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// This broker's replica of one partition. `A` is the caller's token for a pending ack. `W` is its token for a waiting fetch, returned when

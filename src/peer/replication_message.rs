@@ -2,7 +2,7 @@
 //! frame.
 //!
 //! ```text
-//! follower -> leader   | frame header | Report (rkyv)   |, after the tagged fields of a FollowerStatus that is not the default
+//! follower -> leader   | frame header | Report (rkyv)   |    (a Fields frame with the FollowerStatus may come first)
 //! leader -> follower   | frame header | Delivery (rkyv) | the batches of its first item | of its second | ...
 //! ```
 //!
@@ -179,7 +179,7 @@ pub fn wants_receipt(delivery: &Delivery) -> bool {
 pub enum Cut {
     /// The leader's last epoch that is not after the follower's last epoch, and its end offset in the leader's log (KIP-279).
     Diverged(LogEnd),
-    /// The follower's log ends before the leader's log starts. The follower discards its log and restarts at this offset.
+    /// The follower's log ends before the leader's log starts, or cannot be matched to it. The follower discards its log and restarts at this offset.
     StartOver(Offset),
     /// For a repair: the leader can restore the follower's records from this offset on, so the follower truncates to it.
     Refill(Offset),

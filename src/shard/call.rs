@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! caller's core                                    owner's core
-//! CallTable::open -> (ReplyTo, Call) --command-->  executes, ReplyTo::answer(value): fills the cell
+//! CallTable::open -> (ReplyTo, Call) --command-->  executes, ReplyTo::fill(value): fills the cell
 //! Call::poll finds the value  <--- Wake(slot) ---
 //! ```
 

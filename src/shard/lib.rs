@@ -4,8 +4,8 @@
 //! Must never know: API versions, Kafka error codes, sockets.
 //! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directories' state, memory budgets,
 //! the rates of background work, the counters of long polls and the high watermark file.
-//! After a crash: the partition directories and the journal (the shard's write-ahead log) remain. Records that were only in memory had not been
-//! acknowledged, except with `write.caching`.
+//! After a crash: the partition directories and the journal (the shard's write-ahead log) remain. The ack buffer (a file in the page cache)
+//! remains unless the machine crashed. Records that were only in the process's memory had not been acknowledged, except with `write.caching`.
 //!
 //! `runtime` executes commands with the shard's components (`parts`). These are grouped in folders, and each folder uses only those listed before
 //! it: `log_dirs`, `hosted`, `write`, `remote`, `read`, `shares`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`,

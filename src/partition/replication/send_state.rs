@@ -113,7 +113,7 @@ impl SendState {
         Ok(())
     }
 
-    /// Returns whether to ask this follower if it still follows (a probe), for the leader's check number `round`. True only once for each check.
+    /// Returns true once for each new leader check `round`. The caller must then send this follower a probe ("do you still follow me?").
     pub fn take_probe(&mut self, round: ProbeRound) -> bool {
         let is_new = self.probed_round < round;
         self.probed_round = self.probed_round.max(round);

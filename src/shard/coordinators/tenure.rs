@@ -91,7 +91,7 @@ impl Tenure {
     }
 
     /// Returns the node's committed metadata image, or fails if the partition's leader epoch in that image is no longer this coordinator's.
-    /// Every later coordinator then has a newer image. So if it cannot find a topic id from this image, it knows that the topic was deleted.
+    /// Every later coordinator therefore has a newer image than this one, and may conclude that a topic id missing from its image was deleted.
     pub fn current_image(&self) -> Result<Arc<MetadataImage>, NotServing> {
         let image = self.context.committed_image();
         let state = image.partition(self.partition.id());

@@ -27,7 +27,7 @@ const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
 pub enum FollowerStart {
     /// The leader has been waiting since this time for the follower to report its local log start offset.
     Expected(Monotonic),
-    /// The follower has reported that it has deleted its local records below this offset. Its log extends to the start of the leader's local log.
+    /// The follower has reported that it has deleted its local records below this offset. Its log ends at or after the leader's local log start.
     Reported(Offset),
     /// The follower's log ends before the leader's first local segment starts.
     Detached,

@@ -119,7 +119,8 @@ impl ReplicaDeleter {
             return;
         }
         if is_reassigned {
-            // Exclude these replicas' journal entries from replay. A failure takes the log directory offline, so no new replica can receive them.
+            // Exclude these replicas' journal entries from replay, so that they cannot end up in a later replica of the same partition. If that
+            // fails, the log directory goes offline and gets no new replica.
             if !Planted::RemovedReplicaNotRevoked.is_here() {
                 ClosedPartition::revoke_all(&locked).await;
             }

@@ -59,8 +59,8 @@ impl Hosting {
         &self.writers
     }
 
-    /// Takes the hosting lock. Log truncations hold it, so that their partitions are not deleted, reconfigured or opened by another task
-    /// meanwhile. Other holders must not wait for the disk: a failover may need the next truncation.
+    /// Takes the hosting lock. Log truncations and the last step of a move between log directories hold it, so that their partitions are not
+    /// deleted, reconfigured or opened by another task meanwhile. Other holders must not wait for the disk: a failover may need the next truncation.
     pub async fn lock(&self) -> FifoLockGuard {
         self.lock.take().await.expect("this lock is never closed")
     }

@@ -23,7 +23,7 @@ use corelog_metadata::Partition;
 use corelog_partition::follower::Follower;
 use corelog_partition::leader::Leadership;
 
-/// How long a former leader delays its errors to waiting clients, so that the new leader has time to become ready.
+/// The longest that a former leader delays its errors to waiting clients. The delay ends early once the new leader has accepted it as a follower.
 const NEW_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub struct Roles {

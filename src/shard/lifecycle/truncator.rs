@@ -190,7 +190,7 @@ impl Truncator {
         Ok(end)
     }
 
-    /// The base offset of the first segment with possibly committed records that the remote log lacks. The remote log ends at `remote`.
+    /// The base offset of the first segment with possibly committed records that the remote log lacks. `remote` is the state at the remote log's end.
     fn first_unstored_segment(
         &self,
         partition: &HostedPartition,

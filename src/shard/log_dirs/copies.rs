@@ -16,7 +16,7 @@ use corelog_storage::directory::partition_dir::{FutureDirName, PartitionDirName}
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 
-/// The directories in one log directory that have the name of an existing partition.
+/// The existing partitions for which one log directory has a subdirectory with their name.
 #[derive(Default)]
 pub(super) struct Listing {
     pub names: BTreeSet<TopicPartition>,

@@ -88,7 +88,7 @@ pub fn needs_recheck(reply: &ReadReply) -> bool {
     is_rejection(reply) || matches!(reply, Err(PartitionError::OffsetNotAvailable))
 }
 
-/// Waits briefly until newly elected leaders know their final high watermarks. Returns whether one now does, so that another read is worthwhile.
+/// Waits briefly until the high watermarks of newly elected leaders are up to date. Returns whether one now is, so that another read is worthwhile.
 pub async fn await_new_leaders(
     context: &ShardContext,
     table: &PartitionTable,

@@ -113,8 +113,8 @@ impl IsrReview {
         let (requested_change, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
-                // Forget damage that lies below the local log. Not if the log starts above the log start offset in the metadata: its first
-                // segments are then missing, and that damage must stay on record.
+                // Forget damage below the local log start offset. The exception is a log that starts above the log start offset in the
+                // metadata: its first segments are missing, and that damage must stay on record.
                 let start = partition.replica().log().start();
                 if start <= state.log_start {
                     let local_start = partition.replica().log().local_start();

@@ -6,7 +6,7 @@
 //!     catch_up           background tasks that send older batches, under a throttle if one applies
 //!     subscriptions      accepts subscriptions, or tells the follower to truncate
 //!       known_commits      takes a follower's higher high watermark while the ISR is too small
-//!       subscription       one partition: sends the chunks that are being written, and counts acknowledgements
+//!       subscription       one partition: sends newly appended batches, and counts acknowledgements
 //!       sender             chooses the next message, within the follower's window
 //!         outbox             queues data for the socket, live batches first
 //! ```

@@ -1,5 +1,5 @@
-//! Decides what a leader sends next on one replication connection: live batches, catch-up data, a heartbeat, or a probe that checks that it
-//! is still the leader. It does no I/O.
+//! Decides what a leader sends next on one replication connection: live batches, catch-up data, a heartbeat, or a probe that asks the
+//! follower whether it still follows. It does no I/O.
 
 use std::rc::Rc;
 
@@ -87,7 +87,7 @@ impl Sender {
         self.owes_heartbeat = true;
     }
 
-    /// The message to send now, if any. `now` is called only for a catch-up message whose receipt the follower must acknowledge.
+    /// The message to send now, if any. `now` is called only for a catch-up message that the follower must answer with a receipt.
     pub fn take_message(&mut self, now: impl FnOnce() -> Monotonic) -> Option<Message> {
         if let Some(delivery) = self.probes.take_message() {
             let batches = Vec::new();

@@ -113,8 +113,8 @@ impl Partition {
             || !self.last_known.is_empty() && counted.all(|node| original.contains(node))
     }
 
-    /// Whether the removing replicas are no longer needed. All adding replicas must be in sync. The target must also have at least `min_in_sync_count`
-    /// in-sync replicas, and at least as many as the original replicas have. A target that is too small for that must be entirely in sync.
+    /// Whether the removing replicas are no longer needed. All adding replicas must be in sync. The target must also have at least
+    /// `min_in_sync_count` in-sync replicas, and at least as many as the original replicas have. A target too small for that must be fully in sync.
     pub fn is_target_in_sync(&self, min_in_sync_count: usize) -> bool {
         let in_sync_count =
             |nodes: &[NodeId]| nodes.iter().filter(|node| self.isr.contains(node)).count();

@@ -79,8 +79,8 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::ShareGroupDescribe
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::OffsetFetch => ReplySize::OfState,
-        // JoinGroup belongs here although the group leader's response carries all members' metadata. A connection may have only one `OfState`
-        // request in flight, and two group members that share a connection must be able to join at the same time.
+        // JoinGroup counts as `OfRequest`, although the group leader's response carries all members' metadata. A connection may have only one
+        // `OfState` request in flight, and two group members that share a connection must be able to join at the same time.
         _ => ReplySize::OfRequest,
     }
 }

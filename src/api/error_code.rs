@@ -40,7 +40,7 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
     }
 }
 
-/// Clients know TOPIC_DELETION_DISABLED from version 3 on.
+/// Maps a DeleteTopics error. Before version 3, clients do not know TOPIC_DELETION_DISABLED, so they get INVALID_REQUEST instead.
 pub fn of_delete_topic(error: &DeleteTopicError, version: i16) -> ResponseError {
     match error {
         DeleteTopicError::UnknownName(_) => ResponseError::UnknownTopicOrPartition,

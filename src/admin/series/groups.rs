@@ -44,8 +44,8 @@ struct Selected {
 type Commits = BTreeMap<TopicName, Vec<(TopicPartition, Offset)>>;
 
 impl GroupSelection {
-    /// Takes groups in id order, each with all of its series or with none. A group that does not fit is skipped, so that it cannot hide
-    /// the smaller groups after it.
+    /// Takes groups in id order, each with all of its member-count and lag series or with none. A group that does not fit in `series_max` is
+    /// skipped, so that it cannot hide the smaller groups after it.
     pub(super) fn new(
         image: &MetadataImage,
         samples: &[Arc<ShardSample>],

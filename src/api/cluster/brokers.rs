@@ -24,7 +24,7 @@ impl<'a> Brokers<'a> {
         }
     }
 
-    /// Whether responses list `broker`. The answering broker is listed even if it is fenced, because a client needs at least one broker to ask again.
+    /// Whether responses list `broker`. A fenced broker normally lists itself, because a client needs at least one broker to ask again.
     pub fn is_listed(&self, broker: &Registration) -> bool {
         if broker.is_fenced && self.image.nodes().keeps_single_replicas(broker.node) {
             // A broker that is fenced for a hung disk still leads its single-replica partitions. List it only if it leads one, or if all are fenced.
@@ -50,7 +50,8 @@ impl<'a> Brokers<'a> {
             .map(|(_, address)| address)
     }
 
-    /// The controller id to report: the active controller if clients can reach it, otherwise the first broker. Any broker accepts admin requests.
+    /// The controller id to report: the active controller if clients can reach it, otherwise the first unfenced broker, otherwise this node.
+    /// Any of them will do, because every broker accepts admin requests.
     pub fn controller(&self) -> BrokerId {
         let controller = self
             .image

@@ -50,7 +50,7 @@ const TOPIC_OPERATIONS_FROM: i16 = 8;
 /// From this version on clients know LISTENER_NOT_FOUND.
 const LISTENER_ERROR_FROM: i16 = 6;
 
-/// How often a Metadata response that `await_elections` delays checks whether the partition leader election has finished.
+/// How often `await_elections` checks whether the leader election that it waits for has finished.
 const ELECTION_POLL: Duration = Duration::from_millis(5);
 
 pub async fn handle(
@@ -132,7 +132,8 @@ pub async fn handle(
     response
 }
 
-/// Delays the response while it would name a leader that has probably just died and that another replica can replace. Returns those leaders.
+/// Delays the response, for up to `ELECTION_EXPECTED_WITHIN`, while it would name a leader that has probably just died and that another
+/// replica can replace. Returns those old leaders.
 ///
 /// A client asks as soon as its own connection to the leader closes, which is before the election. If the answer names the dead leader,
 /// librdkafka asks again only at its next once-a-second scan.

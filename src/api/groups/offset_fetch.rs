@@ -223,7 +223,7 @@ fn without_offsets(
     (name, places.collect())
 }
 
-/// Copies the coordinator's `offsets` into `topics`. They are in request order, and skip the topics with illegal names.
+/// Copies the coordinator's `offsets` into `topics`. `offsets` is in request order, and has no entries for topics with illegal names.
 fn fill(topics: &mut [(WireTopicName, Vec<PartitionSlot>)], offsets: Vec<FetchedOffset>) {
     let mut offsets = offsets.into_iter();
     let legal = topics

@@ -76,8 +76,8 @@ pub fn dispatch(
         return Box::pin(future::ready(refusal));
     }
     let mut held = replies.hold(ReplySize::OfGrant);
-    // Listen for `end_long_polls`, the signal to stop waiting for records, already now. A fetch that is still queued after an earlier response
-    // then sees the signal too, and does not begin a long poll afterwards.
+    // Start listening now for `end_long_polls`, the signal to stop waiting for records. If it arrives while this fetch is still queued after an
+    // earlier response, the fetch then skips its long poll.
     let poll_ended = replies.long_polls_ended();
     if !context.fetch_session.is_bypassed_by(&request) {
         held.settle(REPLY_GRANT_BYTES_MIN);
@@ -182,8 +182,8 @@ impl Fetch {
         (!waits_first).then(|| self.ask(self.enough_bytes()))
     }
 
-    /// Extends `self.selection`, the partitions to read, with the fetch session's partitions that have changed since they were last read. Records
-    /// that arrive later in the session's other partitions count towards the `min_bytes` that the long poll `poll` waits for.
+    /// Adds the fetch session's partitions that have changed since their last read to `self.selection`, the partitions to read.
+    /// If `poll` is a waiting long poll, later records in the session's other partitions count towards its `min_bytes`.
     fn select_changed(&mut self, poll: Weak<LongPoll>) {
         if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)

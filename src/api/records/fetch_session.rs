@@ -164,7 +164,7 @@ impl SessionPartitions {
     }
 
     /// Marks the partitions whose owning shards have reported a change as active, so that the fetch reads them. Returns whether there were any.
-    /// Records that arrive later in watched partitions count towards the `min_bytes` that the long poll `poll` waits for.
+    /// If `poll` is a waiting long poll, later records in the watched partitions count towards its `min_bytes`.
     pub fn take_changes(&mut self, poll: Weak<LongPoll>) -> bool {
         let changed = self.changes.take(poll);
         for &key in &changed {

@@ -16,8 +16,8 @@ use crate::results::report::LimitKind;
 /// The output gets a remark if the broker spent at least this share of its CPU time on pre-faulting memory after its start.
 const START_UP_SHARE_MIN: f64 = 0.05;
 
-/// A CPU-limited broker that used less than this share of its cores was limited by one thread. More cores would not help, so sizing then caps each
-/// broker at the measured byte rate.
+/// If a run was limited by broker CPU but used less than this share of the broker's cores, one thread was the bottleneck. More cores would not
+/// help, so sizing then caps each broker at the measured byte rate.
 const ALL_CPU_MIN: f64 = 0.85;
 
 /// Fractions are scaled by this factor, because `median` returns whole numbers.

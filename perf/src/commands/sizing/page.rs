@@ -60,7 +60,7 @@ fn body(sizing: &Sizing) -> Markup {
         },
     };
     let details = html! { ul { @for detail in &summary.details { li { (detail) } } } };
-    // Put the details above the chart if the headline is not enough: the broker counts, or the advice on an unsizable load, are in the details.
+    // Put the summary's details above the chart if they hold the answer: the broker counts, or the advice for a load that has no plan.
     let details_first = match sizing {
         Sizing::Estimate(estimate) => estimate.answer.problem.is_some(),
         Sizing::Sides(_) | Sizing::Walkthrough(_) => true,

@@ -193,7 +193,7 @@ impl RunReport {
             .map_or(brokers, |count| brokers.min(count * replicas))
     }
 
-    /// The throughput and the average broker's CPU utilization in each load step. Steps with a replay or a backlog are left out.
+    /// The uncompressed throughput and the average broker's CPU utilization in each load step. Steps with a replay or a backlog are left out.
     pub fn cpu_samples(&self) -> Vec<CpuSample> {
         let sample = |step: &Step| {
             Some(CpuSample {
@@ -209,8 +209,8 @@ impl RunReport {
         Some(self.quota_cores().map_or(cores, |quota| quota.min(cores)))
     }
 
-    /// The cores that the average broker had for its load at the highest rate. Under a cgroup quota, the time of `START_UP_THREAD` is added
-    /// back: that thread runs only on idle cores, but it uses up quota that the load would otherwise get.
+    /// The cores that the average broker used at the run's highest rate. The time of `START_UP_THREAD` counts only under a cgroup quota: that
+    /// thread runs only on idle cores, but it uses up quota that the load would otherwise get.
     pub fn busy_cores(&self) -> Option<f64> {
         let step = self.busiest_step()?;
         let of_quota = self
@@ -251,7 +251,7 @@ impl RunReport {
         })
     }
 
-    /// The bytes that a partition accumulated in the ack buffer (a page-cache file for unwritten log bytes) per disk write, at the highest rate.
+    /// The bytes that a partition accumulated between two disk writes, at the run's highest rate. They wait in the ack buffer (a page-cache file).
     pub fn gathered_bytes(&self) -> Option<f64> {
         let replicas = (self.partitions()? * self.workload.replication_factor) as f64;
         let replicas = replicas / self.used_brokers() as f64;
@@ -412,7 +412,7 @@ impl RunReport {
         Some(whole - readers * self.fetch_s_per_gb()? * self.compressed_share())
     }
 
-    /// The brokers' measured CPU cost, divided by the cost that the default unit costs predict for this run.
+    /// How much more CPU the brokers used than the default unit costs predict for this run, as a factor: measured cost / predicted cost.
     pub fn cost_scale(&self) -> Option<f64> {
         let (whole, readers) = self.whole_cost()?;
         let (write, send) = (LEAD_NS_PER_GB as f64 / 1e9, FETCH_NS_PER_GB as f64 / 1e9);
@@ -483,7 +483,7 @@ impl RunReport {
         codec.is_some_and(|codec| codec != "none")
     }
 
-    /// Stored bytes per payload byte.
+    /// Compressed bytes per uncompressed payload byte. 1 without compression.
     fn compressed_share(&self) -> f64 {
         let step = self.busiest_step().filter(|_| self.is_compressed());
         let share = step.and_then(|step| Some(step.wire_mb_per_s? / step.sent_mb_per_s?));

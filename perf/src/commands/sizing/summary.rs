@@ -369,7 +369,8 @@ fn lost_disk(estimate: &Estimate) -> Option<String> {
     ))
 }
 
-/// Describes whether the plan waits for a lost broker's replacement or self-heals. None if a lost broker leaves no replica to recover from.
+/// Describes whether the plan waits for a lost broker's replacement or moves its replicas to the other brokers (self-healing).
+/// None if a lost broker leaves no replica to recover from.
 fn lost_broker(estimate: &Estimate) -> Option<String> {
     let answer = &estimate.answer;
     let waits = "Lost broker: the plan waits for a replacement";

@@ -31,7 +31,7 @@ pub struct Segment {
     pub request_cpu_s: f64,
 }
 
-/// The unit costs, in CPU-seconds. Continuous costs are in cores.
+/// The unit costs. Costs per GB or per request are in CPU-seconds. The costs of idle brokers and of each partition are in cores.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Costs {
     /// The CPU use of all brokers without load.

@@ -109,8 +109,8 @@ impl DiskWrites<'_> {
         Ok((table, measurements))
     }
 
-    /// The parameters of a flush run, which forces each partition's pending batches to disk by producing one large batch to it. One batch is added,
-    /// because the last batch of a run may not be full.
+    /// The parameters of a flush run, which forces each partition's pending batches to disk by producing one large batch to it. The run sends one
+    /// extra batch, because its last batch may not be full.
     fn flush_shape(&self, topic: &str, batch_bytes: u64) -> Shape {
         let bytes = (u64::from(self.partitions() + 1) * batch_bytes) as f64;
         let duration =

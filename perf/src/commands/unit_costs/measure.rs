@@ -47,7 +47,7 @@ const FILL_DURATIONS: u32 = 2;
 /// A read counts as cold only if at least this fraction of its bytes came from disk.
 const COLD_FROM: f64 = 0.9;
 
-/// The resolution of the kernel's CPU times. A cost too small to measure is rounded up to this, and the validation run checks the result.
+/// The resolution of the kernel's CPU times. A run's cost is rounded up to at least this, because `fit` needs positive costs.
 const CPU_SEEN_S_MIN: f64 = 0.01;
 /// The report warns if other programs used more than this fraction of the machine, because that may change the costs.
 const OTHERS_NOTED: f64 = 0.1;

@@ -97,7 +97,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     for url in &flags.broker_metrics {
         flag("broker-metrics", url.to_string());
     }
-    // Runs that measure disk writes use one producer, because their final flush (see `disk_writes`) needs one large batch per partition in turn.
+    // Runs that measure disk writes use one producer: `disk_writes` relies on it to send one large batch to each partition, round-robin.
     let client_count = match shape.measures {
         Measures::Cpu => flags.workers.len().clamp(1, shape.partitions as usize),
         Measures::DiskWrites => 1,

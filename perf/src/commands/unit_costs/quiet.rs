@@ -14,7 +14,7 @@ const LOOK: Duration = Duration::from_millis(400);
 const LOOKS_MAX: usize = 50;
 /// The allowed rise in thread wake-ups over the idle level. Wake-ups reveal activity faster than CPU time, which advances in steps of 10 ms.
 const MORE_WAKE_UPS_PER_S: f64 = 100.0;
-/// The resolution of CPU time. Metrics endpoints report no wake-ups, so CPU time is compared instead, with a tolerance of one step per broker.
+/// The resolution of CPU time. Metrics endpoints report no wake-ups, so CPU time is compared instead, allowing one step per broker plus one.
 const CPU_STEP_S: f64 = 0.01;
 const MORE_SHARE: f64 = 0.3;
 

@@ -146,7 +146,7 @@ impl Session {
     }
 
     fn prepare(&mut self, order: LoadOrder, origin_unix_ns: i64) -> Result<(), SessionEnd> {
-        // The previous load has already sent `Ended`, so this does not block.
+        // Join the previous load's thread. It has already sent `Ended`, so this does not block.
         self.end_load();
         let length = match order.has_backlog {
             true => "until the backlog is drained and measured".to_owned(),

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 pub const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 const _: () = assert!(crate::load::ledger_part::PART_BYTES_MAX <= FRAME_BYTES_MAX);
 
-/// The size limit of a connection's first frame. It is small, so that a peer that speaks another protocol is rejected at once.
+/// The size limit of the handshake frames that open a connection. It is small, so that a peer that speaks another protocol is rejected at once.
 pub const GREETING_BYTES_MAX: usize = 4096;
 
 const ALIVE_INTERVAL: Duration = Duration::from_secs(1);

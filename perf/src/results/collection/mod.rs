@@ -27,7 +27,7 @@ const REPORT: &str = "report.json";
 
 /// The name of the case (sub-report) that holds the unit costs in a `reproduce` report.
 pub const UNIT_COSTS_CASE: &str = "unit-costs";
-/// The name prefix of the cases (sub-reports) in a `reproduce` report in which each broker gets a sixth of 1 GB/s.
+/// The name prefix of a `reproduce` report's full-load cases (sub-reports). Full load is 167 MB/s per broker: 1 GB/s on six brokers.
 pub const FULL_LOAD_CASES: &str = "full-load";
 
 #[derive(Debug, thiserror::Error)]

@@ -15,7 +15,7 @@ pub struct Sample {
     by_pair: BTreeMap<u32, f64>,
 }
 
-/// Statistics of the ratios between adjacent runs of two sides. These cancel noise, because a slow period of the machine affects both runs.
+/// Statistics of the ratios between back-to-back runs of two sides. Such a ratio cancels noise, because a slow period of the machine affects both.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct PairRatios {
     pub count: usize,

@@ -64,7 +64,7 @@ pub struct Side {
     first: PathBuf,
 }
 
-/// A run that was made under other conditions than the first run of its side.
+/// A test condition that differs between two runs of one side, or between two sides. `first` and `other` name those runs or sides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unlike {
     pub first: String,

@@ -13,7 +13,7 @@ const NULL_BROKER: &str = "null broker, same requests";
 /// The name of the latency baseline: the time that a broker would need if it only wrote to disk.
 const APPEND: &str = "a 16 KiB disk append";
 
-/// The name of the throughput metric. Unlike other metric names, it is left out of `Ratio::what`.
+/// The name of the throughput metric. `Ratio::what` has the form `phase: metric` for other metrics, but only the phase for this one.
 const THROUGHPUT: &str = "throughput";
 
 /// The replay metric's name in JSON, which must not change because programs look results up by it. Text and HTML show "concurrent replay".

@@ -110,13 +110,12 @@ impl StoredReport {
         self.unless(reason)
     }
 
-    /// Reads a run's report, and fails if the run ended early or its audit failed. It accepts generator lag, which spoils only the latencies of
-    /// the affected step.
+    /// Reads a run's report and checks it with `whole`. Unlike `valid`, it accepts generator lag, which spoils only the affected step's latencies.
     pub fn read_whole(path: &Path) -> Result<Self, StoredError> {
         Self::read(path)?.whole()
     }
 
-    /// Returns this report, or an error if the run ended early, its data-loss audit failed, or the report marks itself as not valid.
+    /// Returns this report, or an error if the run ended early, its data-loss audit failed or did not finish, or the report has `valid: false`.
     pub fn whole(self) -> Result<Self, StoredError> {
         let reason = self.why_not_whole();
         self.unless(reason)

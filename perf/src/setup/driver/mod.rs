@@ -89,7 +89,7 @@ impl Driver {
                 return Err(not_supported(&file, key, format!("is true; {reason}")));
             }
         }
-        // Every run creates and deletes its own topic, so `reset` has nothing to do.
+        // `reset` (delete old test topics) has no effect: a run deletes the topics that it creates.
         let mut without_effect =
             BTreeSet::from_iter(file.switch("reset")?.map(|_| "reset".to_owned()));
         let replication_factor = file.count("replicationFactor")?;

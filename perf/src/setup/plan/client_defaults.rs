@@ -22,7 +22,7 @@ pub(super) struct ClientDefaults {
 }
 
 impl ClientDefaults {
-    /// The defaults without a driver file. Published results rely on these values.
+    /// The defaults without a driver file. Changing them would make new runs incomparable with the published results.
     pub const OWN: Self = Self {
         acks: Acks::Leader,
         idempotence: false,

@@ -13,7 +13,7 @@ const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(45);
 const HEARTBEAT_INTERVAL_DEFAULT: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
 
-/// The default of Kafka's `group.max.session.timeout.ms`. Brokers reject longer session timeouts.
+/// The upper limit for the group timeouts and the heartbeat and rebalance intervals. It is the default of Kafka's `group.max.session.timeout.ms`.
 const TIMEOUT_MAX: Duration = Duration::from_secs(1800);
 
 impl RunArgs {

@@ -52,7 +52,7 @@ impl LoadPlan {
         lines
     }
 
-    /// The client properties in `clients` (one file's) that do not apply to this load, each with the reason. `merged` has those of all files.
+    /// Lists the properties of one file (`clients`) that do not apply to this load, each with the reason. `merged` has the properties of all files.
     pub(super) fn unused_settings(
         &self,
         clients: &Clients,

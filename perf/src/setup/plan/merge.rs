@@ -40,7 +40,7 @@ const TOPIC_MESSAGE_BYTES_DEFAULT: u64 = 1_048_588;
 /// An upper bound on the overhead of a batch with a single record, including the compression codec's framing.
 const BATCH_FRAMING_BYTES: u64 = 64 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// The largest accepted backlog: more than a broker can ingest in a year.
+/// The largest accepted backlog: 1 PB.
 const BACKLOG_BYTES_MAX: u64 = 1_000_000_000_000_000;
 const FETCH_WAIT_MS_MAX: u64 = 60_000;
 
@@ -217,7 +217,7 @@ impl RunArgs {
             size_mix,
             payload: self.payload(load.payload)?,
             keys: self.key_plan(load.key_distributor)?,
-            // In Kafka's clients, a batch size of 0 means one record per batch.
+            // A batch size of 0 is allowed: as in Kafka's clients, it means one record per batch.
             batch_bytes_max: within("batch size", batch_bytes, BATCH_BYTES_MAX)? as usize,
             request_bytes_max: within("request size", request_bytes, BATCH_BYTES_MAX)? as usize,
             producers,

@@ -173,7 +173,8 @@ fn payload(file: &SettingsFile, path: &Path, is_mixed: bool) -> Result<Payload, 
     })
 }
 
-/// Resolves a payload file against the working directory, the workload's directory, or its parent, which is the benchmark's layout.
+/// Looks for a payload file in the working directory, the workload file's directory, and that directory's parent. The OpenMessaging Benchmark's
+/// own workloads name their payload files relative to that parent.
 fn beside(payload_file: &Path, workload: &Path) -> PathBuf {
     let near = workload
         .ancestors()

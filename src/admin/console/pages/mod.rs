@@ -46,7 +46,7 @@ use corelog_registry::{ApiError, Reader};
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
 
-    /// The markup at the top of the page, above the notices about how old or incomplete the brokers' answers are.
+    /// The markup at the top of the page, above the notices about brokers that have not answered.
     fn headline(&self) -> Markup {
         html! {}
     }

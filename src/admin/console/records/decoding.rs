@@ -13,7 +13,7 @@ use corelog_schema::{Body, Decoded, Format, Worker};
 /// The time budget for decoding one page. After it, the fields of the remaining schemas are left undecoded.
 const TIME_MAX: Duration = Duration::from_secs(1);
 
-/// A field's JSON is truncated at this many times its size, plus `JSON_EXTRA_BYTES`.
+/// The JSON of a decoded key or value is truncated at this many times the encoded size, plus `JSON_EXTRA_BYTES`.
 const JSON_GROWTH_MAX: usize = 8;
 const JSON_EXTRA_BYTES: usize = 8 * 1024;
 

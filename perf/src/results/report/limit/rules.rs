@@ -13,8 +13,8 @@ use crate::output::plural::counted;
 /// A step that acknowledges this share of the offered rate kept up.
 const OFFER_MET: f64 = 0.99;
 
-/// A step also kept up if it sent every record, and the acks fell short by at most this share and at most `EDGE_S_MAX` seconds of load. Records
-/// that are in flight at the ends of a short measured window explain such a gap.
+/// A step that sent every record also counts as keeping up if its acks fell short by at most this share, and by at most `EDGE_S_MAX` seconds of
+/// load. Records that are in flight at the start or end of a short measured window explain such a gap.
 const EDGE_SHARE_MAX: f64 = 0.1;
 const EDGE_S_MAX: f64 = 1.0;
 
@@ -30,7 +30,7 @@ const WAITING_MIN: f64 = 0.2;
 /// A thread that runs or waits for a core this share of the time needs a core of its own.
 const NEEDS_CORE: f64 = 0.9;
 
-/// A device must write this much more than its brokers before other processes are blamed. A smaller excess can be the file system's journal.
+/// Other processes are blamed for a busy disk only if it wrote at least this much more than the brokers did. Less can be the file system's journal.
 const OTHER_WRITES_MB_PER_S_MIN: f64 = 20.0;
 
 /// With fewer requests or bytes than this in flight to a broker, the round-trip time sets the rate. The producers are then the bottleneck, even

@@ -120,7 +120,8 @@ fn broker_cores(run: &Run, step: &Step) -> Vec<Usage> {
         .iter()
         .filter(|broker| broker.pid.is_none())
         .collect();
-    // `pages` and `machines` both follow the order of `--broker-metrics`. A shard is one thread, so a broker uses at most one core per shard.
+    // `pages` (the brokers measured through metrics endpoints) and `machines` both follow the order of `--broker-metrics`, so they can be zipped.
+    // A shard is one thread, so a broker uses at most one core per shard.
     let machines = cluster.machines.iter();
     let of_pages = pages
         .iter()

@@ -49,8 +49,8 @@ pub enum RerunError {
     TwoClusters(String),
 }
 
-/// Flags that a rerun always drops: the output paths, and `--runs`, because one run of a series is repeated alone. The flags in
-/// `CLUSTER_FLAGS` are dropped only if the rerun names another cluster.
+/// Flags that the rerun of a single run always drops: the output paths, and `--runs`, because one run of a series is repeated alone. The flags
+/// in `CLUSTER_FLAGS` are dropped only if the rerun names another cluster.
 const OUTPUT_FLAGS: [&str; 3] = ["--out", "--json", "--runs"];
 const CLUSTER_FLAGS: [&str; 4] = [
     "--bootstrap",

@@ -98,7 +98,7 @@ pub fn measure(
     // Measure the appends before the large test files exist: on a mount with `discard`, deleting those files would delay the appends.
     now_measuring("disk: small appends on a schedule");
     let appends = PacedAppends::measure(directory, each)?;
-    // Run the sustained write first, so that its file is deleted before the next test file is created. Both files are large.
+    // Run the sustained write before the transfer tests, so that its large file is deleted before their large file is created.
     let sustained_write = if sustained.is_zero() {
         None
     } else {

@@ -107,7 +107,7 @@ impl SustainedWrite {
     }
 }
 
-/// The size limit of the test file: a quarter of the free space at most, because a broker may be using the same disk.
+/// The size limit of the test file: `FILE_BYTES_MAX`, but at most a quarter of the free space, because a broker may be using the same disk.
 fn file_bytes(free_bytes: u64) -> u64 {
     (free_bytes / 4).clamp(BLOCK_BYTES as u64, FILE_BYTES_MAX)
 }

@@ -13,7 +13,7 @@ const ZSTD_LEVEL: i32 = 3;
 /// A fixed gzip header (RFC 1952). Its fields say: deflate compression, no file name, no modification time, unknown OS.
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
-/// The output buffer grows by this much when the codec needs more space.
+/// The free space that is reserved in the output buffer before each call of the deflate encoder.
 const GZIP_ROOM_BYTES: usize = 32 * 1024;
 
 pub enum Compressor {

@@ -13,7 +13,7 @@ use crate::kafka::client::failure::Failure;
 use crate::load::load_stage::LoadStage;
 use crate::probe::histogram::LatencyHistogram;
 
-/// The live counters and latencies, shared by all load threads of a run. The totals only grow.
+/// The live counters and latencies, shared by all load threads of a run. All counters except `requests_in_flight` only grow.
 #[derive(Default)]
 pub struct Live {
     pub sent_records: AtomicU64,
@@ -41,7 +41,7 @@ pub struct Live {
     first_ack_ns: AtomicU64,
     last_ack_ns: AtomicU64,
     interval: Mutex<Interval>,
-    /// Set once, by Ctrl-C or by an error. Every thread then exits as soon as it can.
+    /// Set once, by Ctrl-C or by an error. Producers then send no new records, and the replay consumers and the final audit stop reading.
     stop: AtomicBool,
     /// The current `LoadStage`, as returned by `LoadStage::code`.
     stage: AtomicU8,

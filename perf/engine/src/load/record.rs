@@ -20,8 +20,8 @@ pub const STAMP_BYTES: usize = 32;
 /// The part of the stamp that the checksum covers.
 pub const STAMP_CHECKED_BYTES: usize = STAMP_BYTES - 4;
 
-/// The byte positions in the stamp of the sequence number and the intended send time, the only fields that differ between the records of a
-/// batch. They are adjacent, and each has eight bytes, little endian.
+/// The byte positions in the stamp of the sequence number and the intended send time. Apart from the checksum, only these two fields differ
+/// between the records of a batch. They are adjacent, and each has eight bytes, little endian.
 pub const SEQUENCE_AT: usize = 8;
 pub const INTENDED_AT: usize = 16;
 

@@ -65,7 +65,7 @@ impl Schedule {
         }
     }
 
-    /// When record `k` is meant to be sent. In a closed loop that is when its batch was built.
+    /// When `record` is meant to be sent. In a closed loop, that is `built_ns`, the time at which its batch was built.
     pub fn intended_ns(&self, record: u64, built_ns: u64) -> u64 {
         match *self {
             Self::Paced {
@@ -77,7 +77,7 @@ impl Schedule {
         }
     }
 
-    /// How many records are due before `at_ns`; in a closed loop that is not known.
+    /// How many records are due before `at_ns`. None in a closed loop, which has no fixed send times.
     pub fn record_count_before(&self, at_ns: u64) -> Option<u64> {
         match *self {
             Self::Paced {

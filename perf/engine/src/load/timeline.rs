@@ -1,4 +1,4 @@
-//! The run second by second, and the totals at the edges of the measured window.
+//! The timeline of a load step: its rates and latencies, second by second.
 
 use serde::Serialize;
 
@@ -6,10 +6,10 @@ use crate::load::live::{Failures, Totals};
 use crate::load::schedule::Schedule;
 use crate::load::thread_group::Sample;
 
-/// The rates and latencies in one second of a load step. The step's last entry may cover less than a second.
+/// The rates and latencies in one second of a load step. An entry may be shorter at the end of the step, or where its `LoadStage` changes.
 #[derive(Clone, Debug, Serialize)]
 pub struct Second {
-    /// The entry's time since the start of the load step, including the warm-up.
+    /// When this entry begins, counted from the start of the load step, including the warm-up.
     pub at_s: f64,
     pub seconds: f64,
     /// The rate that the schedule asked for. None in a closed loop, which has no target rate.

@@ -206,7 +206,7 @@ pub fn space_problems(
         .iter()
         .map(|machine| machine.rack.as_ref())
         .collect();
-    // With no more racks than replicas, each rack holds at least one replica of every partition, however few brokers it has.
+    // With no more racks than replicas, each rack holds at least one replica of every partition. So a broker in a small rack needs more space.
     let has_replica_per_rack = racks.len() <= replica_count && !racks.contains(&None);
     let needed_bytes = |machine: &BrokerMachine| {
         let in_rack = machines.iter().filter(|other| other.rack == machine.rack);

@@ -42,8 +42,8 @@ pub fn judge(
     }
 }
 
-/// Marks the generator valid if its lag is small compared with `bound`, the `--hold` latency limit, which the step must have met. The lag may
-/// still be large compared with the measured latency.
+/// Marks the generator valid if its lag is small compared with `bound`, the `--hold` latency limit, even if the lag is large compared with the
+/// measured latency. Call it only for a load step that met `bound`.
 pub fn judged_by(bound: LatencyBound, generator: GeneratorReport) -> GeneratorReport {
     let is_little =
         |lag: &LatencySummary| bound.quantile.of_ms(lag) <= bound.max_ms() * LAG_ALLOWED_SHARE;

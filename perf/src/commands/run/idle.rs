@@ -14,7 +14,7 @@ use crate::setup::run_flags::RunArgs;
 /// The interval between checks for Ctrl-C.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Measures the idle brokers that a run with these arguments would measure. Also returns the elapsed seconds.
+/// Waits for `length`, and measures the resource use of the brokers that a run with these arguments would find. Also returns the elapsed seconds.
 pub fn idle(
     arguments: &RunArgs,
     bootstrap: &str,

@@ -54,7 +54,7 @@ pub fn not_run(mode: AuditArg) -> AuditReport {
     }
 }
 
-/// The audit report of a run in which it is unknown which records were acknowledged.
+/// The report of an audit that could not start, for example because the log end offsets could not be fetched.
 pub fn unprovable(mode: AuditArg, reason: String) -> AuditReport {
     match mode {
         AuditArg::Off => not_run(mode),

@@ -61,7 +61,7 @@ pub struct StepOutcome {
     pub lost_producers: Vec<ProducerNumber>,
 }
 
-/// A step's latency histograms by name. The caller adds the step's index in the report to each name, because only the caller knows that index.
+/// A step's latency histograms by name. `tagged` lets the caller prefix each name, because only the caller knows the step's index in the report.
 pub struct StepHistograms {
     seconds: f64,
     by_name: Vec<(&'static str, LatencyHistogram)>,

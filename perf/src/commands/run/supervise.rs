@@ -233,8 +233,8 @@ impl Watch {
         all
     }
 
-    /// Whether the consumers may stop: the producers are done, and all acknowledged records are read, `CATCH_UP` has passed or the step was stopped.
-    /// Records that are still unread then are missing from the consumers' results.
+    /// Whether the consumers may stop. The producers must be done, and one of these must hold: all acknowledged records are read, `CATCH_UP` has
+    /// passed, or the step was stopped. Records that are still unread then are missing from the consumers' results.
     fn is_caught_up(&mut self, readings: u64) -> bool {
         if !self.catching_up.iter().all(Option::is_some) {
             return false;

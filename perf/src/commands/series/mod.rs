@@ -1,7 +1,7 @@
 //! A series of runs: one load on one cluster (`run --runs N`), or several loads on two clusters in alternating runs (`versus`).
 //!
 //! This module decides the order of warm-ups and runs, where each report goes, and the summary of all of them. It runs on the main thread.
-//! A failed run is reported and the series continues. Ctrl-C ends the series after the current run.
+//! A failed run is reported and the series continues. Ctrl-C stops the current run early and ends the series.
 
 mod case;
 mod error;

@@ -1,8 +1,8 @@
 //! Decides from the rounds of a warm-up whether a cluster's performance has stopped changing.
 //!
 //! Comparing adjacent rounds does not work. A JIT compiler can raise a broker's rate by a few percent per round for minutes, and a shared
-//! disk moves it by more than that from one round to the next. So the rule fits a trend through several rounds, ignoring outliers.
-//! Noise alone also gives such a fit a slope, so a trend counts only if the rounds are also ordered more than chance explains.
+//! disk changes the rate by more than that from one round to the next. So this module fits a line through several rounds, ignoring outliers.
+//! Noise alone also gives that line a slope, so the slope counts as a trend only if a Mann-Kendall test finds it statistically significant.
 
 use serde::Serialize;
 

@@ -268,8 +268,8 @@ impl BrokerArgs {
                 &measured.written_bytes_per_mb,
                 written_source,
             ),
-            // The model checks that a measured write factor came from disk writes of about the planned size. 0 turns that check off for other
-            // products, because it models Corelog's ack buffer (a page-cache file in which log bytes accumulate before they are written).
+            // The sizing model checks that a measured write factor came from disk writes of about the planned size. That check assumes
+            // Corelog's write path, so 0 turns it off for other products.
             measured_gather_bytes: if measured.is_other_product {
                 0
             } else {

@@ -11,7 +11,7 @@ use super::load_flags::DemandArgs;
 use super::tiering_flags::TieringArgs;
 use crate::input::quantity::{self, Percent};
 
-/// The flags for the reference estimate (the worked example of `size --reference`), with disks that are large enough for three brokers.
+/// The flags for the reference estimate (the worked example of `size --reference`). The disks are so large that three brokers could hold all data.
 pub const REFERENCE_FLAGS: &str = "--ingest 1GB/s --disk-space 1000TB";
 
 /// `--headroom` is the share of a resource that may be used. With a value below this (50 %), the user probably meant the share that stays free.

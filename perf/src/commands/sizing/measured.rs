@@ -16,7 +16,7 @@ use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
 use crate::commands::unit_costs::ReplicaCost;
 use crate::results::report::LimitKind;
 
-/// A read counts as cold only if at least this fraction of its bytes came from disk.
+/// If less than this fraction of a cold read's bytes came from disk, the sizing remarks that the measured `c_cold` may be too low.
 const COLD_FROM_DISK: f64 = 0.9;
 
 const TLS_INCLUDED: &str =

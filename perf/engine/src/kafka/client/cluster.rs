@@ -95,7 +95,7 @@ pub type Settings = BTreeMap<String, Option<String>>;
 
 pub struct Cluster {
     bootstrap: String,
-    /// Fallback addresses for when `bootstrap` is unreachable.
+    /// The addresses of the other brokers, used when `bootstrap` is unreachable.
     others: Vec<String>,
 }
 

@@ -20,7 +20,7 @@ use super::error::ErrorCode;
 /// How the broker handles a Produce request.
 pub enum Reaction {
     Append,
-    /// Appends the batches that continue their producer's sequence, or start a higher epoch at 0.
+    /// Appends a batch only if it has the next expected sequence number, or has a higher producer epoch and sequence number 0.
     AppendInSequence,
     AppendAfter(Duration),
     Refuse(i16),

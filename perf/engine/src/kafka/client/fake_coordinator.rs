@@ -46,7 +46,7 @@ const SERVED: [(ApiKey, i16); 9] = [
 
 const NON_EMPTY_GROUP: i16 = 68;
 
-/// The longest time that a group member's request waits for the other members during a rebalance.
+/// The longest time that a JoinGroup request waits for the other members to join.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// How long an empty fetch waits.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::error::ErrorCode;
 use super::wire::{Cursor, Truncated};
 
-/// The last Fetch version that only leaders serve. Followers also serve later versions, so a consumer that sends no leader epoch would
-/// keep fetching from a former leader, and the consumer load would not move with the leadership.
+/// The last Fetch version that followers reject. From version 11 (KIP-392), a follower serves consumers too. A consumer that sends no leader
+/// epoch would then keep fetching from a former leader, and the consumer load would not move with the leadership.
 pub const FETCH_VERSION: i16 = 10;
 
 /// A consumer's fetch configs.

@@ -1,8 +1,8 @@
 //! A minimal Kafka client on blocking sockets. It measures brokers, so it must not hide anything that a broker does.
 //!
 //! This module chooses the API versions and implements the few APIs that a load needs, but knows nothing about the load. The connections
-//! come from Corelog's client, which works with any broker. All calls run on the caller's thread. Requests use non-flexible versions that
-//! all brokers since Kafka 2.1 support. Only `transaction.version` 2 (KIP-890) and ElectLeaders need later versions.
+//! come from Corelog's client, which works with any broker. All calls run on the caller's thread. The requests work with all brokers since
+//! Kafka 2.1. Only `transaction.version` 2 (KIP-890), the consumer group protocol (KIP-848) and ElectLeaders need a later broker.
 
 pub mod batches;
 pub mod cluster;

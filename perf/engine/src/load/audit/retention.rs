@@ -44,7 +44,7 @@ impl Retention {
         }
     }
 
-    /// Whether a partition that grows by `bytes` may lose any of them within `time`.
+    /// Whether the broker may delete records that are written to a partition during a load that adds `bytes` to it and lasts for `time`.
     pub fn may_delete(&self, bytes: u64, time: Duration) -> bool {
         self.is_compacted
             || self.bytes.is_some_and(|limit| limit <= bytes)

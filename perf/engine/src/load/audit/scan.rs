@@ -30,8 +30,8 @@ pub struct Scan {
     /// The offset range that the reader has passed. It read all of these offsets except those in `unread`.
     pub(super) offsets: Range<i64>,
     pub(super) unread: RangeSet<i64>,
-    /// Records below this offset are ignored, because they were already checked: `resume_at` sets it, since a consumer may go back to its
-    /// group's committed offset. It is reset at the first new record.
+    /// Records below this offset were already checked and are ignored. `resume_at` sets it, because a consumer may go back to its group's
+    /// committed offset and read them again. It is reset at the first new record.
     repeated_end: i64,
     pub(super) streams: BTreeMap<ProducerNumber, StreamScan>,
     /// Samples of a batch's first offset and its timestamp in Unix ms, to check that the broker deleted no record before `retention.ms`.

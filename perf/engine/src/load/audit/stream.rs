@@ -48,7 +48,7 @@ impl StreamScan {
         self.skipped.without(&self.read)
     }
 
-    /// Returns all sequence numbers above the producer's highest one in the log: any that were sent are missing. Returns none if the reader
+    /// Returns all sequence numbers above the producer's highest one in the log: any that were sent are missing. The set is empty if the reader
     /// skipped offsets after that record, because later records may be at those offsets. Call it only for a reader that reached the log end.
     pub fn absent_at_end(&self, unread_end: Option<i64>) -> RangeSet<u64> {
         if unread_end <= self.last_offset {

@@ -17,7 +17,7 @@ use crate::load::record::ProducerNumber;
 pub(super) struct Verdict<'a> {
     during_load: &'a [&'a Scan],
     read_back: &'a Scan,
-    /// The offsets that each scan read, in the order of `during_load` and then `read_back`. A record at one of them cannot have been missed.
+    /// The offsets that each scan read, in the order of `during_load` and then `read_back`. A record acked there but not found is lost.
     covered: Vec<RangeSet<i64>>,
     /// The number of offsets in this run's part of the log that no consumer read, neither during the load nor after it.
     unread_count: u64,

@@ -1,8 +1,8 @@
 //! The load generator's consumers: those that read at the log end (with or without a group), replay consumers that reread old records during
 //! the load, the read benchmarks, and the consumers that read the log back to check for lost records (the audit).
 //!
-//! Each consumer owns its connections and positions, and does not know how the load was produced. There is one thread per consumer and
-//! leader, and one per group member.
+//! Each consumer owns its connections and positions, and does not know how the load was produced. A consumer has one thread for each broker
+//! that leads some of its partitions. A group member has one more thread for its requests to the coordinator.
 
 pub mod group;
 mod isolation;

@@ -41,8 +41,8 @@ struct Filling {
 struct Lingering {
     at_ns: u64,
     partition: usize,
-    /// The batch's first record. If the partition's open batch starts with another record, this batch is already complete and this deadline
-    /// is ignored.
+    /// The first record of the batch for which the deadline was set. If the partition's open batch now starts with another record, the
+    /// original batch is already complete, and the deadline is ignored.
     first_record: u64,
 }
 

@@ -55,8 +55,8 @@ impl ProducerIdentity {
 pub struct BatchHeader {
     identity: ProducerIdentity,
     attributes: i16,
-    /// For each partition: its current producer id and epoch, and how many records were sent to it before that epoch. Kafka's sequence numbers
-    /// restart at 0 in each epoch and the audit's do not, so that count is subtracted for the header. A missing entry means `identity` and 0.
+    /// For each partition: its current producer id and epoch, and how many records were sent to it before that epoch. A missing entry means
+    /// `identity` and 0. The audit's sequence numbers never restart, so the count is subtracted from them to get the header's base sequence.
     epochs: Vec<(ProducerIdentity, u64)>,
 }
 

@@ -9,7 +9,7 @@ pub const RECORD_OVERHEAD_BYTES: usize = 10;
 /// The size limit of a batch, in units. A unit is one record if all records have the same size, and otherwise one byte before compression.
 #[derive(Clone, Debug)]
 pub struct BatchLimit {
-    /// The size of a full batch, in records or bytes (see above). A record that is larger than this gets a batch of its own.
+    /// The size of a full batch, in units (records or bytes). A record that is larger than this gets a batch of its own.
     pub units_max: usize,
     /// Converts units to bytes on the wire: the size of one record, or of one uncompressed byte. With compression, this is an estimate.
     pub bytes_per_unit: f64,

@@ -47,7 +47,7 @@ pub struct InDoubt {
     pub sequences: Range<u64>,
 }
 
-/// The records of one producer in one partition. Those neither acked nor refused may or may not be in the log.
+/// The records of one producer in one partition. A record that was neither acked nor rejected may or may not be in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamLedger {
     /// The number of records sent, which are those with sequence numbers `0..sent_count`.

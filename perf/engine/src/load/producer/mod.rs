@@ -1,8 +1,8 @@
 //! A producer: one thread that sends on a fixed schedule, however slow the broker is.
 //!
 //! A producer owns its sockets, batches and ledger (its account of sent and acked records), and does not know how its results are used. It
-//! blocks only in `poll`, to wait for the next due batch, a response or a writable socket. A transactional producer also blocks on its
-//! coordinator.
+//! normally blocks only in `poll`, to wait for the next due batch, a response or a writable socket. It also blocks while it reconnects,
+//! refreshes its metadata or calls its transaction coordinator.
 
 mod accumulator;
 pub mod batch;
@@ -99,7 +99,7 @@ enum Next {
 }
 
 impl Producer {
-    /// Connects to every leader. An unreachable broker is an error here. During the load, it is part of the measurement.
+    /// Connects to every leader. An unreachable broker is an error here, whereas during the load it is only counted in the results.
     pub fn connect(plan: ProducerPlan, clock: Clock, live: Arc<Live>) -> Result<Self, ClientError> {
         let template_of = |plain_bytes| {
             BatchTemplate::new(
@@ -314,7 +314,7 @@ impl Producer {
         self.write(broker);
     }
 
-    /// Retries failed batches in order, one request at a time, before any new batch is sent.
+    /// Retries failed batches in order, before any new batch is sent. It waits until no request is in flight, then sends one to each leader.
     fn resend(&mut self, now_ns: u64) -> Next {
         if !self.paths.iter().all(Path::is_idle) {
             return Next::WhenSocketIsReady;

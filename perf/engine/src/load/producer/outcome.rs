@@ -342,8 +342,8 @@ impl Outcomes {
             }
             !take
         });
-        // Without idempotence, the audit treats a retry as new records with new sequence numbers, because the first attempt may be in the log
-        // even after NOT_LEADER_OR_FOLLOWER. That attempt then counts as present without an ack, so any duplicate or reordering is the broker's.
+        // Without idempotence, give a retry new sequence numbers, because the first attempt may be in the log even after NOT_LEADER_OR_FOLLOWER.
+        // The audit counts that attempt as present without an ack. So any duplicate or reordering that it still finds is the broker's fault.
         if !self.is_idempotent {
             for span in &mut taken {
                 span.first_sequence = self.ledger.send(span.partition, span.record_count);

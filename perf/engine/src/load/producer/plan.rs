@@ -93,7 +93,7 @@ pub struct ProducerResult {
     pub errors: BTreeMap<String, u64>,
     /// Retried records, by cause.
     pub resent: BTreeMap<String, u64>,
-    /// Records that were scheduled in the measured window but never sent, because the broker did not keep up.
+    /// Records that were due but never sent, because the broker did not keep up.
     pub unsent_records: u64,
     pub transactions: TransactionResult,
 }

@@ -26,7 +26,7 @@ impl ValueSizes {
 /// Describes the records of one batch. The encoder can build the batch from it at any time, including for a retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchSpan {
-    /// The index into the run's list of partitions.
+    /// The partition's index in the producer's topic.
     pub partition: usize,
     /// The first record's sequence within its producer and partition.
     pub first_sequence: u64,

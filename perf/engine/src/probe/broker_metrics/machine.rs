@@ -15,7 +15,7 @@ pub struct BrokerMachine {
     pub memory_bytes: u64,
     /// Size of the log directories' file systems.
     pub disk_bytes: u64,
-    /// What can still be written before the broker rejects produce requests.
+    /// How many more bytes the log directories can take before the broker rejects produce requests.
     pub disk_available_bytes: u64,
     /// Whether the node is one of the controller's voters.
     pub is_voter: bool,

@@ -17,7 +17,7 @@ use crate::probe::histogram::LatencyHistogram;
 /// How often a member checks whether a heartbeat or commit is due.
 const TICK: Duration = Duration::from_millis(10);
 
-/// Before the load begins, how often a member asks whether its group is stable.
+/// How often a member asks the coordinator whether all planned members have joined. It asks only until the load begins.
 const DESCRIBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a member stopped reading.

@@ -11,7 +11,7 @@ use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 
-/// While it sends a long response, or several responses together, a connection calls `SendTurns::wait` after each this many bytes.
+/// A connection that sends a long response, or several responses together, calls `SendTurns::wait` each time it has sent this many bytes.
 pub const PIECE_BYTES: usize = 256 * 1024;
 
 /// The shard counts as having producers for this long after a produce request or an append.

@@ -27,6 +27,8 @@ const FRAME: ChecksumFrame = ChecksumFrame {
 const FILE_BYTES_MAX: u64 =
     producer_snapshot::FILE_BYTES_MAX + crate::leader_epochs::FILE_BYTES_MAX;
 
+/// The contents of `local-start.checkpoint`:
+///
 /// ```text
 /// | checksum frame "CLLS", 16 bytes | rkyv: topic id 16 | partition i32 | log start offset i64 | local start offset i64
 /// | the text of a leader-epoch-checkpoint | the bytes of a producer snapshot |
@@ -153,9 +155,10 @@ impl LocalStart {
     }
 }
 
-/// If a tiered log's first segments are missing, raises its local start offset, so that their records are read from the remote store, which has
-/// the offsets `remote`. Call this before recovery. Otherwise, if the log has lost its first segments or its `local-start.checkpoint`, recovery
-/// would raise the log start offset, and retention would then delete the remote records too. Does blocking I/O.
+/// Raises the local start offset of a tiered log that has lost its first segments or its `local-start.checkpoint`, so that the missing records
+/// are read from the remote store. `remote` is the range of offsets in that store. Does blocking I/O.
+///
+/// Call this before recovery. Otherwise recovery would raise the log start offset, and retention would then delete the remote records too.
 ///
 /// A partition without other replicas also gets an empty segment for lost offsets that the store lacks. Recovery then treats them as records
 /// lost in the middle of the log.

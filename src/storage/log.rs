@@ -119,7 +119,7 @@ pub struct Log {
     directory: PathBuf,
     settings: LogSettings,
     start: Offset,
-    /// The log start offset that takes effect once a checkpoint has stored it. Never below `start`.
+    /// The log start offset that the next checkpoint stores. Never below `start`.
     planned_start: Offset,
     sealed: SealedSegments,
     active: ActiveSegment,
@@ -548,8 +548,8 @@ impl Log {
         &self.sealed
     }
 
-    /// Makes the next checkpoint store `to` as the log start offset. Clients see the new offset only once that checkpoint is on disk, so the
-    /// log start offset that they see never decreases.
+    /// Makes the next checkpoint store `to` as the log start offset. Clients see the new offset only after `raise_start`, which the caller delays
+    /// until the offset is durable, so the log start offset that they see never decreases.
     pub fn plan_start(&mut self, to: Offset) {
         assert!(
             to <= self.durable().offset,
@@ -564,7 +564,7 @@ impl Log {
         self.planned_start
     }
 
-    /// Raises the log start offset to `to`, which `plan_start` has requested and a checkpoint has stored. The log start offset never decreases.
+    /// Raises the log start offset to `to`, never lowering it. `plan_start` must have requested `to`, and a checkpoint or the metadata must store it.
     pub fn raise_start(&mut self, to: Offset) {
         assert!(
             to <= self.planned_start,

@@ -2,6 +2,7 @@
 //! buffer (a memory-mapped file), the shard's journal (its write-ahead log) or the log's segment. Each position below is called a mark:
 //!
 //! ```text
+//! the bytes are in    mark              mark once synced   what depends on the first | on the second mark
 //! any of the three    durable                              acks, high watermark
 //!                        >=
 //! journal or segment  written       >=  durable_synced     freeing the ack buffer | flush.messages, flush.ms

@@ -11,8 +11,8 @@ use corelog_base::model::Offset;
 use corelog_metadata::RemotePointer;
 use corelog_tiering::{Location, StoreError};
 
-/// Advances `offsets.start` past the remote segments whose index verifies and whose data object has the right size. The store has verified
-/// the data at the upload.
+/// Advances `offsets.start` past the remote segments whose index is intact and whose data object has the right size. The data itself is not
+/// read, because the store verified it during the upload.
 pub async fn find_copies(
     access: &StoreAccess,
     location: Location,

@@ -18,7 +18,7 @@ use corelog_tiering::identity::{Broker, IdentityCheck};
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-/// While the identity check has no result yet, it is repeated this many times in each interval.
+/// Until the identity check succeeds or reports a lasting fault, it is repeated this many times in each interval.
 const ATTEMPTS_PER_INTERVAL: u32 = 10;
 
 /// A fault that lasts is logged again after this time.

@@ -34,7 +34,7 @@ pub struct LedLog {
 #[derive(Default)]
 pub struct Backlog {
     pub size_bytes: u64,
-    /// The oldest of these segments, as far as they are ready for upload: synced and below the last stable offset.
+    /// The oldest of these segments that are ready for upload, which means synced and below the last stable offset.
     pub ready: Vec<Rc<SealedSegment>>,
 }
 

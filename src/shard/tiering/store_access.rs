@@ -106,7 +106,7 @@ impl StoreAccess {
         Err(self.store.error("use", &Key::default(), failure))
     }
 
-    /// Waits until the check that the store belongs to this cluster allows deletions. It never times out; the cluster health check says why.
+    /// Waits until the check that the store belongs to this cluster allows deletions. There is no timeout; `corelog cluster health` shows the cause.
     pub async fn await_right_to_delete(&self) {
         while !self.store.standing().may_delete() {
             executor::sleep(self.config().task_interval).await;

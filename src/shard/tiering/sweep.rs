@@ -65,8 +65,8 @@ async fn delete_garbage(
             let Some(found) = listed.key.parse() else {
                 continue;
             };
-            // Stop if the store has a manifest from beyond this broker's metadata, which may then miss live objects. Manifests are listed
-            // first, so nothing is deleted yet.
+            // Stop if the store has a manifest that is newer than this broker's metadata, because live objects could then look unreferenced.
+            // Manifests are listed first, so nothing is deleted yet.
             if let Object::Manifest(id) = found.object
                 && id.sequence
                     > access

@@ -71,8 +71,8 @@ impl TransactionServer {
 
     /// Whether requests on this connection may be executed.
     ///
-    /// Only a caller's newest connection qualifies. A caller that has given up a connection resends its markers on a new one. A marker that the
-    /// old connection delivers after that could end the producer's next transaction, because only transactions V2 (KIP-890) bump the epoch.
+    /// Only a caller's newest connection qualifies. A caller that has given up a connection resends its markers on a new one. A late marker from
+    /// the old connection could end the producer's next transaction, which has the same producer epoch unless it uses transactions V2 (KIP-890).
     fn admits(&self, caller: &Identity, from_shard: u16, connection: u64) -> bool {
         let image = self.context.newest_image();
         let registered = image.nodes().broker(caller.node).filter(|broker| {

@@ -89,7 +89,7 @@ fn release_step(path: &Path) -> io::Result<bool> {
 
 /// Frees space by removing the index files of the segments `bases`. Nothing is lost, because recovery would rebuild those indexes.
 async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
-    // Once the partition is closed, its path may belong to another partition.
+    // Remove nothing once the partition is closed, because its path may then belong to another partition.
     let Some(lock) = partition.directory().lock().await else {
         return;
     };

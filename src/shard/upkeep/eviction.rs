@@ -138,7 +138,7 @@ impl Evictor {
         let lock = partition.directory().lock().await;
         let lock = lock.ok_or_else(|| partition.why_gone())?;
         partition.check_usable()?;
-        // Tiered storage may have been switched off meanwhile.
+        // Check again that the segments may be evicted, because tiered storage may have been switched off meanwhile.
         if self.new_local_start(partition, end) != Some(end) {
             return Ok(Vec::new());
         }

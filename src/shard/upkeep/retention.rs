@@ -8,6 +8,8 @@
 //!       -> the files are renamed to .deleted; a restart removes such files
 //!         -> the files are removed after file.delete.delay.ms
 //! ```
+//!
+//! For a replicated partition, the controller stores the new log start offset in the metadata first, so it advances before the checkpoint.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -279,7 +281,8 @@ impl Retention {
         }
     }
 
-    /// Adopts `start` as the log start offset of a partition with no other replica, and checkpoints it. From now on only the checkpoint stores it.
+    /// Adopts `start` as the log start offset of a partition with no other replica. Also checkpoints it, because such a partition relies on its
+    /// own checkpoint for that offset, whereas a replicated partition relies on the metadata.
     pub fn take_over_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
         self.follow_start(partition, start);
         let partition = partition.clone();
@@ -324,7 +327,7 @@ impl Retention {
         self.deleting.borrow_mut().insert(partition.log_id());
         let (retention, partition) = (self.clone(), partition.clone());
         executor::spawn_background(async move {
-            // DeleteRecords may raise the log start offset again meanwhile.
+            // Repeat until nothing is due, because DeleteRecords may raise the log start offset again during a round.
             while retention.has_due(&partition) && retention.delete_due(&partition).await {}
             retention.deleting.borrow_mut().remove(&partition.log_id());
             partition.changes().notify();

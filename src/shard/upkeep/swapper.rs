@@ -64,7 +64,7 @@ impl Swapper {
     ) -> Result<(), CleaningError> {
         let lock = partition.directory().lock().await;
         let lock = lock.ok_or(CleaningError::Ended)?;
-        // Retention may have deleted some of the segments meanwhile.
+        // Give up if the log may no longer be compacted, or if retention has deleted some of the segments meanwhile.
         let has_begun =
             self.check_may_clean(partition).is_ok() && partition.log_mut().begin_swap(group);
         if !has_begun {

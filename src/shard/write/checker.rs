@@ -143,7 +143,7 @@ impl Checker {
                 None,
             ));
         }
-        // The topic may have been deleted while the batch was waiting in the partition's queue, and then its config no longer applies.
+        // Check the partition before its config is used: the topic may have been deleted while the batch waited in the partition's queue.
         partition.check_usable()?;
         let config = partition.config();
         let target = recompression_for(&config, source, &records);
@@ -233,7 +233,7 @@ impl Checker {
                 executor::yield_if_needed().await;
                 self.check_accepts_batches(partition, source)?;
                 if source == BatchSource::Broker && partition.leader_epoch() != Ok(epoch) {
-                    // The coordinator that wrote the batch has resigned.
+                    // Reject the batch: the leader epoch has changed, so the coordinator that wrote the batch has resigned.
                     return Err(PartitionError::NotLeader);
                 }
                 let passed = validation

@@ -410,8 +410,8 @@ impl Intake {
             }
         };
         partition.writer().set_paced(false);
-        // Treat the batch as `acks=all` in two cases. With a single replica, the ack then waits until consumers can read the batch. On a leader
-        // that may have been replaced, the ack waits for the whole ISR.
+        // Treat the batch as `acks=all` in two cases: with replication factor 1, and on a leader that may have been replaced. The ack then
+        // waits until the high watermark has passed the batch.
         let acks = if !partition.replication().allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {

@@ -232,7 +232,7 @@ impl Cache {
         }
     }
 
-    /// Drops the block if it was read as `Retention::Transient`, for example for catch-up, and only one reader has used it.
+    /// Drops the block if it was loaded as `Retention::Transient`, for example for catch-up, and has been read exactly once, to its end.
     pub fn forget_if_transient(&self, key: BlockKey) {
         let (contents, key) = (&mut *self.0.borrow_mut(), CacheKey::Local(key));
         let is_spent = |entry: &Entry| {

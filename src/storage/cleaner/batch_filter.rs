@@ -61,7 +61,7 @@ impl Filtered {
 }
 
 impl BatchFilter<'_> {
-    /// Filters a complete batch with a valid CRC. `is_last` is true for the last batch of a segment, which must not be dropped.
+    /// Filters a complete batch with a valid CRC. `is_last` is true for the last batch of the group of segments, which must not be dropped.
     pub async fn apply(
         &self,
         header: &RecordBatchHeader,

@@ -1,5 +1,5 @@
-//! Runs the two passes of compaction over a log's segments. The first pass builds the offset map from the keys. The second pass rewrites
-//! each group of segments into a cleaned file.
+//! Runs the two phases of a compaction pass over a log's segments. The first phase builds the offset map from the keys. The second phase
+//! rewrites each group of segments into a cleaned file.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -71,8 +71,8 @@ pub struct Work {
     pub removed_records: u64,
 }
 
-/// The log to clean, and the settings for cleaning it. After each batch, both passes report their work to a supervisor. The supervisor
-/// throttles a pass by making it wait, and ends it by returning an error.
+/// The log to clean, and the settings for cleaning it. After each batch, both phases report their work to a `supervisor` callback. The
+/// callback throttles compaction by making it wait, and ends it by returning an error.
 pub struct Cleaning<'a> {
     pub log: LogId,
     pub dir: &'a Path,

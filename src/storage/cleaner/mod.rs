@@ -19,8 +19,8 @@
 //!   (KIP-534).
 //! - Offsets never change. A batch keeps its base offset and its last offset, whichever records are removed.
 //! - The batch that holds a producer's last sequence number is kept, even if it becomes empty.
-//! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
-//!   distinguish a compaction gap from lost data.
+//! - The last batch of each group of merged segments is kept in the same way. A cleaned segment therefore still ends where the next segment
+//!   starts, and recovery can distinguish a compaction gap from lost data.
 //! - The last batch that consumers can read is never emptied (see `pass`).
 //! - If the first batch of a leader epoch is removed, an empty batch replaces it, so that recovery can rebuild `leader-epoch-checkpoint` exactly.
 //! - Tombstones and markers are removed only below the offset that the shard allows (see `pass`).

@@ -21,8 +21,8 @@ const FREE: Slot = [0; 3];
 /// The memory that one key takes.
 pub const SLOT_BYTES: usize = size_of::<Slot>();
 
-/// Compaction's first pass fills this map in offset order, and its second pass queries it. If the map fills up, the compaction ends after the
-/// last batch that fitted completely, and later batches wait for the next compaction.
+/// A compaction pass first fills this map in offset order, and then queries it while it rewrites the segments. If the map fills up, the pass
+/// ends after the last batch that fitted completely, and later batches wait for the next pass.
 pub struct OffsetMap {
     slots: Vec<Slot>,
     used: usize,

@@ -13,8 +13,8 @@ pub struct SegmentGroup {
 }
 
 impl SegmentGroup {
-    /// Divides a log's segments, in order, into as few groups as possible. No group is larger than `bytes_max` (`segment.bytes`), or spans
-    /// more offsets than an index can address. This merges segments that an earlier cleaning has left nearly empty.
+    /// Divides a log's segments, in order, into as few groups as possible. No group of several segments is larger than `bytes_max`
+    /// (`segment.bytes`), or spans more offsets than an index can address. This merges segments that an earlier cleaning has left nearly empty.
     pub fn divide(segments: &[Rc<SealedSegment>], bytes_max: u64) -> Vec<Self> {
         let bytes_max = bytes_max.min(i32::MAX as u64);
         let mut groups: Vec<Self> = Vec::new();

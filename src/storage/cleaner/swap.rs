@@ -136,7 +136,7 @@ impl Swap {
                 to: self.path(kind, ""),
             });
         }
-        // Rename the log file last, after its own sync: while the `.swap` file exists, recovery repeats all of these steps.
+        // Rename the log file last, after a directory sync: as long as the `.swap` file exists, recovery repeats all of these steps.
         steps.push(Step::SyncDir(self.dir.clone()));
         steps.push(Step::Rename {
             from: self.path(SegmentFileKind::Log, SWAP_SUFFIX),
@@ -201,7 +201,7 @@ pub fn finish_interrupted(dir: &Path) -> Result<(), FileError> {
 }
 
 fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError> {
-    // Compaction keeps each segment's last batch, so the cleaned segment's end offset shows which segments it replaces.
+    // Compaction keeps the last batch of each group of segments, so the cleaned segment's end offset shows which segments it replaces.
     let start = ScanStart::of_segment(base_offset, LeaderEpoch::UNKNOWN);
     let end = scan_cleaned_file(path, start, None, |_, _| {})?;
     if end.stop != ScanStop::EndOfFile {

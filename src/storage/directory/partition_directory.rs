@@ -1,7 +1,7 @@
 //! Creates a partition's directory, and distinguishes it from anything else that exists under the same name.
 //!
 //! ```text
-//! nothing --mkdir--> empty --partition.metadata--> with its id --sync of all three--> hosted
+//! nothing --mkdir--> empty --write partition.metadata--> has its topic id --sync that file, the directory and its parent--> hosted
 //! ```
 //!
 //! A crash leaves one of these states, and the contents of the directory show which. The directory of a deleted topic is therefore never

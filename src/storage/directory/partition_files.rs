@@ -108,7 +108,7 @@ pub fn rename_deleted(dir: &Path, base_offset: Offset) -> Result<(), FileError> 
     for kind in SEGMENT_KINDS {
         let from = dir.join(SegmentFileName::new(base_offset, kind).to_string());
         match fault_point::growth(|| fs::rename(&from, with_deleted_suffix(&from))) {
-            // A segment may have no index, or an attempt before a crash may have renamed the file already.
+            // Ignore a missing file: a segment may have no index, or an attempt before a crash may have renamed the file already.
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(FileError::of("rename", &from)(error));
             }
@@ -181,8 +181,8 @@ pub fn sync_segment(
         .map_err(FileError::of(SYNC_LOG, &path))
 }
 
-/// After a failed fsync the kernel reports the next one as a success without saving the data. Writing the same bytes again marks them
-/// as unsynced, so that the next start's fsync either saves them or fails too.
+/// Writes the file's bytes from `from` on again, after a failed fsync. The kernel would otherwise report the next fsync as a success without
+/// saving them. The rewrite marks their pages as dirty, so the fsync at the next startup either saves them or fails too.
 fn rewrite(path: &Path, from: FilePosition) -> io::Result<()> {
     let file = fs::File::options().read(true).write(true).open(path)?;
     let size_bytes = file.metadata()?.size_bytes();

@@ -217,7 +217,7 @@ impl<'a> SegmentWriter<'a> {
                 0
             }
             (Trust::Unverified, _) => {
-                // A damaged entry must not create a bogus segment, so its first batch must start with the segment's base offset.
+                // A damaged entry must not create a bogus segment. So accept it for an unknown segment only if it holds that segment's first batch.
                 let is_first = position == FilePosition::ZERO
                     && read.bytes.starts_with(&segment.0.to_be_bytes());
                 let is_known = segment == self.placement.from.0

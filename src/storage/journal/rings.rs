@@ -17,7 +17,7 @@ use corelog_io::{atomic_file, boot, dir, fault_point, random};
 /// This name cannot collide with a partition directory, whose name ends in a number.
 pub(super) const RINGS_DIRECTORY: &str = "__journal";
 
-/// The upper bound on the default size of a ring file. It cannot grow while the broker runs, so it has space for thousands of future partitions.
+/// The upper bound on a ring file's default size. It is enough for thousands of partitions, because the file cannot grow while the broker runs.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// By default, all journal ring files together take at most `1 / FREE_SPACE_DIVISOR` of the free disk space.

@@ -373,7 +373,7 @@ impl ScannedRing {
         let changed = || FileError::of("read again", &self.path)(io::ErrorKind::InvalidData.into());
         let mut window = Window::open(&self.path)?.ok_or_else(changed)?;
         let is_complete = self.read_runs(&mut window, from, &mut on_entry)?;
-        // Nothing reads this file through the page cache again, and its cached pages count against the cgroup's memory limit.
+        // Drop the file's pages from the page cache: nothing reads them again, and they count against the cgroup's memory limit.
         window.drop_cached_pages();
         if is_complete { Ok(()) } else { Err(changed()) }
     }

@@ -66,7 +66,7 @@ pub struct StoredJournal {
     journaled: BTreeSet<TopicPartition>,
     /// The partitions whose journal entries an earlier start kept, because it could not open them. `None` if all entries were valid at startup.
     held_before: Option<BTreeSet<TopicPartition>>,
-    /// The partitions whose journal entries are still valid. This lock is never held during I/O.
+    /// The partitions whose journal entries are still valid. After the initial scan, this lock is never held during I/O.
     waiting: Mutex<Waiting>,
     /// Locked while the manifest file is updated. Threads only use `try_lock`, so none waits for this lock.
     manifest: Mutex<Option<Manifest>>,

@@ -1,4 +1,4 @@
-//! Remembers the size and CRC of a log's newest batches. The next journal write records them, so that they can be salvaged if it is damaged.
+//! Remembers the size and CRC of a log's newest batches. The next journal block's summary lists both, for salvaging that block if it is damaged.
 
 use std::collections::VecDeque;
 

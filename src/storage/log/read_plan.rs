@@ -321,7 +321,7 @@ impl Log {
         rest.is_empty() && next == Some(self.opened_at.offset)
     }
 
-    /// Locates the batch that holds `offset`, or the first batch after it. Returns `None` unless that batch is below `below` and in memory.
+    /// Locates the batch that holds `offset`, or the first batch after it. `None` unless it is in the active segment, below `below` and in memory.
     pub fn batch_in_memory(&self, offset: Offset, below: Offset) -> Option<BatchPlace> {
         let wanted = Wanted {
             offset,

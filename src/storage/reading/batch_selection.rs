@@ -17,7 +17,7 @@ pub struct Wanted {
     pub max_bytes: usize,
     /// Whether the first batch is returned even if it is larger than `max_bytes`, so that a reader always makes progress.
     pub first_whole: bool,
-    /// Batches that start at or above this offset are not returned (the high watermark).
+    /// Batches that start at or above this offset are not returned. For a consumer, it is the high watermark or the last stable offset.
     pub below: Offset,
 }
 

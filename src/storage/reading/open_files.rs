@@ -208,7 +208,7 @@ impl OpenFiles {
         self.inner.borrow().retired.contains(key)
     }
 
-    /// Closes every file of a log that has gone idle.
+    /// Closes every file of a log, for example when the log has gone idle.
     pub fn close_log(&self, log: LogId) {
         let keys: Vec<_> = {
             let inner = self.inner.borrow();

@@ -460,7 +460,7 @@ impl Recovery<'_> {
         let drops_data = has_data_after || bad_batch.is_some();
         self.truncate(replay.last_segment, position.0, drops_data)?;
         for sealed in &replay.sealed {
-            // Later reads treat the file's length as the end of the segment.
+            // Truncate each sealed segment to its exact length, because later reads treat the file's length as the end of the segment.
             self.truncate(sealed.base_offset, sealed.size_bytes, true)?;
         }
         Ok(())

@@ -203,7 +203,7 @@ impl Subscriptions {
         let (image, node) = (self.context.newest_image(), self.follower.node);
         let is_replica = node != self.context.me()
             && image.partition(ticket.partition)?.replicas.contains(&node);
-        // Match the broker epoch, not the incarnation: a process registers again if its first registration got no response.
+        // Match the broker epoch, not the incarnation. One process can have several epochs: it registers again if it got no response.
         let life = image.nodes().broker(node)?.epoch;
         (is_replica && Some(life) == self.follower.epoch).then_some(SubscriptionId {
             life,

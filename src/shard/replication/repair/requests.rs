@@ -73,7 +73,7 @@ impl RepairRequests {
             self.cancel(id);
             return Ok(Checked::Wholly(ticket, Cut::Refill(span.from)));
         }
-        // The logs may have diverged, so a batch of the follower may start in the middle of a batch of the leader.
+        // Start at the leader's batch that holds `from`. The logs may have diverged, so the follower's batch boundary may lie inside that batch.
         let from = if from == span.from {
             backlog::batch_of(context, partition, from).await?
         } else {

@@ -116,8 +116,8 @@ impl Intake {
             answer = verifier.verify(request.clone()).await;
         }
         answer.map_err(PartitionError::Unverified)?;
-        // Fail if a marker that arrived during the verification may have ended the transaction. Under transactions V2 that marker may belong to the
-        // previous transaction, so the error is retriable.
+        // Under transactions V2, return a retriable error if a marker that arrived during the verification may have ended the transaction,
+        // because that marker may belong to the previous transaction. Under the classic protocol, the append itself rejects the batch.
         let replica = partition.replica();
         if guard.flow == TransactionFlow::V2
             && guard.is_voided(replica.producers().transactions(), id)

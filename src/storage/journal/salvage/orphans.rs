@@ -1,4 +1,4 @@
-//! Finds the partition of *orphans*: intact batches in a damaged journal block that has no summary, whose entry head is lost.
+//! Finds the partition of *orphans*: intact batches of a journal entry whose header is lost. Only a damaged block without a summary has orphans.
 //!
 //! Only the entry's header (head) names the partition, and many partitions have the same offsets. So the orphans go to a partition only if:
 //! - its next journal entry continues their offsets,

@@ -29,7 +29,7 @@ pub(super) enum Repair {
     },
 }
 
-/// Recovers a partition without other replicas. The log continues after the offsets of `lost_entries`.
+/// Recovers a partition without other replicas. The log skips the offsets that the lost journal entries may have used, so none is reused.
 pub fn recover_with_lost_entries(
     dir: &Path,
     partition: TopicPartition,

@@ -12,7 +12,7 @@
 //! separate limit, equal to the shard's limit for responses.
 //!
 //! A connection may hold at most as many bytes as remain free in the shard's budget. So if `n` connections take all they can, each holds
-//! `1 / (n + 1)` of the budget, and the same amount remains for all others. It takes hundreds of such connections to make the others wait.
+//! `1 / (n + 1)` of the budget, and that fraction also stays free. Other connections wait only if there are hundreds of such connections.
 
 use std::cell::Cell;
 use std::future::Future;

@@ -7,7 +7,6 @@ use kafka_protocol::protocol::StrBytes;
 
 use corelog_metadata::Topic;
 
-/// Converts `text` to the string type of the `kafka-protocol` crate.
 pub fn text(text: impl Display) -> StrBytes {
     StrBytes::from_string(text.to_string())
 }

@@ -141,8 +141,8 @@ impl Throttle {
         Ok(())
     }
 
-    /// The most that one fetch response should carry, if the client has a fetch quota. Such a client's fetches run one at a time, because
-    /// a fetch is charged only when its size is known.
+    /// The most bytes that one fetch response should carry. `None` if the client has no fetch quota. The fetches of a client with a quota run
+    /// one at a time, because a fetch can be charged to the quota only once its size is known.
     pub fn fetch_bytes_max(&self, shard: &Shard) -> Option<usize> {
         self.with_limit(Direction::Fetch, |limit| {
             let share = FETCH_ROUND_MAX / limit.budget.connection_count().max(1);

@@ -279,7 +279,7 @@ impl Broker {
         self.shard_count
     }
 
-    /// Asks the broker to drain, flush and mark a clean shutdown. Returns at once. Further calls have no effect.
+    /// Starts a clean shutdown: the broker transfers its leaderships and syncs its logs. Returns at once. Further calls have no effect.
     pub fn stop(&self) {
         self.readiness.advance(Phase::Draining);
         self.node.stop();

@@ -53,7 +53,7 @@ impl MetadataPublisher {
         self.feed.borrow_mut().offer(image);
     }
 
-    /// Calls `reply` once every shard has applied all images that were offered so far.
+    /// Calls `reply` once every shard has applied all images that were offered so far, or when the wait for a slow shard times out.
     pub fn reply_when_followed(&self, reply: Reply<Followed>) {
         self.feed
             .borrow_mut()

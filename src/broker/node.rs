@@ -321,7 +321,7 @@ impl Node {
         &self.commands
     }
 
-    /// Asks the node to drain, flush and mark a clean shutdown. Returns at once. Further calls have no effect.
+    /// Starts a clean shutdown: the node transfers its leaderships and syncs its logs. Returns at once. Further calls have no effect.
     pub fn stop(&self) {
         let _second = self.stop.try_send(());
     }

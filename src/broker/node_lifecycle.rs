@@ -211,8 +211,8 @@ async fn join(
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
     let withdrawn = withdraw(controller, &shards.doubtful).await;
     shards.log_dirs.clear_stale_marks();
-    // The controller now knows which replicas may lack synced records, so save the table of replica locations without those marks. If this
-    // fails, a shard saves it later. A restart before then would only report the same replicas to the controller once more.
+    // The controller now knows which replicas may lack synced records, so their stale marks were cleared. Save the table of replica locations
+    // that holds those marks. If this fails, a shard saves it later. A restart before then would only report the same replicas once more.
     let _repeated_later = shards.log_dirs.save().await;
     mark(controller, LifecycleState::Running { boot_id }).await;
     let publisher = MetadataPublisher::start(
@@ -300,7 +300,7 @@ async fn withdraw(
 }
 
 /// Performs a controlled shutdown: transfers leadership, gets fenced, and waits until no partition depends on this broker. The broker keeps
-/// replicating meanwhile. Returns early if too many voters have exited to elect a controller, or if this is the only broker.
+/// replicating meanwhile. Returns early if this is the only broker, or if so many voters have exited that no controller can be elected.
 async fn leave(controller: &ControllerExecutor, shards: &ShardQueues, config: &BrokerConfig) {
     let until = async |holds: fn(&ClusterView) -> bool| {
         controller
@@ -360,7 +360,7 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
     })
 }
 
-/// Records the node's lifecycle state (running or cleanly stopped) in its metadata log. Completes when that is synced, or the sync has failed.
+/// Records the node's lifecycle state (recovering, running or stopped) in its metadata log. Completes when that is synced, or the sync has failed.
 async fn mark(controller: &ControllerExecutor, life: LifecycleState) {
     controller.update(|it, _| it.set_lifecycle_state(life));
     controller

@@ -89,7 +89,8 @@ impl RecoveredAll {
 }
 
 /// Recovers all partitions that `image` assigns to this broker, on at least `thread_count` threads. Does blocking I/O. The caller must sync
-/// the log directories afterwards. A full disk leaves a partition unopened, to be retried. Any other error takes the partition's log
+/// the log directories afterwards. A resource shortage (such as a full disk) or an unrelated directory at a partition's path leaves the
+/// partition unopened, to be retried. A replica whose data is gone is reported as lost. Any other error in opening a partition takes its log
 /// directory offline, or fails the startup if that directory holds the metadata log.
 pub fn recover_all(
     log_dirs: &LogDirs,

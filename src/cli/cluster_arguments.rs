@@ -1,4 +1,4 @@
-//! The `--bootstrap`, `--timeout`, TLS and SASL flags that all cluster commands share.
+//! The `--bootstrap`, `--timeout`, TLS and SASL flags of every command that connects to a cluster.
 
 use std::collections::BTreeMap;
 use std::path;

@@ -208,7 +208,7 @@ fn describe(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
     let entries = match arguments.resource.subject() {
         Subject::Resource(resource) => {
-            // DescribeConfigs can succeed for a topic that does not exist, so look up the topic first.
+            // Look up the topic first, so that an unknown topic fails with the same error as in other commands.
             if let Resource::Topic(name) = &resource {
                 cluster.topic(name)?;
             }

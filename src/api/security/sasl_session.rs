@@ -126,7 +126,7 @@ enum Exchange {
     Running(Mechanism, ServerLogin),
     /// The broker has rejected the token and sent this reason. The client's next message closes the connection.
     TokenRefused(&'static str),
-    /// The client re-authenticates with another mechanism. As in Kafka, the response to the first SaslAuthenticate reports the error.
+    /// The client tried to re-authenticate with a different mechanism. As in Kafka, the error is reported in the next SaslAuthenticate response.
     MechanismChanged,
 }
 
@@ -485,7 +485,7 @@ fn illegal_authenticate(reason: &str) -> SaslAuthenticateResponse {
         .with_error_message(message(reason))
 }
 
-/// Answers SaslHandshake on a listener without SASL, or when no re-authentication is due. The connection stays open, as in Kafka.
+/// Answers SaslHandshake on a listener without SASL, or when the session may not re-authenticate. The connection stays open, as in Kafka.
 pub async fn refuse_handshake(
     _context: ApiContext,
     _request: SaslHandshakeRequest,

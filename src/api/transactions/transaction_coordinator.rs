@@ -29,7 +29,7 @@ pub fn are_available(image: &MetadataImage) -> bool {
     image.level().allows(ClusterLevel::Security)
 }
 
-/// Sends the request to the coordinator of its transactional id immediately.
+/// Sends the request to the coordinator of its transactional id. It is sent during this call, not when the returned future is first polled.
 pub fn ask(
     context: &ApiContext,
     request: TransactionRequest,

@@ -112,8 +112,8 @@ pub struct BrokerConfig {
     /// `log.retention.clock.jump.hold.ms`
     pub clock_jump_hold_ms: u64,
     pub disk_hang_timeout_ms: u64,
-    /// This and `disk_reserve_watermark` are disk usages from 0 to 1. At `log.dirs.high.watermark` the broker rejects produce requests, and at
-    /// `log.dirs.reserve.watermark` also writes to internal topics.
+    /// `log.dirs.high.watermark`: the disk usage, from 0 to 1, at which the broker rejects produce requests. At `disk_reserve_watermark`
+    /// (`log.dirs.reserve.watermark`) it also rejects writes to internal topics.
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
@@ -154,8 +154,7 @@ impl BrokerConfig {
         is_enabled.unwrap_or(true)
     }
 
-    /// Builds the config from the properties file and `--set` only. `load` has validated each value, and this function validates the rules
-    /// that involve several configs.
+    /// Builds the config from static configs only, without dynamic ones. Validates each value, and the rules that involve several configs.
     pub fn from_file_settings(file: Overrides) -> Result<Self, ConfigError> {
         Self::on_host(file, HostName::default())
     }

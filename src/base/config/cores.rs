@@ -11,7 +11,7 @@ pub const SHARD_COUNT: &str = "shard.count";
 /// The cores that run shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cores {
-    /// Every core that the process may use; see the setting `cores`.
+    /// `cores=auto`: every core that the process may use, or fewer if its CPU quota, memory or open file limit is too low.
     Auto,
     /// At least one core, in ascending order and without duplicates.
     List(Vec<usize>),

@@ -14,7 +14,7 @@ pub const CORDONED_LOG_DIRS: &str = "cordoned.log.dirs";
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct HealingConfig {
     pub is_enabled: bool,
-    /// How long a broker must have been down, or up, before self-healing moves its replicas.
+    /// `self.healing.delay.ms`: how long a broker must be down before its replicas are replaced, or up before it gets its share of replicas.
     pub delay: Duration,
     pub down_brokers_max: usize,
     pub moves_max: usize,
@@ -43,7 +43,7 @@ pub fn check_cordoned_dirs(
     check_cordoned_among(overrides, &Vec::from_iter(log_dir.map(Path::to_owned)))
 }
 
-/// Checks that `cordoned.log.dirs` is `*` or names only some of `log_dirs`, which is empty if the broker's directories are unknown.
+/// Checks that each entry of `cordoned.log.dirs` is `*` or one of `log_dirs`. `log_dirs` is empty if the broker's directories are unknown.
 pub fn check_cordoned_among(
     overrides: &Overrides,
     log_dirs: &[PathBuf],

@@ -108,8 +108,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "auto.offset.reset bootstrap.servers fetch.message.max.bytes max.partition.fetch.bytes max.request.size metadata.broker.list
          metadata.max.age.ms sasl.mechanism transaction.timeout.ms",
     ),
-    // The remaining configs matter only together with a feature that is rejected above or is not advertised to clients.
-    // Quotas, throttles and metrics reporters:
+    // Kafka's sampling windows for quotas and throttles, and its metrics reporters.
     (
         NoEffect,
         "alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
@@ -118,7 +117,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          metrics.sample.window.ms
          replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",
     ),
-    // Delegation tokens, Kerberos, and the logins of the broker as a SASL client:
+    // Delegation tokens, Kerberos, and the logins of the broker as a SASL client.
     (
         NoEffect,
         "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
@@ -153,12 +152,12 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          remote.log.metadata.topic.replication.factor remote.log.metadata.topic.retention.ms remote.log.storage.manager.class.name
          remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix",
     ),
-    // Transactions:
+    // Internal tuning of Kafka's transaction coordinator.
     (
         NoEffect,
         "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
     ),
-    // Kafka's share coordinator and assignors, dead-letter topics and streams groups:
+    // Kafka's share coordinator and assignors, dead-letter topics and streams groups.
     (
         NoEffect,
         "group.share.assignor.offload.enable group.share.assignors group.share.enable group.share.max.assignment.interval.ms

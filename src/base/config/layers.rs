@@ -10,13 +10,13 @@ use super::setting::{Setting, Synonym};
 /// The source of a config value, as DescribeConfigs reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// Set for this topic.
+    /// Set for this topic, or for this group.
     Topic,
     /// A dynamic config of this broker.
     DynamicBroker,
     /// A dynamic cluster-wide default.
     DynamicDefault,
-    /// From the properties file or `--set`.
+    /// From the properties file, the environment or `--set`.
     Static,
     Default,
 }

@@ -553,7 +553,7 @@ fn named(name: &str) -> Result<Option<&'static Setting>, &'static str> {
         .ok_or("can be set only per topic; it has no broker-wide default")
 }
 
-/// Every config name that Corelog recognizes.
+/// The broker and topic config names with which an unknown name is compared, to detect a misspelling.
 fn known_names() -> impl Iterator<Item = &'static str> {
     BROKER_SETTINGS
         .iter()

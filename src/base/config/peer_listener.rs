@@ -109,8 +109,8 @@ impl PeerConfigs<'_> {
 
     fn of_controller(&self, controller: &ControllerListener) -> PeerListener {
         let ControllerListener { bind, advertised } = controller;
-        // Advertise this node's entry in `controller.quorum.voters` if it has the bound port. An entry with another port implies port mapping, so
-        // it is used only if the listener has no advertised address and the entry is not a loopback address, where no mapping is possible.
+        // Advertise this node's entry in `controller.quorum.voters` if it has the bound port. An entry with another port implies port mapping. Use
+        // such an entry only if the listener has no advertised address, and never if it is a loopback address, because loopback ports are not mapped.
         let own_entry = self.voters.get(&self.node).filter(|entry| {
             entry.port == bind.port || advertised.is_none() && !entry.is_loopback()
         });
@@ -121,8 +121,8 @@ impl PeerConfigs<'_> {
         PeerListener::new(bind.clone(), advertised)
     }
 
-    /// Derives a broker-only node's peer listener from its inter-broker listener, with the port shifted by `PEER_PORT_OFFSET`. In Kafka's
-    /// broker-only config files, that listener is the only one that other nodes connect to, and clients use it too.
+    /// Derives a broker-only node's peer listener from its inter-broker listener, the only one that other nodes connect to in Kafka's config
+    /// files. The port is shifted by `PEER_PORT_OFFSET`, because the inter-broker listener keeps serving clients on its own port.
     fn of_broker(&self) -> PeerListener {
         let inter_broker = inter_broker_listener(
             self.client_listeners,

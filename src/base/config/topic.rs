@@ -78,7 +78,7 @@ pub struct TopicConfig {
 }
 
 impl TopicConfig {
-    /// Kafka's default of `flush.messages` and `flush.ms`.
+    /// The value of `flush.messages` or `flush.ms` that means "never flush". It is Kafka's default for both.
     pub const NEVER: u64 = i64::MAX as u64;
 
     /// Applies a topic's overrides to the broker's defaults. The overrides were validated when they were stored, so an error means that a

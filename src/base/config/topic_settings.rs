@@ -19,8 +19,8 @@ pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 pub(super) const DECOMPRESSED_SIZES: Check =
     Check::Between(DECOMPRESSED_BATCH_BYTES_MAX as i64, 2_147_483_639);
 
-/// The configs of a topic, in the order of their names: every one that Kafka 4.4 describes. A value that changes no guarantee is stored even
-/// if it has no effect, because MirrorMaker 2 drops all configs of a topic if one is refused. A value that a user would rely on is refused.
+/// Every topic config that Kafka 4.4 describes, plus Corelog's own, sorted by name. A value without effect is still accepted, unless a user
+/// would rely on it for a guarantee. The reason is that MirrorMaker 2 drops all configs of a topic if one is refused.
 pub const TOPIC_SETTINGS: &[Setting] = &[
     topic(Setting::list("cleanup.policy", "delete"))
         .check(Check::ElementsOf(&["compact", "delete"]))

@@ -170,7 +170,7 @@ impl ShardMetrics {
         self.values.deleted_bytes[why.index()].add(bytes);
     }
 
-    /// Records the space of the log directory's file system. Any shard may call this.
+    /// Records the space of the fullest log directory's file system. Any shard may call this.
     pub fn record_directory(&self, space: DirectorySpace) {
         self.directory.record(space);
     }

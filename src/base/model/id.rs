@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::limits::TOPIC_NAME_BYTES_MAX;
 
-/// A broker's number in its cluster (`node.id`).
+/// The id of a broker or controller in its cluster (`node.id`).
 #[derive(
     Clone,
     Copy,

@@ -67,8 +67,8 @@ pub const DECOMPRESSED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The size of the buffer into which a compressed batch is decompressed, piece by piece, while its records are read.
 pub const DECOMPRESS_BUFFER_BYTES: usize = 16 * 1024;
 
-/// The minimum cost of one read from a decompressor, where work is measured in decompressed bytes. It accounts for tiny gzip members or zstd
-/// frames, each of which needs its own decoder and so costs several microseconds.
+/// Decompression work is counted in decompressed bytes, and each read from a decoder counts as at least this many. This minimum covers tiny
+/// gzip members or zstd frames, each of which needs its own decoder and so costs several microseconds.
 pub const DECOMPRESS_READ_WORK_BYTES: usize = 4 * 1024;
 
 /// A large batch is validated in steps. Each step after the first checksums or decompresses about this many bytes. After each step the task
@@ -105,7 +105,7 @@ pub const PREPARE_STEP_BYTES_MIN: u64 = 64 * 1024;
 /// The most disk space that is preallocated for a segment at once.
 pub const PREPARE_STEP_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The unit in which a segment is read from disk.
+/// The size of the blocks in which segments are read from disk and cached. If the cache is short of memory, only part of a block is read.
 pub const READ_BLOCK_BYTES: usize = 1024 * 1024;
 
 /// The size of each read when recovery scans a segment. A scan needs no other memory.

@@ -10,8 +10,8 @@ use super::field::{Field, Kind};
 use super::request_shapes::{RequestShape, shape_of};
 use super::varint;
 
-/// The most structs, strings and unknown tagged fields in one request. Each takes more memory when decoded than bytes on the wire, so this
-/// bounds the memory that a request costs beyond its own size. A request with more closes the connection.
+/// The most tagged fields and non-numeric array elements (structs and strings) in one request. Each takes more memory when decoded than on
+/// the wire, so this bounds the memory that a request costs beyond its own size. A request with more closes the connection.
 pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 
 /// The most numeric elements in all arrays of one request. Most are partition indexes, each of which gets a struct in the response, so this
@@ -112,7 +112,7 @@ struct Walk<'a> {
     version: i16,
     is_flexible: bool,
     rest: &'a [u8],
-    /// How many more structs, strings and unknown tagged fields are allowed. The limit exists because each is larger in memory than on the wire.
+    /// How many more tagged fields and non-numeric array elements are allowed. They are limited because each is larger in memory than on the wire.
     elements_left: usize,
     number_count: usize,
 }

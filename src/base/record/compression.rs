@@ -34,7 +34,7 @@ impl Codec {
             .ok_or(UnknownCodec(id))
     }
 
-    /// The name in `compression.type`.
+    /// The codec's name in a producer's `compression.type`.
     pub fn name(self) -> &'static str {
         match self {
             Self::None => "none",

@@ -10,9 +10,9 @@ use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
 
-/// Rejects a batch that consists of tiny compressed blocks or frames. No client produces those, and their setup costs thousands of times more
-/// than their content. Each shows as a short read, which returns fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has space.
-/// A batch may have this many short reads, plus one per `DECOMPRESS_READ_WORK_BYTES` of output. With more, it gets CORRUPT_MESSAGE.
+/// The most short reads in a batch, plus one per `DECOMPRESS_READ_WORK_BYTES` of output. A batch with more gets CORRUPT_MESSAGE. A read is
+/// short if it returns fewer than `DECOMPRESS_READ_WORK_BYTES` although the buffer has space, which indicates a tiny compressed block or
+/// frame. No client produces many of those, and setting up their decoder costs thousands of times more than decoding their content.
 const SHORT_READS_MAX: usize = 64;
 
 /// The most reads that an lz4 decoder may make without producing output. The decoder consumes a block at a time, and the largest block is

@@ -1,4 +1,4 @@
-//! Builds record batches for the group coordinator, the command-line producer and tests.
+//! Builds new record batches: those that the broker writes itself, and those of the command-line producer and the tests.
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 
-/// The most compressed bytes that a decoder gets per read. Empty blocks are as small as 10 bits (gzip), 3 bytes (zstd) or 4 bytes (lz4),
-/// so decoding even this much input can take half a millisecond.
+/// The most compressed bytes that a decoder gets per read. It is small because empty blocks take only 10 bits (gzip), 3 bytes (zstd) or
+/// 4 bytes (lz4), so that decoding even this much input can take half a millisecond.
 const INPUT_PIECE_BYTES: usize = 16 * 1024;
 
 /// How much input a decoder may consume without producing output. Empty blocks cost time that the decompressed size does not show.

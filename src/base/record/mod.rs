@@ -3,7 +3,7 @@
 //! Owns: the 61-byte header, CRC-32C, validation of produced batches, iteration over the records of a batch, compression, recompression,
 //! building batches and transaction markers, and rebuilding a batch from a subset of its records.
 //! Must never know: files, sockets, requests, protocol versions or error codes.
-//! Runs on: whichever core holds the bytes. The code is plain functions over slices, with no state and no clock of its own.
+//! Runs on: whichever core holds the bytes. The code works on slices and reads no clock. Its only global state is each thread's zstd contexts.
 //! After a crash: batches survive in segment files. Nothing in this module survives.
 
 mod compressed_walk;

@@ -5,8 +5,8 @@ use crate::record::members::EMPTY_PARTS_MAX;
 
 use super::decompression_limits::DecompressionLimits;
 
-/// A stream of xerial's snappy-java starts with this magic, a version and the lowest compatible version (4 bytes each). Blocks follow, each
-/// prefixed with its length (4 bytes, big-endian).
+/// A stream of xerial's snappy-java starts with this 8-byte magic, then a 4-byte version and the 4-byte lowest compatible version. Blocks
+/// follow, each prefixed with its length (4 bytes, big-endian).
 const XERIAL_MAGIC: &[u8; 8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = XERIAL_MAGIC.len() + 8;
 const XERIAL_VERSION: i32 = 1;

@@ -342,7 +342,7 @@ impl Session {
                 self.move_into_range(cluster, error)?;
                 return Ok(Flow::Continue);
             }
-            // A failing partition counts as an outage only once the other partitions return no records.
+            // An error of some partitions counts as an outage only if the other partitions return no records.
             Ok((fetched, Some(delay))) if fetched.iter().all(Fetched::is_empty) => {
                 return Err(delay.into());
             }

@@ -1,6 +1,6 @@
 //! Checks that the machine meets a broker's requirements and recommendations.
 //!
-//! Each check tries the operation or queries the kernel, and never guesses from a version or a name. FAIL means that a broker cannot run
+//! Except for the check of the kernel version, each check tries the operation or queries the kernel. FAIL means that a broker cannot run
 //! here. WARN means that a broker can run, but not as well as it could. Every result other than OK includes the command that fixes it.
 
 mod data_directory;

@@ -10,8 +10,8 @@
 //!
 //! A segment whose largest timestamp is in the future does not expire until the clock passes that timestamp plus `retention.ms`. Until
 //! then, that segment and all later segments are kept, unless the size limit deletes them. `message.timestamp.after.max.ms` limits how far
-//! in the future a timestamp may be. Local retention (`local.retention.ms`) deletes no record, so for such a segment it counts the age from
-//! the last write instead (KAFKA-20609).
+//! in the future a timestamp may be. Local retention (`local.retention.ms`) deletes only local copies of tiered segments, so for such a segment
+//! it counts the age from the last write instead (KAFKA-20609).
 
 use crate::log::Log;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};

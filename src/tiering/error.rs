@@ -1,4 +1,4 @@
-//! The errors of the store. None of them contains credentials.
+//! The errors of calls to the object store. None of them contains credentials.
 
 use corelog_io::checksum_frame::FrameDamage;
 
@@ -26,7 +26,7 @@ pub enum Failure {
     TimedOut { seconds: u64 },
     #[error("too many calls are waiting for the store")]
     Busy,
-    /// The store would answer the same request in the same way.
+    /// The store has rejected the request, and would reject a retry too.
     #[error("{0}")]
     Refused(String),
     #[error("{0}")]
@@ -58,7 +58,7 @@ impl StoreError {
     }
 }
 
-/// `None` if the object is lost.
+/// Converts the error for a missing or damaged object into `None`.
 pub(crate) fn unless_lost<T>(read: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match read {
         Err(error) if error.is_lost() => Ok(None),
@@ -66,7 +66,7 @@ pub(crate) fn unless_lost<T>(read: Result<T, StoreError>) -> Result<Option<T>, S
     }
 }
 
-/// Why a store cannot be set up. Opening makes no request, so a store that is down is not among the reasons.
+/// Why the store's client cannot be set up. Opening sends no request, so an outage of the store is not among the reasons.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error("the environment variable {name} {reason}")]

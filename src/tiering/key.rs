@@ -48,7 +48,7 @@ impl Key {
         &self.0
     }
 
-    /// What the keys in this folder begin with.
+    /// The prefix of all keys in this folder.
     pub(crate) fn as_prefix(&self) -> String {
         if self.0.is_empty() {
             return String::new();
@@ -56,12 +56,12 @@ impl Key {
         format!("{}/", self.0)
     }
 
-    /// The last name of the key, if that is a cluster id.
+    /// The key's last path component, if that is a cluster id.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         parse_uuid(self.0.rsplit('/').next()?).map(ClusterId::from_bits)
     }
 
-    /// The last name of the key, if that is a topic id.
+    /// The key's last path component, if that is a topic id.
     pub fn topic_id(&self) -> Option<TopicId> {
         parse_topic_id(self.0.rsplit('/').next()?)
     }
@@ -71,13 +71,13 @@ impl Key {
         Self(format!("{self}.{:016x}{UNFINISHED_SUFFIX}", nonce()))
     }
 
-    /// The object of which this key is an unfinished upload.
+    /// If this key names an unfinished upload, the key of the object that was being uploaded.
     pub(crate) fn upload_target(&self) -> Option<Self> {
         let (target, _nonce) = self.0.strip_suffix(UNFINISHED_SUFFIX)?.rsplit_once('.')?;
         Some(Self::new(target))
     }
 
-    /// `None` for a key that Corelog does not write.
+    /// Parses the key of a partition's object, or of its unfinished upload. `None` for any other key.
     pub fn parse(&self) -> Option<ParsedKey> {
         let target = self.upload_target();
         let key = target.as_ref().unwrap_or(self);
@@ -111,12 +111,12 @@ impl fmt::Display for Key {
 pub struct ParsedKey {
     pub location: Location,
     pub object: Object,
-    /// The key is not the object, but what an upload of it has left. No manifest refers to it.
+    /// Whether the key names an unfinished upload of the object. No manifest refers to such a key.
     pub is_unfinished: bool,
 }
 
-/// Names one attempt to write an object: the commit that it is for, the writer's leader epoch and a nonce. No two attempts share an id, so an
-/// object changes only when it is repaired.
+/// Names one attempt to write an object: the sequence number of the manifest commit that it is for, the writer's leader epoch and a nonce. No
+/// two attempts share an id, so an object changes only when it is repaired.
 pub type ObjectId = ManifestId;
 
 pub fn fresh_id(epoch: LeaderEpoch, sequence: u64) -> ObjectId {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   disk usage  0 ......... log.dirs.high.watermark ......... log.dirs.reserve.watermark ......... 1
-//!   `Room`      | Free      | Reserve: internal topics only   | Full: nothing is appended
+//!   `Room`      | Free      | Reserve: internal writes only   | Full: nothing is appended
 //! ```
 //!
 //! Refused appends resume when the usage is `DISK_GUARD_HYSTERESIS_RATIO` below the watermark. Reads, deletions, retention and metadata
@@ -34,7 +34,7 @@ const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Room {
     Free,
-    /// Only internal topics accept appends.
+    /// Only the broker's own writes are accepted, such as the records of internal topics and transaction markers.
     Reserve,
     Full,
 }

@@ -33,7 +33,7 @@ const WRITE_BACK_PERCENT_OF_JOURNAL: i64 = 125;
 /// Additional write-back rate for the whole broker, whatever the journal's rate. It finishes the backlog after the producers have stopped.
 const WRITE_BACK_BASE_BYTES_PER_SECOND: f64 = 16e6;
 
-/// The upper bound on `credit_bytes`, the token bucket for write-back, in both directions.
+/// `credit_bytes`, the token bucket for write-back, stays between plus and minus this value.
 const CREDIT_BYTES_MAX: i64 = 1024 * 1024;
 
 /// Delayed write-back checks its token bucket again after this time. One check adds at most this much time's worth of

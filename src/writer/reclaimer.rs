@@ -137,7 +137,7 @@ impl Reclaimer {
         for (partition, end) in &written {
             partition.assert_synced(*end, "a freed journal entry");
         }
-        // This fails if an error above has taken the log directory offline.
+        // Free the journal's blocks. This fails, and frees nothing, if an error above has taken the log directory offline.
         self.journal.store_header(head).await
     }
 

@@ -40,7 +40,7 @@ const TRIAL_PAUSE_WINDOWS_MAX: u32 = 512;
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
-/// After this many measurement windows in a row with mostly stalled writes, the sync interval is held at its maximum. One may be a hiccup.
+/// After this many measurement windows in a row with mostly stalled writes, the sync interval is held at its maximum. One window may be a hiccup.
 const STALLED_WINDOWS_UNTIL_HOLD: u32 = 2;
 const HOLD_MIN: Duration = Duration::from_secs(16);
 const HOLD_MAX: Duration = Duration::from_secs(128);

@@ -96,7 +96,7 @@ struct End {
 
 /// Truncates the log in `dir` to `to`, or to the start of the batch that holds `to`, and returns the new log end offset. The log must be
 /// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Does blocking I/O: reads the
-/// batch headers after the last remaining index entry, and a whole segment if `to` is below the high watermark.
+/// batch headers after the last remaining index entry. Below the high watermark it may read a whole segment, or with transactions the whole log.
 ///
 /// If `to` lies in a segment that may have been compacted, that whole segment is removed, because an active segment must have no offset gaps.
 /// Only a truncation below the high watermark reaches such a segment, and the leader has its records.

@@ -160,7 +160,7 @@ impl SealedSegments {
         self.rolled.is_empty() && self.being_sealed_count == 0
     }
 
-    /// Whether the segment has been rolled but is not sealed yet.
+    /// Whether the segment has been rolled but is not sealed yet. True for every segment while compaction is replacing segments.
     pub fn awaits_seal(&self, base_offset: Offset) -> bool {
         let awaiting = self.segments.iter().skip(self.sealed_count());
         awaiting
@@ -168,7 +168,7 @@ impl SealedSegments {
             .any(|it| it.base_offset() == base_offset)
     }
 
-    /// Frees the indexes in memory. The next lookup loads them again.
+    /// Frees the indexes in memory, unless a segment is not sealed yet. The next lookup loads them again.
     pub fn release_indexes(&self) {
         if self.is_sealed_up() {
             self.segments

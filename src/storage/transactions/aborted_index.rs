@@ -45,7 +45,7 @@ impl FileSummary {
 /// The `.txnindex` files on disk, by the base offset in their names.
 pub type SavedFiles = BTreeMap<Offset, FileSummary>;
 
-/// A log's aborted-transaction index. All of it is in memory, at 32 bytes per transaction. Retention and compaction bound it with the log.
+/// A log's aborted-transaction index. All of it is in memory, at 32 bytes per transaction. Retention and compaction remove entries.
 #[derive(Clone, Debug, Default)]
 pub struct AbortedIndex {
     entries: VecDeque<AbortedTransaction>,

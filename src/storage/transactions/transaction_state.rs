@@ -12,7 +12,7 @@ use corelog_base::model::{
 };
 use corelog_base::record::RecordBatchHeader;
 
-/// At this many open transactions, a leader refuses the first batch of another one.
+/// With this many open transactions in a partition, the leader rejects any batch that would open another transaction.
 pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
 
 /// The most entries in the undo log, which lets a truncation revert state changes above the high watermark. At this limit, the oldest change is

@@ -6,7 +6,7 @@
 //! aborted transaction: | producer id i64 | first offset i64 | marker offset i64 | stable offset i64 |
 //! ```
 //!
-//! The producer snapshot is outside the frame and has a frame of its own, so consumers do not download it.
+//! The producer snapshot has a checksum frame of its own, so that a consumer's fetch can load the index without downloading the snapshot.
 
 use std::ops::Range;
 
@@ -30,10 +30,10 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// The least distance between two points. The index of a segment of 1 GiB then has at most 256 KiB.
+/// The minimum distance between two index points. The points of a 1 GiB segment then take at most 256 KiB.
 const POINT_INTERVAL_BYTES: u64 = 64 * 1024;
 
-/// A batch boundary in the data object.
+/// An indexed batch boundary in the data object, which holds the segment's batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexPoint {
     /// The batches before `position` end at this offset, and the next batch begins at it or later.
@@ -51,7 +51,7 @@ struct Row {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentIndex {
     span: Span,
-    /// The segment's start has no row.
+    /// The index points, except the one at the segment's start, which is implied.
     rows: Vec<Row>,
     aborted: Vec<AbortedTransaction>,
     epochs: LeaderEpochs,
@@ -122,12 +122,12 @@ impl SegmentIndex {
         }
     }
 
-    /// `frame` is the first `entry.index_bytes` of the index object.
+    /// Decodes the index of the segment `entry`. `frame` is the first `entry.index_bytes` of the index object.
     pub fn decode(frame: &[u8], entry: &SegmentEntry) -> Result<Self, Damage> {
         Self::decode_frame(frame, entry.id, entry.span)
     }
 
-    /// Decodes a whole index object whose segment has an unknown end. Also returns the lengths of the frame and the producer snapshot.
+    /// Decodes a whole index object without a manifest entry, so with an unknown end offset. Also returns the index and producer snapshot sizes.
     pub(crate) fn decode_without_entry(
         object: &[u8],
         id: ObjectId,
@@ -208,7 +208,7 @@ impl SegmentIndexBuilder {
         Self { id, index }
     }
 
-    /// A builder that has the batches before the last point of `index`.
+    /// Resumes building at the last point of `index`, as if all batches before that point had been added.
     pub(crate) fn at_last_point(id: ObjectId, mut index: SegmentIndex) -> Self {
         let point = index.point_after(index.rows.len());
         (index.span.end, index.span.size_bytes) = (point.offset, point.position.0);
@@ -224,12 +224,12 @@ impl SegmentIndexBuilder {
         Object::Data { start, id }
     }
 
-    /// Whether the batches so far have the points and the leader epochs of `index`.
+    /// Whether the batches added so far yield the same points and leader epochs as `index`.
     pub(crate) fn agrees_with(&self, index: &SegmentIndex) -> bool {
         self.index.rows == index.rows && self.index.epochs == index.epochs
     }
 
-    /// What has been added so far.
+    /// The offsets, size and largest timestamp of the batches added so far.
     pub fn span(&self) -> Span {
         self.index.span
     }
@@ -241,7 +241,7 @@ impl SegmentIndexBuilder {
         } = &mut self.index;
         assert!(header.next_offset() > span.end, "batches come in order");
         let last_position = rows.last().map_or(0, |row| u64::from(row.position));
-        // A segment is too small to overflow a row. If it did, lookups would only read further.
+        // A segment is too small to overflow a row's `u32` fields. If it did, the point would be skipped, and lookups would just read further.
         if span.size_bytes >= last_position + POINT_INTERVAL_BYTES
             && let Ok(relative_offset) = span.end.since(span.start).try_into()
             && let Ok(position) = span.size_bytes.try_into()
@@ -258,7 +258,7 @@ impl SegmentIndexBuilder {
         span.max_timestamp = span.max_timestamp.max(header.newest_record());
     }
 
-    /// The manifest's entry and the index object.
+    /// Returns the segment's entry for the manifest, and the encoded index object.
     ///
     /// `end` may lie above the last batch, if compaction has removed batches. `aborted` has the aborted transactions that overlap the
     /// segment, in the order of their markers. `producers` is the encoded producer snapshot at `end`, or empty. Retention counts from

@@ -1,4 +1,5 @@
-//! The manifest: the root of a partition's remote log at one commit.
+//! The manifest: the object that lists a partition's remote segments, directly or through pages (objects that list older segments). Each change
+//! to the remote log writes a new manifest, and is committed by recording that manifest in the cluster metadata.
 
 use std::borrow::Borrow;
 
@@ -59,9 +60,9 @@ pub struct Manifest {
     pub id: ObjectId,
     pub written_at: TimestampMs,
     pub topic: TopicDescription,
-    /// Records below it are deleted. It may lie inside the first segment, or above `end`.
+    /// The log start offset. It may lie inside the first segment, or above `end`.
     pub log_start: Offset,
-    /// The history from the log start to `end`.
+    /// The leader epoch history from the log start offset to `end`.
     pub epochs: LeaderEpochs,
     end: Offset,
     pub(super) pages: Vec<PageEntry>,
@@ -113,12 +114,12 @@ impl Manifest {
         self.spans().next().map_or(self.end, |span| span.start)
     }
 
-    /// The first offset that is not in the store.
+    /// The offset after the last remote segment.
     pub fn end(&self) -> Offset {
         self.end
     }
 
-    /// The leader epoch of the last record, if the history has it.
+    /// The leader epoch of the last remote record, or `UNKNOWN` if `epochs` lacks it.
     pub fn last_epoch(&self) -> LeaderEpoch {
         let epoch = self.epochs.epoch_of(self.end.plus(-1));
         epoch.unwrap_or(LeaderEpoch::UNKNOWN)
@@ -137,7 +138,7 @@ impl Manifest {
         paged.sum::<u64>() + self.segments.len() as u64
     }
 
-    /// What the metadata keeps of this manifest.
+    /// The id and summary of this manifest, as the cluster metadata stores them.
     pub fn pointer(&self) -> RemotePointer {
         RemotePointer {
             manifest: self.id,
@@ -154,7 +155,7 @@ impl Manifest {
         &self.pages
     }
 
-    /// The segments that follow those of the pages.
+    /// The newest segments, which the manifest lists itself. Older segments are listed in the pages.
     pub fn recent_segments(&self) -> &[SegmentEntry] {
         &self.segments
     }
@@ -204,8 +205,8 @@ impl Manifest {
         page
     }
 
-    /// Raises the log start, and drops the segments that are wholly below it and the epochs that only they had. The end stays. It loads at
-    /// most one page, and changes nothing if that fails.
+    /// Raises the log start offset, and drops the segments wholly below it and the leader epochs that only they had. The end offset is unchanged.
+    /// Loads at most one page, and changes nothing if that load fails.
     pub async fn drop_below<P: Borrow<Page>, E>(
         &mut self,
         log_start: Offset,
@@ -241,7 +242,7 @@ impl Manifest {
         Ok(dropped)
     }
 
-    /// For a restore: the producers of another cluster, and their open transactions, mean nothing in the new one.
+    /// Drops the last segment's producer snapshot, for a restore: the old cluster's producer ids and open transactions are invalid in the new one.
     pub fn forget_producers(&mut self) {
         if let Some(last) = self.segments.last_mut() {
             last.producers_bytes = 0;
@@ -268,7 +269,7 @@ impl Manifest {
         FRAME.wrap(&body)
     }
 
-    /// The fields before the leader epochs.
+    /// Decodes the manifest's head: the fields before the leader epochs.
     pub(super) fn take_head(body: &mut &[u8], id: ObjectId) -> Result<Self, Damage> {
         expect_id(body, id)?;
         let take_config = |body: &mut &[u8]| Ok((take_text(body)?, take_text(body)?));

@@ -1,4 +1,4 @@
-//! The entries of a manifest, and the immutable pages that hold its older segments.
+//! The entries of a manifest (a partition's list of remote segments), and pages: immutable objects that list the manifest's older segments.
 
 use bytes::{Buf, BufMut};
 
@@ -22,9 +22,9 @@ const FRAME: ChecksumFrame = ChecksumFrame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
     pub start: Offset,
-    /// The first offset after it.
+    /// The end offset, exclusive.
     pub end: Offset,
-    /// Of the record batches.
+    /// The total size of the record batches.
     pub size_bytes: u64,
     pub max_timestamp: TimestampMs,
     /// What `retention.ms` counts from: the largest timestamp, or the time of writing for a segment without timestamps.
@@ -135,7 +135,7 @@ pub struct PageEntry {
 }
 
 impl PageEntry {
-    /// Panics without segments.
+    /// The entry for a page that lists `segments`. Panics if there are none.
     pub(crate) fn of(id: ObjectId, segments: &[SegmentEntry]) -> Self {
         let span = Span::of_all(segments.iter().map(|segment| segment.span));
         Self {
@@ -164,7 +164,7 @@ impl PageEntry {
     }
 }
 
-/// A run of adjacent segments.
+/// An immutable object that lists adjacent segments, to keep the manifest small.
 ///
 /// ```text
 /// | checksum frame "CLRP", 16 bytes | id | list of segment entries |
@@ -184,7 +184,7 @@ impl Page {
         self.id
     }
 
-    /// The segments that are still part of the manifest that has `entry`.
+    /// The page's segments that `entry` still covers. Retention may have dropped the earlier segments from the manifest.
     pub fn segments(&self, entry: &PageEntry) -> &[SegmentEntry] {
         let is_dropped = |segment: &SegmentEntry| segment.span.start < entry.span.start;
         &self.segments[self.segments.partition_point(is_dropped)..]

@@ -1,4 +1,4 @@
-//! What can still be read of a damaged manifest. The topic's description and the log start offset are in no segment or index.
+//! Reads what is left of a damaged manifest. The topic's description and the log start offset cannot be rebuilt from segments or indexes.
 
 use std::ops::Range;
 
@@ -9,13 +9,13 @@ use crate::key::ObjectId;
 /// Where a checksum frame has its CRC-32.
 const CRC_BYTES: Range<usize> = 12..FRAME_HEAD_BYTES;
 
-/// Of CRC-32 (IEEE), with its bits reversed.
+/// The CRC-32 (IEEE) polynomial, with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
 pub(crate) struct Remains {
-    /// Without epochs, pages and segments.
+    /// The manifest's leading fields. It has no leader epochs, pages or segments.
     pub head: Manifest,
-    /// The damage is known, and has been corrected or lies outside the head.
+    /// Whether `head` can be trusted: a single wrong byte has been corrected, or the object is only truncated after the head.
     pub is_head_intact: bool,
     crc: u32,
 }
@@ -40,7 +40,7 @@ impl Remains {
         })
     }
 
-    /// Whether the damaged object had the checksum of `manifest`.
+    /// Whether the CRC stored in the damaged object equals the CRC of `manifest`.
     pub fn matches_checksum(&self, manifest: &Manifest) -> bool {
         crc_of(&manifest.encode()) == self.crc
     }

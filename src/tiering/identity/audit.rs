@@ -1,4 +1,5 @@
-//! Compares the objects of partitions with the metadata. That is the only evidence while a store has no claim.
+//! Compares a partition's objects in the store with the cluster metadata. While the store has no claim (an object that marks it as this
+//! cluster's), only this audit can show whose store it is.
 
 use corelog_base::model::TopicPartition;
 use corelog_metadata::MetadataImage;
@@ -7,7 +8,7 @@ use super::Broker;
 use super::obstacle::Obstacle;
 use crate::{Key, Location, Object, ObjectId, Store};
 
-/// What the store has of a partition's remote log.
+/// How much of a partition's remote log is in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holding {
     /// The metadata expects no records in the store.
@@ -18,7 +19,7 @@ pub(super) enum Holding {
     Manifest,
 }
 
-/// The tiered partitions, first those with remote records.
+/// The tiered partitions to audit. Those with remote records come first.
 pub(super) fn candidates(image: &MetadataImage) -> Vec<TopicPartition> {
     let mut partitions: Vec<_> = image.tiered_partitions().collect();
     partitions.sort_by_key(|id| {
@@ -29,7 +30,8 @@ pub(super) fn candidates(image: &MetadataImage) -> Vec<TopicPartition> {
     partitions
 }
 
-/// Fails if the partition has a commit that this cluster has not made. `has_claim`: the store has the cluster's claim.
+/// Fails if the store has a manifest of the partition that another copy of the cluster has committed. `has_claim` says whether the store has
+/// this cluster's claim.
 pub(super) async fn audit(
     store: &Store,
     broker: &impl Broker,
@@ -46,8 +48,9 @@ pub(super) async fn audit(
     let unaccounted = |image: &MetadataImage| {
         image.partition(partition)?;
         let next = image.next_remote_sequence(partition);
-        // A manifest under the next number is normally an attempt of this cluster. But only a commit deletes the manifest before it.
-        // A broker that may write could be replacing a lost manifest.
+        // A manifest with the next sequence number is normally this cluster's uncommitted attempt. But if the committed manifest is gone, another
+        // cluster has committed, because only a commit deletes its predecessor. That does not follow if this broker has write access, because it
+        // may be replacing a lost manifest.
         let is_overtaken = is_manifest_gone
             && !has_claim
             && !store.standing().may_write()
@@ -78,7 +81,7 @@ pub(super) async fn audit(
     }
 }
 
-/// For a takeover: deletes what another copy of the cluster has uploaded beyond this cluster's last commit.
+/// Deletes what another copy of the cluster has uploaded after this cluster's last commit of the partition. Used by `remote.storage.takeover`.
 pub(super) async fn delete_unaccounted(
     store: &Store,
     broker: &impl Broker,
@@ -91,13 +94,14 @@ pub(super) async fn delete_unaccounted(
     let cluster = broker.image().cluster_id();
     let location = Location { cluster, partition };
     let objects = list(store, &location.folder()).await?;
-    // This image is newer than the listing, so the cluster itself has written no listed object above its next commit.
+    // Get metadata that is newer than the listing. No listed object above its next sequence number can then be this cluster's own.
     let image = broker.update(None).await.ok_or(Obstacle::Undecided)?;
     if image.partition(partition).is_none() {
         return Ok(());
     }
     let next = image.next_remote_sequence(partition);
-    // The manifests go last, so that an interrupted takeover finds the partition again. A sweep deletes the rest of the next number.
+    // Delete the manifests last, so that an interrupted takeover detects the conflict again. Other objects with the next sequence number are left
+    // to the periodic sweep of unreferenced objects.
     for (id, key) in objects.iter().rev() {
         if id.sequence > next || id.sequence == next && *key == location.key(Object::Manifest(*id))
         {

@@ -1,4 +1,5 @@
-//! Makes one broker's claims, and says what they allow it to do.
+//! Makes one broker's claims, and derives from them whether it may write and delete. A claim is a random id that is recorded in the metadata
+//! and then written to the store, to mark the store as this cluster's.
 
 use std::time::Duration;
 
@@ -13,11 +14,11 @@ use super::sites::OwnSite;
 use crate::key::nonce;
 use crate::{Access, Store};
 
-/// For this many intervals after its first claim, a broker deletes nothing, and writes only if another broker shares its store. The original
-/// of a copied cluster answers that claim within one interval, and brokers with another store replace it within two.
+/// For this many check intervals after its first claim, a broker deletes nothing, and writes only if it is alone or shares its store with another
+/// broker. If this cluster is a clone, the original reacts to that claim within one interval. Brokers with another store replace it within two.
 const HOLD_INTERVALS: u32 = 3;
 
-/// With this many claims in the store, because their deletion fails, commits cause no further claim.
+/// If failed deletions leave this many claims in the store, new manifest commits no longer trigger a new claim.
 const STORED_CLAIMS_MAX: usize = 64;
 
 pub(super) struct Claimant {
@@ -25,19 +26,19 @@ pub(super) struct Claimant {
     site: OwnSite,
     hold: Duration,
     first: Option<FirstClaim>,
-    /// The last claim that this process has recorded. No other broker writes it, because that broker might see another store.
+    /// The last claim that this process has recorded in the metadata. No other broker writes it to the store, as it might see a different store.
     own: Option<Claim>,
-    /// The latest claim at the previous check.
+    /// The metadata's latest claim as of the previous check.
     seen: Option<Claim>,
 }
 
 #[derive(Clone, Copy)]
 struct FirstClaim {
     generation: u64,
-    /// The hold also ends if the write keeps failing, so that a full store can be emptied.
+    /// When the wait of `HOLD_INTERVALS` ends. It ends even if the claim cannot be written, so that the broker can delete from a full store.
     hold_ends_at: Monotonic,
     is_stored: bool,
-    /// The store is not a copy of the one that the other brokers use.
+    /// Whether this broker is known to use the same store as the other brokers, and not a copy of it. Also true if no other broker is unfenced.
     is_shared: bool,
 }
 
@@ -62,7 +63,7 @@ impl Claimant {
         self.first = None;
     }
 
-    /// For a store that a listing has shown to be the cluster's. The listing began at `listed_at`.
+    /// The access that the broker has, given that a listing, begun at `listed_at`, has shown the store to be the cluster's.
     pub fn access(&self, listed_at: Monotonic) -> Access {
         match self.first {
             Some(first) if listed_at >= first.hold_ends_at => Access::Delete,
@@ -71,13 +72,14 @@ impl Claimant {
         }
     }
 
-    /// Whether a new claim waits for a broker to find it in the store.
+    /// Whether the metadata has a claim that is new to this broker, and that no broker has seen in the store yet.
     pub fn is_claim_awaited(&self, image: &MetadataImage) -> bool {
         (image.store_identity())
             .is_some_and(|identity| !identity.is_settled() && self.seen != Some(identity.latest))
     }
 
-    /// Makes, writes or settles a claim if that is due. `proof` is from `markers`, which were listed after `image`.
+    /// Makes a new claim, writes it to the store, or records that it was seen there, whichever is due. `markers` must have been listed after `image`
+    /// was taken, and `proof` is their [`Markers::proof`].
     pub async fn maintain(
         &mut self,
         broker: &impl Broker,
@@ -86,7 +88,7 @@ impl Claimant {
         markers: &Markers,
     ) -> Result<(), Obstacle> {
         let identity = image.store_identity().expect("a proof needs an identity");
-        // So a cluster of any size makes about one claim in each interval.
+        // New commits trigger a claim only if no broker has made one since the last check. So a cluster of any size makes about one per interval.
         let is_unchanged = self.seen.replace(identity.latest) == Some(identity.latest);
         let (is_own, is_stored) = (
             self.own == Some(identity.latest),
@@ -127,7 +129,7 @@ impl Claimant {
         Ok(())
     }
 
-    /// A new claim makes all earlier snapshots of the cluster outdated.
+    /// Records a new claim in the metadata, then writes it to the store. Clones made from earlier disk snapshots lack it, and so detect a conflict.
     pub async fn claim(
         &mut self,
         broker: &impl Broker,

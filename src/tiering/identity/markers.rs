@@ -1,4 +1,4 @@
-//! The objects in a cluster's identity folder. Only their names matter, so one listing reads them all.
+//! Markers: the claim and vote objects that mark a store as this cluster's. Only their names matter, so one listing reads them all.
 //!
 //! ```text
 //! <cluster id>/identity/claim-<generation, 12 digits>-<nonce, 16 hex digits>
@@ -16,7 +16,7 @@ const CONTENT: &str = "This object ties a Corelog cluster to its store. Do not d
 
 pub(super) struct Markers {
     found: Vec<Marker>,
-    /// What interrupted writes to a directory have left.
+    /// The temporary files that interrupted writes have left in a `file://` store.
     unfinished: Vec<(Marker, Key)>,
 }
 
@@ -56,14 +56,14 @@ impl Markers {
             .then(|| if self.has(latest) { latest } else { base })
     }
 
-    /// The claims of another copy of the cluster, if `identity` is newer than the listing.
+    /// The claims that another copy of the cluster has made. `identity` must be newer than the listing, or this cluster's own may be among them.
     pub fn foreign(&self, identity: Option<&StoreIdentity>) -> Vec<Claim> {
         let is_own =
             |claim: Claim| identity.is_some_and(|own| own.knows(claim) || own.is_forgotten(claim));
         self.claims().filter(|claim| !is_own(*claim)).collect()
     }
 
-    /// The objects that no check needs any more.
+    /// The keys of the markers that can be deleted: all except `identity.base` and the latest claim.
     pub fn outdated(&self, cluster: ClusterId, identity: &StoreIdentity) -> Vec<Key> {
         let is_outdated =
             |marker: Marker| marker != identity.base && marker != Marker::Claim(identity.latest);
@@ -77,14 +77,14 @@ impl Markers {
     }
 }
 
-/// Whether the store has the cluster's claim, and no other, right now. It may say no while the broker's metadata lags.
+/// Whether the store has this cluster's claim, and no other cluster's, right now. May wrongly return false while the broker's metadata lags.
 pub async fn is_own_store(store: &Store, broker: &impl Broker) -> Result<bool, StoreError> {
     let before = broker.image();
     let markers = Markers::list(store, before.cluster_id()).await?;
     Ok(is_own(&markers, &before, &broker.image()))
 }
 
-/// The images are from before and after the listing. Below the level that has claims, any store without a claim passes.
+/// `before` and `after` are the metadata from before and after the listing. If the metadata has no claim yet, any store without a claim passes.
 fn is_own(markers: &Markers, before: &MetadataImage, after: &MetadataImage) -> bool {
     let has_proof = before.store_identity().is_none_or(|identity| {
         let is_newer = |claim: Claim| claim.generation > identity.latest.generation;

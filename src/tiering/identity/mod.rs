@@ -19,13 +19,14 @@ use corelog_metadata::store_identity::StoreIdentity;
 pub use check::IdentityCheck;
 pub use markers::is_own_store;
 
-/// What the check needs from its broker.
+/// What the identity check needs from its broker.
 pub trait Broker {
     fn now(&self) -> Monotonic;
 
     fn image(&self) -> Arc<MetadataImage>;
 
-    /// Catches up with the controller, and records `identity` if it follows the current one. `None` if no controller has answered.
+    /// Returns the metadata after catching up with the controller, or `None` if no controller has answered. Also asks the controller to record
+    /// `identity`, which it does only if `identity` is a valid successor of the current one.
     fn update(
         &self,
         identity: Option<StoreIdentity>,

@@ -7,7 +7,7 @@ use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
 
 use crate::StoreError;
 
-/// The texts are URLs in the store.
+/// Why the broker may not use its store. The strings are URLs in the store.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Obstacle {
     /// The metadata has changed during the check, no controller has answered, or a claim is too new.
@@ -36,12 +36,13 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// Whether it can occur for a moment in a healthy cluster.
+    /// Whether the obstacle may be transient, and so can occur in a healthy cluster.
     pub fn may_pass(&self) -> bool {
         !matches!(self, Self::OtherStore(_) | Self::Unaccounted(_))
     }
 
-    /// A takeover makes a new claim, so a token works only once, and only for the obstacle that the operator has seen.
+    /// The value of `remote.storage.takeover` that overrides this obstacle. It hashes the obstacle and the latest claim, which a takeover replaces.
+    /// So a token works only once, and only for the obstacle that the operator has seen.
     pub fn takeover_token(&self, image: &MetadataImage) -> Option<String> {
         if matches!(self, Self::Undecided | Self::Store(_)) {
             return None;

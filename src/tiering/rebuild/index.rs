@@ -1,4 +1,4 @@
-//! Builds a segment's index again from its batches. The indexes of its neighbours have the aborted transactions that cross its ends.
+//! Rebuilds a remote segment's index from its batches. Aborted transactions that cross the segment's ends come from the neighbours' indexes.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,10 @@ use crate::error::{StoreError, unless_lost};
 use crate::format::{Damage, SegmentEntry, SegmentIndex, SegmentIndexBuilder};
 
 impl Rebuild<'_> {
-    /// The index and its object. The object keeps what is left of the producer snapshot, which the batches cannot replace.
+    /// Rebuilds the index, and returns it with the encoded index object. That object keeps the stored producer snapshot if it is still readable,
+    /// because the batches are not enough to rebuild the snapshot.
     ///
-    /// The length of the lost index gives the number of its aborted transactions. This fails unless it finds as many.
+    /// `segment.index_bytes` implies how many aborted transactions the lost index had. The rebuild fails unless it finds exactly that many.
     pub async fn index(self, segment: &SegmentEntry) -> Result<(SegmentIndex, Bytes), StoreError> {
         let span = segment.span;
         let (mut builder, mut transactions) = (
@@ -49,7 +50,7 @@ impl Rebuild<'_> {
         Ok((index, object.into()))
     }
 
-    /// The stored index and its object, or else the rebuilt ones.
+    /// Returns the segment's index and index object. Rebuilds them if the stored index is missing or damaged.
     pub(crate) async fn intact_index(
         self,
         segment: &SegmentEntry,
@@ -84,7 +85,7 @@ impl Rebuild<'_> {
     }
 }
 
-/// What the batches of one segment show.
+/// The open and aborted transactions, as far as the batches of one segment show them.
 #[derive(Default)]
 struct Transactions {
     /// The first offset in this segment of each open transaction.
@@ -105,17 +106,17 @@ impl Transactions {
                 producer_id,
                 first_offset,
                 marker_offset: header.base_offset,
-                // A value that is too low only makes a lookup read further entries.
+                // The real last stable offset is unknown. Zero is safe: it only makes a lookup read further entries.
                 stable_offset: Offset::ZERO,
             });
         }
     }
 
-    /// A neighbour's entry is preferred, since it has the transaction's real first offset.
+    /// Merges this segment's aborted transactions with those from its neighbours' indexes. A neighbour's entry wins: it has the real first offset.
     fn aborted_with(self, mut of_neighbours: Vec<AbortedTransaction>) -> Vec<AbortedTransaction> {
         of_neighbours.extend(self.aborted);
         of_neighbours.sort_by_key(|entry| entry.marker_offset);
-        // After a restore, a transaction of the old cluster may claim a marker offset that the new cluster has used.
+        // Compare the producer id too: after a restore, an entry from the old cluster may name a marker offset that the new cluster has reused.
         of_neighbours.dedup_by_key(|entry| (entry.marker_offset, entry.producer_id));
         of_neighbours
     }

@@ -1,4 +1,4 @@
-//! Lists the uploads of a partition, and tells the committed ones from the abandoned ones by their names.
+//! Lists a partition's uploaded segments, to rebuild a lost manifest or index. Tells committed uploads from abandoned ones by their keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -20,15 +20,16 @@ pub(super) struct Candidate {
     pub modified: TimestampMs,
 }
 
-/// The sequence number, the leader epoch and the start offset. Along a remote log, none of them decreases.
+/// An upload's commit sequence number, writer's leader epoch and start offset. Along a remote log, none of them decreases.
 type Place = (u64, LeaderEpoch, Offset);
 
 #[derive(Clone, Default)]
 pub(crate) struct Inventory {
-    /// Several uploads share a place if a leader has repeated one. They have the same records.
+    /// Several uploads have the same `Place` if a leader has retried an upload. They hold the same records.
     uploads: BTreeMap<Place, Vec<Candidate>>,
     pages: BTreeSet<ObjectId>,
-    /// The highest leader epoch under each sequence number. A leader knows the commits of its predecessors, so no lower one has committed.
+    /// The highest leader epoch that wrote under each sequence number. Writes by lower epochs under that number were never committed, because a
+    /// leader knows its predecessors' commits and would have used the next number.
     writers: BTreeMap<u64, LeaderEpoch>,
 }
 
@@ -37,7 +38,7 @@ impl Inventory {
         Self::list(objects, &objects.location.folder(), None, None).await
     }
 
-    /// The segments that start in `offsets`.
+    /// Lists only the segments that start in `offsets`.
     pub(super) async fn of_offsets(
         objects: Rebuild<'_>,
         offsets: Range<Offset>,
@@ -88,7 +89,7 @@ impl Inventory {
             .uploads
             .entry((id.sequence, id.epoch, start))
             .or_default();
-        // A data object is listed after its index, and replaces it here.
+        // Keep one entry per upload. The data object is listed after its index object, so the entry with the data size wins.
         uploads.retain(|upload| upload.id != id);
         uploads.reserve_exact(1);
         let modified = listed.modified;
@@ -108,8 +109,8 @@ impl Inventory {
         });
     }
 
-    /// The uploads of the last segment that starts below `end`, the latest first. Forgets all that follow them. A leader continues at the
-    /// committed end, so it uploads an offset again only if no earlier upload of it was committed.
+    /// The uploads of the last segment that starts below `end`, the latest first. Forgets all uploads that follow them. The last segment is the right
+    /// one, because a leader continues at the committed end offset: it uploads an offset again only if no earlier upload of it was committed.
     pub(super) fn last_below(&mut self, end: Offset) -> Vec<Candidate> {
         while let Some(last) = self.uploads.last_entry() {
             let (_, _, start) = *last.key();
@@ -139,7 +140,7 @@ impl Inventory {
         self.writers.len() > 1
     }
 
-    /// Includes abandoned uploads.
+    /// The total size of the data objects, including those of abandoned uploads.
     pub fn size_bytes(&self) -> u64 {
         self.uploads
             .values()

@@ -1,4 +1,5 @@
-//! Replaces a partition's newest manifest when neither it nor its mirror can be read. No pointer says what the manifest had.
+//! Rebuilds a partition's newest manifest during a restore, when neither it nor its mirror (second copy) can be read. The source cluster's
+//! metadata is not available, so there is no summary of the manifest to check the result against.
 
 use corelog_base::model::{Offset, TopicName};
 
@@ -8,11 +9,11 @@ use crate::format::{Manifest, Page, Remains, TopicDescription};
 use crate::key::{Location, ObjectId};
 use crate::rebuild::{Gaps, Inventory, Rebuild};
 
-/// For a topic whose description is lost. A restore lowers it to the number of brokers.
+/// The replication factor of a topic whose description is lost. A restore caps it at the number of brokers.
 const REPLICATION_FACTOR: i16 = 3;
 
 pub(super) struct LostManifest {
-    /// For a missing manifest, the id of the newest segment.
+    /// The lost manifest's id or, if its object is missing altogether, the id of the newest segment.
     pub id: ObjectId,
     pub error: StoreError,
     pub remains: Option<Remains>,
@@ -21,12 +22,12 @@ pub(super) struct LostManifest {
 pub(super) struct Replacement {
     pub manifest: Manifest,
     pub pages: Vec<Page>,
-    /// The log start offset and the end are those of the lost manifest.
+    /// Whether the log start offset and the end offset are known to be those of the lost manifest.
     pub is_exact: bool,
 }
 
 impl LostManifest {
-    /// `None` if the partition has no segment.
+    /// Describes a manifest whose object is missing altogether. `None` if the partition has no segment.
     pub fn missing(objects: Rebuild<'_>, inventory: &Inventory) -> Option<Self> {
         let folder = objects.location.manifests_folder();
         Some(Self {
@@ -38,8 +39,8 @@ impl LostManifest {
         })
     }
 
-    /// What is known without reading a segment. A head that may be damaged gives only the topic's name. Without a head, the topic's id
-    /// stands in for its name.
+    /// The manifest's head (its leading fields, such as the topic description), as far as it is known without reading a segment. Of a stored head
+    /// that may be damaged, only the topic name is used. Without a stored head, the topic id stands in for the name.
     pub fn head(&self, location: Location) -> Manifest {
         let name = match &self.remains {
             Some(remains) if remains.is_head_intact => return remains.head.clone(),
@@ -58,7 +59,8 @@ impl LostManifest {
         Manifest::new(self.id, topic, Offset::ZERO)
     }
 
-    /// `earlier` is the newest readable manifest. An inexact replacement could revive deleted records, so it needs [`Missing::Allow`].
+    /// Rebuilds the manifest from the segments in `inventory`. `earlier` is the newest readable manifest. A replacement with guessed offsets could
+    /// bring deleted records back, so it needs [`Missing::Allow`].
     pub async fn replace(
         &self,
         objects: Rebuild<'_>,
@@ -93,7 +95,7 @@ impl LostManifest {
             .max(head.end());
         head.id = self.id;
         head.log_start = head.log_start.max(inventory.start().unwrap_or_default());
-        // A head that has the right end probably has the right log start too.
+        // If the damaged manifest's end offset is right, its log start offset is probably right too.
         if let Some(remains) = self
             .remains
             .as_ref()

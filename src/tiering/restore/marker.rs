@@ -9,7 +9,7 @@ use crate::error::StoreError;
 use crate::key::Key;
 use crate::store::Store;
 
-/// The object `<cluster id>/restores/<new name>/<source topic id>/<new topic id>`.
+/// The object that marks a restore as unfinished: `<cluster id>/restores/<new name>/<source topic id>/<new topic id>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Marker {
     key: Key,
@@ -28,7 +28,7 @@ impl Marker {
         if let Some(marker) = Self::all_in(store, &folder).await?.pop() {
             return Ok(marker);
         }
-        // A command line would parse an id that begins with a dash as an option.
+        // Avoid an id that begins with a dash, which a command line would parse as an option.
         let mut ids = std::iter::repeat_with(|| TopicId(random::uuid()));
         let topic = ids
             .find(|id| !id.to_string().starts_with('-'))

@@ -1,4 +1,4 @@
-//! What the tool tells the broker once the objects are copied.
+//! What `corelog topic restore` sends to the broker in CreateTopics, once it has copied the topic's objects.
 
 use bytes::{Buf, BufMut};
 use uuid::Uuid;
@@ -8,7 +8,7 @@ use corelog_base::model::{PartitionIndex, TopicId};
 use crate::format::{Damage, put_id, take_id};
 use crate::key::ObjectId;
 
-/// The value of the field `RESTORED_MANIFESTS`, little-endian:
+/// The value of the tagged field `RESTORED_MANIFESTS`, little-endian:
 ///
 /// ```text
 /// | topic id u128 | for each partition that has a manifest, in ascending order: partition i32, manifest id |

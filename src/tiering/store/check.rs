@@ -9,7 +9,7 @@ use super::request::Request;
 use crate::error::{Failure, StoreError};
 use crate::key::Key;
 
-/// What happens to an upload that is damaged on its way.
+/// How the store treats an upload that is corrupted in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamagedUpload {
     Detected,
@@ -17,9 +17,9 @@ pub enum DamagedUpload {
 }
 
 impl Store {
-    /// Uses the empty `folder`. It deletes what it has written, also after a failure.
+    /// Tries each kind of request in `folder`, which must be empty. Deletes what it has written, even after a failure.
     pub async fn check_requests(&self, folder: &Key) -> Result<(), StoreError> {
-        // Some servers deny a write to a missing bucket, or create the bucket. A listing reports that it is missing.
+        // List first, to detect a missing bucket. On a write, some servers would instead deny access or create the bucket.
         self.list(folder, None).await?;
         let mut result = self.try_requests(folder).await;
         match self.list(folder, None).await {
@@ -27,7 +27,7 @@ impl Store {
                 for object in listing.objects {
                     let deleted = self.delete(&object.key).await;
                     if deleted.is_err() {
-                        // No sweep comes here, so the marker of an upload that cannot be aborted is of no use.
+                        // If an upload cannot be aborted, delete just its `.upload` object: no periodic sweep visits this folder to retry the abort.
                         let _ = self
                             .call("delete", &object.key, Request::DeleteWithoutAbort)
                             .await;
@@ -40,7 +40,7 @@ impl Store {
         }
     }
 
-    /// Sends a flipped bit to `key` in a bucket, and deletes the object.
+    /// Tests whether the bucket verifies checksums: uploads a body with a flipped bit to `key`, and then deletes the object.
     pub async fn check_checksums(&self, key: &Key) -> Result<DamagedUpload, StoreError> {
         let outcome = match self.call("write", key, Request::PutDamaged).await {
             Ok(_) => DamagedUpload::Accepted,
@@ -68,7 +68,7 @@ impl Store {
         let mut upload = self.upload(key.clone());
         upload.write(content.clone()).await?;
         upload.finish().await?;
-        // It has bytes of both parts.
+        // Read a range that spans both parts of the multipart upload.
         let range = self.part_bytes() - 1000..content.len() - 1;
         if self
             .get_range(&key, range.start as u64..range.end as u64)
@@ -84,7 +84,7 @@ impl Store {
         if !listing.objects.iter().any(|object| object.key == key) {
             return wrong("list", "the object is not shown after it was written");
         }
-        // Without the permission to list, S3 answers 403 for a missing object.
+        // Check that a missing object is reported as missing. Without the permission to list, S3 answers 403 instead.
         match self.size_of(&copy).await {
             Err(error) if !error.is_not_found() => return Err(error),
             _ => {}

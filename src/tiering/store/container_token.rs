@@ -1,6 +1,6 @@
-//! Guards the S3 client against the file in `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE`.
+//! Keeps the S3 client from panicking on a malformed token in the file that `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE` names.
 //!
-//! The client reads that file again for each login, and panics if the token is not valid in a header.
+//! The client rereads that file whenever it fetches credentials, and panics if the token is not a valid HTTP header value.
 
 use std::fs;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::error::OpenError;
 
 pub(super) const VARIABLE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
 
-/// A file that cannot be read passes: the client reports that itself.
+/// Fails if the token file contains a control character. An unreadable file passes, because the S3 client reports that error itself.
 pub(super) fn check(path: &str) -> Result<(), OpenError> {
     if fs::read_to_string(path).is_ok_and(|token| token.contains(char::is_control)) {
         return Err(OpenError::Variable {
@@ -24,7 +24,7 @@ pub(super) fn check(path: &str) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// A provider that fails while the file at `path` does not pass [`check`].
+/// Wraps `provider`, so that fetching credentials fails while the file at `path` does not pass [`check`].
 pub(super) fn guard(provider: AwsCredentialProvider, path: &str) -> AwsCredentialProvider {
     let path = path.to_owned();
     Arc::new(GuardedProvider { provider, path })

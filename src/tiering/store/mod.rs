@@ -48,23 +48,23 @@ pub use upload::Upload;
 
 const MIB: u64 = 1024 * 1024;
 
-/// S3 needs at least 5 MiB in each part but the last.
+/// The part size of multipart uploads. S3 needs at least 5 MiB in each part but the last.
 const PART_BYTES: usize = 8 << 20;
 
-/// The parts of one upload that are in flight together.
+/// The most parts of one upload that may be in flight at once.
 const UPLOAD_PARTS_MAX: usize = 8;
 
-/// A page then has 34 KiB, and the manifest of a million segments at most 156 KiB.
+/// The most segments in one manifest page. A page then has 34 KiB, and the manifest of a million segments at most 156 KiB.
 const PAGE_SEGMENTS_MAX: usize = 512;
 
-/// The objects of one [`Listing`].
+/// The most objects in one [`Listing`].
 const LISTING_OBJECTS_MAX: usize = 5_000;
 
-/// What the store's client may use of its process.
+/// The threads and memory that the store's client may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreResources {
     pub thread_count: usize,
-    /// The buffers that all uploads together hold. At the limit, [`Upload::write`] waits.
+    /// The limit on the buffers that all uploads together hold. At the limit, [`Upload::write`] waits.
     pub upload_bytes: u64,
 }
 
@@ -79,7 +79,7 @@ impl StoreResources {
         threads::descriptor_count(Self::of_broker(shard_count, 0).thread_count)
     }
 
-    /// The upload buffers, and each thread's client and connections. The shards account for what they download.
+    /// The memory for the upload buffers, and for each thread's client and connections. Downloaded data counts against the shards' memory instead.
     pub fn memory_bytes(self) -> u64 {
         self.upload_bytes + self.thread_count as u64 * 8 * MIB
     }
@@ -99,7 +99,7 @@ impl StoreResources {
 pub struct Listed {
     pub key: Key,
     pub size_bytes: u64,
-    /// By the store's clock.
+    /// The last modification time, by the store's clock.
     pub modified: TimestampMs,
 }
 
@@ -129,7 +129,7 @@ struct Shared {
     backend: Backend,
     sizes: Sizes,
     schema_barrier: SchemaBarrier,
-    /// One permit for each part that uploads may hold.
+    /// Limits the memory of all uploads. Each buffered part holds one permit.
     upload_memory: Arc<Semaphore>,
 }
 
@@ -139,7 +139,7 @@ enum Backend {
     Simulated(simulated::SimulatedStore),
 }
 
-/// The simulation has tiny sizes, so that it reaches every limit.
+/// The store's size limits. The simulation sets tiny values, so that it reaches every limit.
 #[derive(Clone, Copy)]
 struct Sizes {
     part_bytes: usize,
@@ -151,7 +151,7 @@ struct Sizes {
 type Call = Pin<Box<dyn Future<Output = Result<Response, Failure>> + 'static>>;
 
 impl Store {
-    /// Reads the credentials from the environment and starts the threads. They inherit the caller's cores, so the caller must not be pinned.
+    /// Reads the credentials from the environment and starts the store's threads. They inherit the caller's CPU affinity, so it must not be pinned.
     pub fn open(address: &StoreAddress, resources: StoreResources) -> Result<Self, OpenError> {
         let threads = Threads::start(address, resources.thread_count)?;
         let sizes = Sizes {
@@ -181,7 +181,7 @@ impl Store {
         Self(Arc::new(shared), None)
     }
 
-    /// A handle whose requests are each repeated for up to `time_max` while their failures may pass. The simulated store repeats nothing.
+    /// A handle that retries each request for up to `time_max`, as long as its failures are transient. The simulated store never retries.
     pub fn retrying_for(&self, time_max: Duration) -> Self {
         Self(self.0.clone(), Some(Arc::new(LongRetries::new(time_max))))
     }
@@ -192,7 +192,7 @@ impl Store {
         Some(self.error("transfer", &key, failure))
     }
 
-    /// The caller knows that the store has objects. From now on a missing directory is an outage, and no write creates it.
+    /// Declares that the store has objects. From now on, a missing `file://` directory counts as an outage, and no write creates it.
     pub fn expect_objects(&self) {
         match &self.0.backend {
             Backend::Threads(threads) => threads.expect_objects(),
@@ -201,7 +201,7 @@ impl Store {
         }
     }
 
-    /// What the broker may do in this store. The caller enforces it.
+    /// Whether the broker may write to and delete from this store. `Store` does not enforce this; its callers must.
     pub fn standing(&self) -> &Standing {
         &self.0.standing
     }
@@ -210,12 +210,12 @@ impl Store {
         self.0.url.starts_with("file:")
     }
 
-    /// How messages name an object or a folder.
+    /// The URL of an object or folder, for log and error messages.
     pub fn url_of(&self, key: &Key) -> String {
         format!("{}{key}", self.0.url)
     }
 
-    /// An upload makes one request for each this many bytes.
+    /// The part size of multipart uploads.
     pub fn part_bytes(&self) -> usize {
         self.0.sizes.part_bytes
     }
@@ -234,7 +234,7 @@ impl Store {
         self.call("write", key, request).await.map(drop)
     }
 
-    /// Begins an object of any size.
+    /// Begins the upload of an object of any size.
     pub fn upload(&self, key: Key) -> Upload {
         Upload::new(self.clone(), key)
     }
@@ -248,7 +248,7 @@ impl Store {
         Ok(self.call("read", key, request).await?.into_bytes())
     }
 
-    /// Reads exactly these bytes of a data object. An object that ends before them is damaged.
+    /// Reads exactly `range` of a segment's data object. An object that ends before the range does is reported as damaged.
     pub async fn get_range(&self, key: &Key, range: Range<u64>) -> Result<Bytes, StoreError> {
         self.read_range(key, range, true).await
     }
@@ -274,7 +274,7 @@ impl Store {
         Ok(bytes)
     }
 
-    /// The size of an object in bytes. The answer has no body, so a missing bucket looks like a missing object. So does an incomplete copy.
+    /// The size of an object in bytes. An incomplete copy is reported as missing. So is a missing bucket, because a HEAD response has no body.
     pub async fn size_of(&self, key: &Key) -> Result<u64, StoreError> {
         match self.call("find", key, Request::Size).await? {
             Response::Size(size_bytes) => Ok(size_bytes),

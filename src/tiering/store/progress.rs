@@ -10,11 +10,11 @@ use crate::error::Failure;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
-    /// `object_store` passes nothing from most of its calls down to their HTTP requests.
+    /// The progress of the running request. It is task-local, because most `object_store` calls cannot pass context down to their HTTP requests.
     static CURRENT: Progress;
 }
 
-/// Of one attempt. A clone is the same attempt, on any thread.
+/// When one attempt at a request last moved bytes. Clones share that state, on any thread.
 #[derive(Clone)]
 pub(super) struct Progress(Arc<Mutex<State>>);
 
@@ -56,7 +56,7 @@ impl Progress {
         self.idle().max(self.lock().longest_idle)
     }
 
-    /// Fails once no bytes have moved for `idle_max`, which may change meanwhile.
+    /// Completes with a timeout error once no bytes have moved for `idle_max()`, which is evaluated again at each check.
     pub async fn time_out<T>(&self, mut idle_max: impl FnMut() -> Duration) -> Result<T, Failure> {
         loop {
             sleep(CHECK_INTERVAL).await;

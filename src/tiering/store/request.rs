@@ -12,7 +12,7 @@ use crate::key::Key;
 /// A request that has moved no bytes for this long has timed out.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(15);
 
-/// The same for a request for which the store may process a whole segment.
+/// Like `IDLE_MAX`, for a copy or the completion of a multipart upload, during which the store may process a whole segment.
 pub(super) const LONG_IDLE_MAX: Duration = Duration::from_secs(120);
 
 /// A multipart upload that has begun.
@@ -32,10 +32,10 @@ pub(super) enum Request {
     Size,
     Put {
         buffers: Vec<Bytes>,
-        /// The upload memory that the buffers of a data object use.
+        /// The permit for the upload memory that `buffers` use. Set only for a segment's data object.
         memory: Option<OwnedSemaphorePermit>,
     },
-    /// Writes a few bytes that do not match their checksum. Only a bucket can refuse them.
+    /// Writes a few bytes that do not match their checksum, to test the store. A `file://` store has no checksums, and cannot reject them.
     PutDamaged,
     Begin {
         marker: Key,
@@ -74,7 +74,7 @@ pub(super) enum Response {
     Folders(Vec<Key>),
 }
 
-/// Each class has its own queue and its own limit of requests in flight, so no class can starve another.
+/// The class of a request. Each class has its own queue and its own limit of requests in flight, so no class can starve another.
 #[derive(Clone, Copy)]
 pub(super) enum Class {
     Download,
@@ -112,7 +112,7 @@ impl Request {
         }
     }
 
-    /// For how long the request may move no bytes. The `Uplink` decides that for large writes to a bucket.
+    /// How long the request may move no bytes before it times out. For large writes to a bucket, `Uplink` sets the timeout instead.
     pub fn idle_max(&self) -> Duration {
         match self {
             Self::Complete { .. } | Self::Copy { .. } => LONG_IDLE_MAX,

@@ -1,4 +1,4 @@
-//! Lets a shard wait until the store has the schemas of the records that the shard is about to commit.
+//! Lets a shard wait until the schema registry's backup in the object store is current, before it commits records to the remote log.
 
 use std::sync::OnceLock;
 
@@ -10,12 +10,12 @@ use crate::key::Key;
 
 pub type SchemaWaiter = AnswerSender<Result<(), StoreError>>;
 
-/// Nothing waits until it is enabled. Tools and the simulation do not enable it.
+/// Passes waiters to the schema backup. Until it is enabled, `await_schemas` returns at once. Tools and the simulation do not enable it.
 #[derive(Default)]
 pub struct SchemaBarrier(OnceLock<Box<dyn Fn(SchemaWaiter) + Send + Sync>>);
 
 impl SchemaBarrier {
-    /// The caller answers each waiter after an update of the backup that began later than the wait. `enqueue` must not block.
+    /// Sets the function that queues waiters, which must not block. The caller answers each waiter after a backup run that began after it was queued.
     pub fn enable(&self, enqueue: impl Fn(SchemaWaiter) + Send + Sync + 'static) {
         assert!(
             self.0.set(Box::new(enqueue)).is_ok(),
@@ -35,7 +35,7 @@ impl Store {
             return Ok(());
         };
         let (waiter, outcome) = answer();
-        // A waiter that does not fit is dropped, which its receiver sees.
+        // If the queue is full, `enqueue` drops the waiter, and the wait fails with `Failure::Busy`.
         enqueue(waiter);
         let dropped = |_| Err(self.error("back up the schemas to", &Key::default(), Failure::Busy));
         outcome.await.unwrap_or_else(dropped)

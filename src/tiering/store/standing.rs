@@ -1,4 +1,4 @@
-//! What a broker may do in its store. The identity check decides that, and all threads read it.
+//! Whether a broker may write to and delete from its object store. The periodic check in `identity` decides that, and all threads read it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -6,12 +6,12 @@ use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::health::detailed::StoreFault;
 
-/// Each includes those before it.
+/// What a broker may do in the store. Each level includes the levels before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
     #[default]
     Read,
-    /// Uploads, commits and local evictions.
+    /// The broker may upload segments, commit manifests and delete local copies of uploaded segments.
     Write,
     Delete,
 }
@@ -23,9 +23,9 @@ pub struct Standing(Mutex<State>);
 struct State {
     access: Access,
     fault: Option<StoreFault>,
-    /// The latest eviction that found no intact copy in the store, and when that report expires.
+    /// The fault from the latest local segment that was due for deletion but had no intact copy in the store, and when that fault expires.
     missing_copy: Option<(StoreFault, Monotonic)>,
-    /// A partition that seems to have another cluster's commits. One is enough to stop the broker's deletions.
+    /// A partition that seems to have manifests from another copy of the cluster. While it is set, the broker deletes nothing from the store.
     suspect: Option<TopicPartition>,
 }
 

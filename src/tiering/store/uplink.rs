@@ -1,7 +1,7 @@
-//! Fits the uploads in flight to what the link and the store accept.
+//! Congestion control for uploads: limits the bytes in flight to a window that adapts to the network link and the store.
 //!
 //! A sender sees its bytes enter the socket, but not arrive. Sockets and proxies can hold megabytes for each connection, so many uploads on
-//! a narrow link all look hung. And each upload that the store throttles has been sent in vain. A window limits both.
+//! a slow link all look hung. Also, each upload that the store throttles wastes bandwidth. The window limits both problems.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,13 +11,13 @@ use tokio::sync::Notify;
 use super::request::IDLE_MAX;
 use crate::error::Failure;
 
-/// An upload of any size may start while fewer bytes than the window are in flight.
+/// The smallest window. An upload of any size may start while the bytes in flight are below the window.
 const WINDOW_BYTES_MIN: u64 = 2 << 20;
 
-/// An upload that was idle for this long halves the window.
+/// An upload that has moved no bytes for this long indicates congestion, and halves the window.
 const CONGESTED_IDLE: Duration = Duration::from_secs(5);
 
-/// An upload may be idle for as long as the bytes in flight need at this rate, up to `DRAIN_TIME_MAX`, on top of [`IDLE_MAX`].
+/// An upload's idle timeout is [`IDLE_MAX`] plus the time that the bytes in flight need at this rate. That extra is at most `DRAIN_TIME_MAX`.
 const DRAIN_BYTES_PER_SECOND: u64 = 256 * 1024;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(40);
 
@@ -26,7 +26,7 @@ const LEARNED_IDLE_MAX: Duration = Duration::from_secs(240);
 #[derive(Default)]
 pub(super) struct Uplink {
     state: Mutex<State>,
-    /// Uploads wait for the window in order.
+    /// Makes uploads wait for the window in FIFO order.
     first_in_line: tokio::sync::Mutex<()>,
     freed: Notify,
 }
@@ -35,17 +35,17 @@ pub(super) struct Uplink {
 struct State {
     window_bytes: u64,
     in_flight_bytes: u64,
-    /// The uploads that have failed since one succeeded.
+    /// How many uploads have failed since the last success.
     failure_count: u32,
-    /// Twice the idle time of recent uploads, for links that are slower than `DRAIN_BYTES_PER_SECOND`.
+    /// A lower bound on the idle timeout, for links slower than `DRAIN_BYTES_PER_SECOND`: twice the longest idle time of recent uploads.
     learned_idle: Duration,
 }
 
-/// An upload's place in the window.
+/// An upload's share of the window. Dropping it frees that share.
 pub(super) struct Slot<'a> {
     uplink: &'a Uplink,
     size_bytes: u64,
-    /// The most that was in flight beside and with this upload.
+    /// The most bytes that were in flight during this upload, including its own.
     peak_bytes: u64,
 }
 
@@ -68,7 +68,7 @@ impl Uplink {
         }
     }
 
-    /// A small request has timed out too, so the uploads' timeouts did not come from a slow link.
+    /// Resets the learned idle timeout. Called when a small request has timed out, which shows that the store hangs and the link is not just slow.
     pub fn on_hung_store(&self) {
         self.lock().learned_idle = Duration::ZERO;
     }
@@ -100,7 +100,7 @@ impl Slot<'_> {
     pub fn on_success(&self, longest_idle: Duration) {
         let mut state = self.uplink.lock();
         state.failure_count = 0;
-        // A small upload says little about the time that a large one needs.
+        // Lower the learned timeout only slightly after a small upload, which says little about the time that a large upload needs.
         let kept_eighths = if self.size_bytes < WINDOW_BYTES_MIN {
             7
         } else {
@@ -115,7 +115,7 @@ impl Slot<'_> {
         }
     }
 
-    /// Returns how many uploads have failed in a row.
+    /// Records a failed upload and halves the window. Returns how many uploads have failed in a row.
     pub fn on_failure(&self, failure: &Failure) -> u32 {
         let mut state = self.uplink.lock();
         if let Failure::TimedOut { seconds } = failure {

@@ -14,12 +14,12 @@ use crate::key::Key;
 /// An object that is being written. It becomes visible as a whole, in [`finish`](Self::finish). An object of up to one part takes a single
 /// request. Dropping the upload aborts it, and it must be dropped after an error or a cancelled call.
 ///
-/// It holds upload memory between its calls, so one task must not alternate between several uploads.
+/// An upload holds a share of the limited upload memory between calls, so a task that alternates between several uploads could deadlock.
 pub struct Upload {
     store: Store,
     key: Key,
     size_bytes: u64,
-    /// The part that is being filled, and the right to hold it.
+    /// The part that is being filled. `memory` is its permit for the upload memory.
     buffers: Vec<Bytes>,
     buffered_bytes: usize,
     memory: Option<OwnedSemaphorePermit>,
@@ -65,7 +65,7 @@ impl Upload {
         Ok(())
     }
 
-    /// On success, the object is durable and visible to all readers.
+    /// Completes the upload. On success, the object is durable and visible to all readers.
     pub async fn finish(mut self) -> Result<(), StoreError> {
         self.complete().await.map_err(|failure| self.error(failure))
     }
@@ -143,7 +143,7 @@ impl Drop for Upload {
     fn drop(&mut self) {
         self.in_flight.clear();
         if let Some(upload) = self.multipart.take() {
-            // If this fails, the upload stays in the listings, where a sweep finds it.
+            // Abort the multipart upload. If that fails, it stays in the listings, where the periodic sweep of unreferenced objects finds it.
             drop(self.store.submit(upload.marker, Request::Delete));
         }
     }

@@ -40,7 +40,7 @@ impl Transaction {
     }
 }
 
-/// What an intact producer snapshot says about transactions, in addition to the `.txnindex` files.
+/// What an intact producer snapshot says about transactions, beyond what the `.txnindex` files say.
 struct Snapshot {
     /// The snapshot's offset. The aborted-transaction index is complete below it.
     end: Offset,

@@ -417,8 +417,8 @@ impl<'a> Walk<'a> {
         let Some(next_segment) = self.segment_end else {
             return false;
         };
-        // Recovery also leaves an exact length, and writes no checkpoint while a log has only its first segment. A power loss can bring that
-        // length back. So at the end of that file, only the length of the next segment proves a sync.
+        // Exception at the end of the segment at offset 0: recovery also truncates that file to an exact length, but writes no checkpoint while it
+        // is the only segment. A power loss can bring that length back, so only the length of the next segment proves a sync there.
         let own_bytes = self.bytes.size_bytes();
         let size_bytes = match self.log.files.segments.get(&next_segment) {
             Some(next_bytes)
@@ -441,7 +441,7 @@ impl<'a> Walk<'a> {
         let start = self.place.position.0;
         match flipped {
             Some(FlippedBit::InChecksum) => return Ok(true),
-            // A flipped bit proves damage only if its byte is not zero. An unwritten byte is zero, and may differ from the right one in one bit.
+            // A flipped bit proves damage only if its byte is not zero: an unwritten byte is zero, which may be one bit off the intended value.
             Some(FlippedBit::InData { index, .. }) => {
                 let at = start + (CRC_COVERS_FROM + index) as u64;
                 if !self.bytes.is_zero(at..at + 1)? {

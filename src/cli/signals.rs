@@ -29,7 +29,7 @@ pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result
 pub(super) fn on_first_signal(stop: impl FnOnce(i32) + Send + 'static) -> io::Result<()> {
     let asked_before = Arc::new(AtomicBool::new(false));
     for signal in STOP_SIGNALS {
-        // The order matters: the first signal must check the flag before it sets the flag.
+        // Register the check of `asked_before` ahead of the handler that sets it. In the other order, the first signal would already exit.
         flag::register_conditional_shutdown(signal, 128 + signal, asked_before.clone())?;
         flag::register(signal, asked_before.clone())?;
     }

@@ -197,7 +197,7 @@ impl Cluster {
     }
 }
 
-/// When the controller last heard from any node, itself included. This is the current time on the broker that answers.
+/// The newest last-fetch timestamp of any node. The active controller always hears from itself, so this is the responding broker's current time.
 fn latest_fetch_ms(quorum: &DescribeQuorumResponse) -> i64 {
     let logs = quorum.topics.iter().flat_map(|topic| &topic.partitions);
     let members = logs.flat_map(|log| log.current_voters.iter().chain(&log.observers));

@@ -147,7 +147,7 @@ impl ClientError {
 fn connect_prefix(address: &str, failure: Option<&SecurityFailure>) -> String {
     match failure {
         None => format!("cannot reach a broker at {address}: "),
-        // No prefix with an address: invalid security settings are detected before any address is tried.
+        // Name no address, because invalid security settings are detected before any address is tried.
         Some(SecurityFailure::Settings(_)) => String::new(),
         Some(_) => format!("cannot connect to {address}: "),
     }
@@ -202,8 +202,8 @@ impl ErrorCode {
         )
     }
 
-    /// Whether an idempotent producer resends the batch. This includes OUT_OF_ORDER_SEQUENCE_NUMBER, which the batches after a failed batch
-    /// receive.
+    /// Whether Kafka classes this code as retriable. OUT_OF_ORDER_SEQUENCE_NUMBER also counts, because an idempotent producer with several batches
+    /// in flight gets it for the batches after a failed one, and resends those.
     pub fn is_retriable(self) -> bool {
         self == Self::OUT_OF_ORDER_SEQUENCE_NUMBER
             || ResponseError::try_from_code(self.0).is_some_and(|error| error.is_retriable())

@@ -161,7 +161,7 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Fetches only the batch that holds `offset`, and returns its header. `None`: no batch follows the offset.
+    /// Fetches only the batch that holds `offset`, and returns its header. `None` if there is no batch at or after `offset`.
     pub fn batch_header(
         &mut self,
         leader: &Broker,

@@ -22,7 +22,7 @@ pub struct LogDirs {
     pub space: Option<DiskSpace>,
 }
 
-/// The sums over the file systems of a broker's online log directories.
+/// The size and free space of one log directory's file system, or their sums over the file systems of a broker's online log directories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskSpace {
     pub total_bytes: u64,

@@ -17,7 +17,7 @@ const ASSIGNOR: &str = "range";
 /// How long the coordinator waits for a heartbeat. This is Kafka's default for consumers.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// How long the coordinator waits for members to rejoin. Kafka's default is five minutes, because its consumers may be processing records.
+/// How long the coordinator waits for members to rejoin. It is shorter than Kafka's default of five minutes, which allows for slow processing.
 pub const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);

@@ -20,8 +20,8 @@ use corelog_base::protocol::own_tags::NODE_FAULTS;
 use corelog_metadata::DirectoryId;
 use corelog_metadata::health::NodeFault;
 
-/// How much the last heartbeat time that DescribeQuorum reports for a stopped node can vary between responses. It varies with the age of the
-/// status report that the responding broker has from the controller.
+/// How much the last heartbeat time that DescribeQuorum reports for a stopped node can vary between responses. The responding broker derives that
+/// time from the active controller's latest status report, whose age varies.
 #[doc(hidden)]
 pub const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 

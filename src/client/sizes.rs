@@ -30,7 +30,7 @@ impl ReplicaSizes {
         Some(replicas.find(|(node, _)| *node == broker)?.1)
     }
 
-    /// Adds up the sizes of `partitions`. `None` if no broker reported a replica of one of them.
+    /// Adds up the sizes of `partitions`. `None` if any of them has no reported replica.
     pub fn of(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Option<TopicSize> {
         let (mut size_bytes, mut replicated_bytes) = (0u64, 0u64);
         for name in partitions {

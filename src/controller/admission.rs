@@ -34,8 +34,8 @@ pub(super) struct Admission {
     bootstrap_servers: BTreeMap<HostPort, BootstrapServer>,
     /// The addresses of the voters or bootstrap servers, excluding this node's own.
     addresses: Vec<HostPort>,
-    /// Until this time, the node does not proceed alone, so that other nodes have time to refuse its connection, for example for a duplicate
-    /// node id. A node without any cluster config does not wait.
+    /// Until this time, the node does not form or run a cluster alone, so that other nodes have time to refuse its connection, for example for a
+    /// duplicate node id. A node with neither a quorum nor a peer listener configured does not wait.
     listens_until: Monotonic,
     /// Whether a node of an existing cluster has contacted this node as part of that cluster. If so, this node must not form a new cluster.
     is_called: bool,
@@ -208,7 +208,7 @@ impl Admission {
     }
 
     /// Handles a message from a node of an existing cluster while this node has no metadata. If this node's config names no other voter, it asks
-    /// `caller` for admission instead of forming a new cluster. This node may have been the first of a cluster that has grown since.
+    /// `caller` for admission instead of forming a new cluster, because it may have founded the caller's cluster and then lost its disk.
     pub fn on_called_by_cluster(&mut self, caller: &Identity) {
         if self.voters.len() == 1
             && self.addresses.len() < MEMBERS_MAX

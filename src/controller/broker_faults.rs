@@ -80,8 +80,8 @@ impl Runs {
     }
 }
 
-/// The disk fault that `broker` currently reports. A hung disk counts only once the broker has asked to be fenced, which no broker does while
-/// all disks hang. Recording a fault then would leave every broker with outdated metadata, because none could store the new entry.
+/// The disk fault that `broker` currently reports. A hung disk counts only once the broker has asked to be fenced. No broker asks while the
+/// disks of all nodes hang, so no fault is recorded then: no node could store that entry, and every broker's metadata would be outdated.
 fn disk_fault(broker: &Registration, contacts: &Contacts, now: Monotonic) -> Option<BrokerFault> {
     let contact = contacts.get(broker.node);
     let contact = contact.filter(|contact| contact.identity.incarnation == broker.incarnation)?;

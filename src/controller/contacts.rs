@@ -59,7 +59,7 @@ impl Contact {
     }
 
     /// The longest disk stall that the node has reported within `PRESENCE`, even if it has reported a shorter one since. Disks that stalled
-    /// together recover at slightly different times, and the last one must not look as if it had stalled alone.
+    /// together recover at slightly different times, and the node that recovers last must not conclude that only its own disk has stalled.
     pub fn recent_stall(&self, now: Monotonic) -> Option<Duration> {
         let latest = Duration::from_millis(self.disk_trouble(now)?.stall_ms);
         Some(latest.max(self.longest_stall_at(now)))

@@ -12,8 +12,8 @@ use corelog_io::clock::Monotonic;
 use corelog_metadata::ImageVersion;
 use corelog_peer::Proposal;
 
-/// How long the leader waits for the first node in the queue to resend its stale proposal, indexed by `missed_count`. A node that misses the
-/// deadline is assumed to have a slow disk, and gets longer the next time.
+/// How long the leader waits for the first node in the queue to replace its stale proposal, indexed by that node's `missed_count` of recently
+/// missed deadlines. A node that misses a deadline is assumed to have a slow disk, and gets longer the next time.
 const TURNS_MS: [u64; 3] = [250, 1_000, 3_000];
 
 #[derive(Default)]

@@ -31,8 +31,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a node that cannot finish starting logs what it is waiting for.
 const WAITING_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The invariants, which are checked before any action leaves the controller:
-/// - The node has a cluster id exactly if it is a member.
+/// One node's controller. Its invariants are checked before any action leaves it:
+/// - The node has a cluster id exactly if it is a cluster member (`Stage::Member`).
 /// - A member plans changes on the image that Raft has applied last.
 /// - Only the Raft leader of the saved term acts as the active controller.
 /// - The rules of `quorum/raft_node.rs` hold. The image and its partitions check their own invariants.
@@ -119,7 +119,8 @@ impl Controller {
         Some(self.membership()?.view(&self.me, &self.contacts, now))
     }
 
-    /// Whether the metadata image lists this node as a cluster member with its current identity, and the node knows the Raft leader.
+    /// Whether the metadata image lists this node as a cluster member with its current identity, and the node knows the Raft leader. A sole voter
+    /// must also have given the other configured nodes time to refuse its connection.
     pub fn has_joined(&self, now: Monotonic) -> bool {
         self.membership().is_some_and(|it| {
             let is_member = it
@@ -319,8 +320,8 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), Refusal> {
         let image = self.quorum().map(|it| it.image().clone());
-        // Refuse a node whose release is too old for the cluster level (metadata version). A node that is too new is refused only by the Raft
-        // leader, because the level may have risen since this node's metadata image.
+        // Refuse a node whose release is too old for the cluster level (metadata version). A node that needs a higher level is refused only by
+        // the Raft leader, because this node's metadata image may not show the latest level yet.
         if let Some(image) = &image
             && from.levels.newest < image.level().number()
         {

@@ -61,7 +61,7 @@ pub(super) fn delete(arguments: &DeleteArguments) -> Result<Outcome, CliError> {
         None => format!("/subjects/{}", path_segment(subject)),
     };
     let mut deleted = registry.call(Method::Delete, &path, None);
-    // The API deletes permanently only what has been soft-deleted.
+    // A permanent deletion takes a second request, because the registry permanently deletes only what has been soft-deleted.
     if arguments.permanent && (deleted.is_ok() || has_code(&deleted, SOFT_DELETED_CODES)) {
         deleted = registry.call(Method::Delete, &format!("{path}?permanent=true"), None);
     }

@@ -57,7 +57,7 @@ impl Security {
                 .map_err(|error| SecurityConfigError::Tls(error.to_string()))
         };
         let tls = protocol.uses_tls().then(load).transpose()?;
-        // Kafka ignores ssl.* without TLS, so stores that cannot be loaded are no error then.
+        // Without TLS, ignore a key or trust store that fails to load, because Kafka's clients ignore `ssl.*` in that case.
         let https = tls.clone().or_else(|| has_stores.then(load)?.ok());
         let login = protocol.uses_sasl().then(|| Login::of(&properties));
         Ok(Self {

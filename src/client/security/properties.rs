@@ -82,7 +82,7 @@ pub fn is_security_property(name: &str) -> bool {
     name.starts_with("ssl.") || name.starts_with("sasl.") || READ.contains(&name)
 }
 
-/// Whether a connection that has TLS and SASL uses this property.
+/// Whether this client uses the property when both TLS and SASL are enabled.
 pub(super) fn is_read(name: &str) -> bool {
     READ.contains(&name)
 }

@@ -46,7 +46,7 @@ pub fn unused_properties(entries: &BTreeMap<String, String>) -> Vec<String> {
     names
 }
 
-/// The warning of a command that uses `file` only to connect. `None` if it uses every property.
+/// Builds the warning about unused properties, for a command that uses `file` only to connect. `None` if every property is used.
 pub fn unused_warning(file: &Path, entries: &BTreeMap<String, String>) -> Option<String> {
     let names = unused_properties(entries).join(", ");
     (!names.is_empty()).then(|| {

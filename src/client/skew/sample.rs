@@ -43,7 +43,7 @@ pub(super) struct KeySample {
     /// The estimated size in the log of the slices that were read, if every offset had a record.
     weighted_bytes: f64,
     cost_bytes: u64,
-    /// The response bytes beyond `SLICE_BYTES`, caused by large batches.
+    /// The bytes by which Fetch responses have exceeded `SLICE_BYTES` because of large batches. Sampling also ends when this reaches `Budget::bytes`.
     excess_bytes: u64,
 }
 

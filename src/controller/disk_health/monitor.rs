@@ -124,8 +124,8 @@ impl DiskMonitor {
         contacts: &Contacts,
         now: Monotonic,
     ) {
-        // Another node counts as stalled too if its stall is at least a third as long as this node's. The tolerance is needed because idle nodes
-        // probe their disks only periodically, and so notice a common stall at different times.
+        // Another node counts as stalled too if its stall reaches the hang timeout or, while this broker is still in service, a third of this
+        // node's stall. The tolerance is needed because idle nodes probe their disks only periodically, and so notice a common stall late.
         let shared_stall = if self.rule.is_aside() {
             self.timeout
         } else {

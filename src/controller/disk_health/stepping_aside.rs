@@ -2,8 +2,9 @@
 //!
 //! - A disk that completes writes is only slow, however long its queue is.
 //! - The broker steps aside after a stall of `log.dirs.hang.timeout.ms` (the timeout), if other nodes can take over.
-//! - It returns when no stall has reached half of the timeout for a probation period, or when no other broker is healthy.
-//! - The probation lasts as long as the timeout. It doubles each time the disk hangs again soon after a return.
+//! - It returns when no stall has reached half of the timeout for a probation period. If no other broker is healthy, it returns as soon as its
+//!   current stall is below half of the timeout.
+//! - The probation lasts as long as the timeout. It doubles, up to 8 timeouts, each time the disk hangs again soon after a return.
 
 use std::time::Duration;
 

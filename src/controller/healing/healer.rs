@@ -2,7 +2,7 @@
 //!
 //! - A broker is *lost* when it has replicas and has been down or faulty for the delay. Its replicas are replaced, the least redundant first.
 //! - A replica is lost when its log directory has been offline for the delay. It is replaced on another broker, and its broker keeps the rest.
-//! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share of replicas once per start.
+//! - A broker is *new* if it has too few replicas after being up for the delay. Replicas are moved to it, at most once per start of that broker.
 //! - Nothing starts while more than `self.healing.down.brokers.max` brokers with replicas are down, because the likelier cause is the network.
 //! - No replicas move to new brokers while any replica is down or offline, or while an operator moves replicas.
 //! - The replacement of lost replicas does not wait for an operator's moves.

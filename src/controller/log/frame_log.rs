@@ -251,9 +251,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Finishes recovery: erases a torn write, and records the last replayed frame in `metadata.end`. `unpromised` holds the valid frames after the
-    /// one that `metadata.end` named so far. They are rewritten before the sync: if an earlier sync failed, the kernel has marked their pages
-    /// clean, and this sync would report success for bytes that are only in the page cache.
+    /// Finishes recovery: erases a torn write, and records the last replayed frame in `metadata.end`. `unpromised` holds the valid frames after
+    /// number `promised`, the old value of `metadata.end`. They are rewritten before the sync: if an earlier sync failed, the kernel has marked
+    /// their pages clean, and this sync would report success for bytes that are only in the page cache.
     fn settle(
         &mut self,
         is_unfinished: bool,

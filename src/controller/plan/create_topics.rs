@@ -178,7 +178,7 @@ fn assigned_layout(
     let mut by_index: Vec<Option<PartitionRecord>> = vec![None; assigned.len()];
     for (index, replicas) in assigned {
         let record = placement.assigned(replicas, assigned[0].1.len())?;
-        // A partition index beyond the number of assignments means that a lower index is missing. Skip it, and report the missing index below.
+        // Reject a negative partition index. One beyond the number of assignments is skipped: a lower index is then missing, which is reported below.
         let Ok(position) = usize::try_from(index.0) else {
             return Err(LayoutError::AssignmentIndex(index.0));
         };

@@ -46,7 +46,7 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// Whether this node can answer the command without a metadata change. That is true only for a producer id while it has reserved ids left.
+    /// Whether this node can answer the command without a metadata change. Only `AllocateProducerId` can, while reserved producer ids are left.
     pub fn needs_no_controller(&self, command: &ControllerCommand) -> bool {
         matches!(command, ControllerCommand::AllocateProducerId { .. })
             && !self.producer_ids.is_empty()

@@ -66,8 +66,8 @@ pub struct Quorum {
     election_ticks: usize,
     /// Set when the leader is known to be gone. The node campaigns at this tick instead of waiting for the election timeout.
     campaign_at_tick: Option<u64>,
-    /// The number of elections that this node has started since it last knew a leader. Each one waits longer for votes, because the voters may
-    /// be writing their votes to slow disks.
+    /// The number of elections that this node has started since it last knew a leader. Each further election waits longer for votes, because the
+    /// voters may be writing their votes to slow disks.
     campaign_count: u64,
     awaits_votes_until_tick: u64,
     snapshots: SnapshotTransfers,
@@ -172,8 +172,8 @@ impl Quorum {
             .map_or(0, |it| it.matched)
     }
 
-    /// Appends an encoded metadata change. Panics unless `may_append` is true. Every entry of the log passes through here, so this is where records
-    /// that the cluster level (metadata version) does not allow are rejected.
+    /// Appends an encoded metadata change. Panics unless `may_append` is true. Every change enters the Raft log through here, so this is where
+    /// records that the cluster level (metadata version) does not allow are rejected.
     pub fn append(&mut self, bytes: Vec<u8>) -> Result<(), BadChange> {
         assert!(self.may_append(), "one change at a time");
         let change = Change::decode(&bytes)?;

@@ -227,7 +227,7 @@ pub enum GroupError {
     /// UNSUPPORTED_VERSION.
     #[error("members of a consumer group must use OffsetCommit version 9 or later")]
     CommitVersionTooOld,
-    /// INVALID_REGULAR_EXPRESSION. The string says what is wrong with the expression, and ends the error message below.
+    /// INVALID_REGULAR_EXPRESSION. The string completes the error message by saying what is wrong with the expression.
     #[error("the subscription's regular expression {0}")]
     InvalidRegex(&'static str),
     /// GROUP_ID_NOT_FOUND. The string says why the classic group cannot be converted to a consumer group.

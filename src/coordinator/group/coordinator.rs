@@ -130,8 +130,8 @@ impl<T> Coordinator<T> {
         self.bytes + self.open_transactions.bytes()
     }
 
-    /// Applies one record while the log is loaded. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` is called for
-    /// an offset whose value has no topic id. `producer` is set in a transactional batch, whose offsets are pending until `on_marker`.
+    /// Applies one record while the log is loaded. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` looks up the id for an
+    /// offset record that has none. `producer` is set for a record of a transactional batch, whose offsets are pending until `on_marker`.
     pub fn replay(
         &mut self,
         producer: Option<ProducerId>,

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 /// Two disks count as balanced if their loads (used fractions) differ by at most this fraction of the average load that the replicas cause.
 const TOLERANCE: f64 = 0.05;
 
-/// Files other than replicas count towards a disk's load only where they exceed those of the disk with the fewest by more than this fraction of
-/// its capacity. Journal files and preallocated space would otherwise decide the plan for nearly empty disks.
+/// Files other than replicas count towards a disk's load only above a baseline: their lowest share of any open disk's capacity, plus this
+/// fraction. Journal files and preallocated space would otherwise decide the plan for nearly empty disks.
 const OTHER_SHARE_IGNORED: f64 = 0.02;
 
 /// A replica of at most this fraction of the average replica size counts as small: moving it hardly changes a disk's usage.

@@ -10,8 +10,8 @@ use corelog_tiering::StoreError;
 
 const WORKER_COUNT: usize = 16;
 
-/// The most attempts per call. A restore may make millions of calls, so one transient failure must not end it. A copy that fails verification is
-/// also retried.
+/// The most attempts per call. A restore may make millions of calls, so one transient failure must not end it. The copy of an object is also
+/// retried if it fails verification.
 const ATTEMPTS_MAX: usize = 5;
 
 /// The backoff before the first retry. It doubles with each attempt, so that a restore outlasts throttling by the remote store.

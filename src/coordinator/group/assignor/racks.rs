@@ -189,7 +189,7 @@ fn find_gainful_cycle(owners: &Owners<'_>, pools: &[Pool]) -> Option<Vec<Edge>> 
     Some(cycle)
 }
 
-/// Performs the partition moves of a cycle of racks. Each edge moves one partition to the member that gives up a partition on the next edge.
+/// Performs the partition moves of a cycle of racks. In each rack, the member that gives up a partition receives the incoming one.
 fn rotate(owners: &mut Owners<'_>, pools: &mut [Pool], cycle: &[Edge]) {
     let mut moved = Vec::new();
     // For each rack (pool index) on the cycle, the member that receives the incoming partition.

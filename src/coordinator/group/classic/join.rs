@@ -242,7 +242,7 @@ impl<T> Membership<T> {
         }
     }
 
-    /// The topics that a consumer subscribes to. `None` if the group is not a consumer group or the subscription cannot be decoded.
+    /// The topics that a member subscribes to. `None` if the group's protocol type is not `consumer` or the subscription cannot be decoded.
     fn topics_of(
         &self,
         protocols: &Protocols,

@@ -227,7 +227,7 @@ impl<T> Membership<T> {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// Whether any member subscribes to `topic`. If the subscriptions are unknown, true for every topic in a group of consumers.
+    /// Whether any member subscribes to `topic`. If the subscriptions are unknown, returns true if the group's protocol type is `consumer`.
     pub fn is_subscribed(&self, topic: &TopicName) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
@@ -335,8 +335,8 @@ impl<T> Membership<T> {
         Ok(())
     }
 
-    /// KIP-447: a transactional commit that names a member must come from the current generation. Producers that name no member are fenced
-    /// by their epoch alone. A rebalance in progress is no reason to refuse, and the commit does not count as a heartbeat.
+    /// Checks a TxnOffsetCommit (KIP-447). One that names a member must come from the current generation. Producers that name no member are fenced
+    /// by their producer epoch alone. A rebalance in progress is no reason to refuse, and the commit does not count as a heartbeat.
     pub fn check_transactional_commit(
         &self,
         generation: Generation,

@@ -8,8 +8,8 @@ use crate::group::call_context::CallContext;
 use crate::group::id::{Generation, MemberId};
 use crate::group::state::GroupState;
 
-/// The wait of a previously empty group for more members. It lasts `group.initial.rebalance.delay.ms`, and is extended by the same delay
-/// while new members keep joining, up to the rebalance timeout.
+/// The wait of a previously empty group for more members. It lasts `group.initial.rebalance.delay.ms`. In the group's very first rebalance, it is
+/// extended by the same delay while new members keep joining, up to the rebalance timeout.
 #[derive(Debug)]
 pub struct InitialDelay {
     step: Duration,

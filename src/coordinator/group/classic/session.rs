@@ -39,7 +39,7 @@ impl<T> Membership<T> {
             .collect();
         match self.members.len() < count {
             true => self.rebalance_after_removal(context),
-            // The request may have removed the last id from MEMBER_ID_REQUIRED whose JoinGroup the rebalance was waiting for.
+            // The request may have removed a pending member id (see `pending_member_ids`), which may be all that the rebalance was waiting for.
             false => self.complete_if_all_joined(context),
         }
         results

@@ -39,7 +39,7 @@ struct Change<T> {
     undo: Vec<Entry>,
     /// The response to the request that made the change.
     author: Option<(T, GroupAnswer)>,
-    /// Responses to read-only requests that saw the state after this change. They are held until this change is replicated.
+    /// Responses to requests that changed nothing but saw the state after this change. They are held until this change is replicated.
     readers: Vec<(T, GroupAnswer)>,
 }
 
@@ -179,7 +179,7 @@ impl<T> ChangeQueue<T> {
     ) -> Vec<Entry> {
         let mut error = why.error();
         if why == WriteRefused::TooLarge {
-            // Clients do not retry the error for oversized records, so only the request that caused it gets it. Others get a retriable error.
+            // Clients do not retry the error for oversized records. Send it only to the request that made the change, and a retriable one to others.
             let cause = self
                 .changes
                 .front_mut()

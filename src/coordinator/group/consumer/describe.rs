@@ -51,7 +51,7 @@ impl<T> ConsumerGroup<T> {
             })
     }
 
-    /// Whether the member holds up the rebalance: it holds a partition that it has been asked to revoke, or will be at its next heartbeat.
+    /// Whether the member holds up the rebalance: it holds a partition that it was asked to revoke, or that its next heartbeat will ask it to revoke.
     fn is_blocking(&self, id: &MemberId, current: &Current) -> bool {
         if !current.revoking.partitions().is_empty() {
             return true;

@@ -19,8 +19,8 @@ use crate::group::write::GroupRecord;
 
 const DOWNGRADE_RETRY: Duration = Duration::from_secs(10);
 
-/// A classic group whose assignments carry user data can be converted to a consumer group (KIP-848) only if it uses one of these assignors. They do
-/// not need that data, but librdkafka sends some.
+/// A classic group whose assignments carry user data can be converted to a consumer group (KIP-848) only if it uses one of these assignors. The
+/// conversion drops the user data. These assignors work without it, although librdkafka sends some.
 const STANDARD_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
 
 const MALFORMED: GroupError =

@@ -12,8 +12,8 @@ use corelog_io::clock::Monotonic;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
-/// Rate limit for shortened heartbeat intervals: if N members may get a shortened interval, it is at least N times this long. So the members that
-/// wait for partitions together send about 1,000 heartbeats a second at most, and so do the group's other members.
+/// Rate limit for shortened heartbeat intervals: if N members may get a shortened interval, it is at least N times this long. That caps the members
+/// that wait for partitions at about 1,000 heartbeats a second in total. The same cap applies separately to the group's other members.
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(1);
 
 /// The heartbeat interval of stable members while many members join or leave. The next assignment will then probably move their partitions too.

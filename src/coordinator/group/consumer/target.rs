@@ -10,7 +10,8 @@ use crate::group::job::{Job, JobId};
 use crate::group::rules::ConsumerRules;
 use corelog_io::clock::Monotonic;
 
-/// After any metadata change, a group checks whether its subscribed topics have changed. A large group checks at most once in this interval.
+/// After any metadata change, a group checks whether its subscribed topics have changed. A group that is too large to run that check on the shard
+/// (see `AssignJob::is_small`) checks at most once in this interval.
 const LARGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]

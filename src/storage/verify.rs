@@ -241,11 +241,11 @@ impl<'a> Verifier<'a> {
             .next()
             .map(|(&base, _)| base);
         let saved = self.point.filter(|point| point.segment == base_offset);
-        let saved = saved.filter(|_| next_segment.is_none());
+        let is_sealed = next_segment.is_some() && !self.may_await_seal(base_offset);
         let mut indexes = IndexCheck::load(
             self.dir,
             base_offset,
-            next_segment,
+            next_segment.filter(|_| is_sealed),
             saved.map(|point| point.index_lengths),
         )?;
         let mut walk = SegmentWalk::open(&path, self.overlay.take(base_offset))?;
@@ -277,7 +277,7 @@ impl<'a> Verifier<'a> {
                     self.found.record_count += u64::try_from(header.record_count).unwrap_or(0);
                     continue;
                 }
-                Found::ReservedSpace if next_segment.is_none() => continue,
+                Found::ReservedSpace if !is_sealed => continue,
                 Found::ReservedSpace => Fault::ReservedInSealed {
                     bytes: walk.size_bytes() - position.0,
                 },
@@ -296,6 +296,16 @@ impl<'a> Verifier<'a> {
         self.found.segment_count += 1;
         self.found.bytes += walk.size_bytes();
         Ok(end)
+    }
+
+    /// Whether a crash may have interrupted the sealing of this rolled segment. It may then still have preallocated space and incomplete
+    /// indexes, which recovery repairs. The recovery point passes a segment only after it is sealed.
+    fn may_await_seal(&self, base_offset: Offset) -> bool {
+        match self.point {
+            Some(point) => point.segment <= base_offset,
+            // Before the first checkpoint, only a seal writes index files, and the time index is the last of them.
+            None => !self.path(base_offset, SegmentFileKind::TimeIndex).exists(),
+        }
     }
 
     fn batch(

@@ -356,6 +356,40 @@ fn faults_of_indexes_are_found() {
 }
 
 #[test]
+fn a_crash_before_a_rolled_segment_is_sealed_is_not_damage() {
+    for has_checkpoint in [true, false] {
+        let random = &mut StdRng::seed_from_u64(7);
+        let mut writer = stopped_partition(7);
+        let rolled = writer.segments.len() - 1;
+        let indexes = [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex]
+            .map(|kind| file(&writer, rolled, kind))
+            .map(|path| (fs::read(&path).unwrap(), path));
+        while writer.segments.len() == rolled + 1 {
+            writer.append_some(random);
+        }
+        writer.write_all();
+        let log = file(&writer, rolled, SegmentFileKind::Log);
+        edit(&log, |bytes| bytes.extend([0; 5_000]));
+        for (bytes, path) in indexes {
+            match has_checkpoint {
+                true => fs::write(path, bytes).unwrap(),
+                false => fs::remove_file(path).unwrap(),
+            }
+        }
+        if !has_checkpoint {
+            fs::remove_file(writer.dir().join(CHECKPOINT_FILE)).unwrap();
+            fs::remove_file(writer.dir().join(LEADER_EPOCHS_FILE)).unwrap();
+        }
+        let output = corelog_log("verify", writer.dir(), &[]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+
+        edit(&log, |bytes| bytes[40] ^= 1);
+        let output = corelog_log("verify", writer.dir(), &[]);
+        assert_eq!(output.status.code(), FOUND_FAULT, "{}", text(&output));
+    }
+}
+
+#[test]
 fn faults_of_state_files_are_found() {
     for (name, problem) in [
         (CHECKPOINT_FILE, "the checkpoint is damaged"),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::files::file_error::{FileError, SYNC_DIRECTORY};
+use crate::files::file_error::{FileError, SYNC_DIRECTORY, SYNC_FILE_SYSTEM, SYNC_LOG};
 use crate::os_error::{OsErrorKind, Shortage};
 use crate::test_hooks::planted::Planted;
 use corelog_base::model::FilePosition;
@@ -77,7 +77,7 @@ impl From<FileError> for DiskError {
         } = error;
         Self::File {
             operation: match operation {
-                SYNC_DIRECTORY => DiskOperation::Sync,
+                SYNC_DIRECTORY | SYNC_FILE_SYSTEM | SYNC_LOG => DiskOperation::Sync,
                 _ => DiskOperation::Rename,
             },
             path,
@@ -147,6 +147,15 @@ mod tests {
     fn failed(operation: DiskOperation, number: i32) -> DiskError {
         let source = io::Error::from_raw_os_error(number);
         DiskError::file(operation, Path::new("/x"), source)
+    }
+
+    #[test]
+    fn a_failed_blocking_sync_is_not_retried_after_its_conversion() {
+        for operation in [SYNC_DIRECTORY, SYNC_FILE_SYSTEM, SYNC_LOG] {
+            let source = io::Error::from_raw_os_error(libc::ENOSPC);
+            let error = DiskError::from(FileError::of(operation, Path::new("/x"))(source));
+            assert_eq!(error.shortage(), None, "{operation}");
+        }
     }
 
     #[test]

@@ -41,6 +41,11 @@ impl Watch {
         self.phase.store(phase as u8, Relaxed);
     }
 
+    #[doc(hidden)]
+    pub fn is_over(&self) -> bool {
+        matches!(self.phase(), Phase::Over)
+    }
+
     fn phase(&self) -> Phase {
         match self.phase.load(Relaxed) {
             0 => Phase::WarmUp,

@@ -257,7 +257,7 @@ fn connect(
     (0..).zip(parts).map(committer).collect()
 }
 
-/// Samples the commit rate every second.
+/// Samples the commit rate every second, for `length` or until the run is interrupted.
 fn count_seconds(
     watch: Arc<Watch>,
     begin: Instant,
@@ -266,7 +266,7 @@ fn count_seconds(
     thread::spawn(move || {
         let mut seconds = Vec::new();
         let (mut last_s, mut last) = (0.0, 0);
-        while begin.elapsed() + SECOND <= length {
+        while begin.elapsed() + SECOND <= length && !watch.is_over() {
             sleep(SECOND);
             let (at_s, acked) = (begin.elapsed().as_secs_f64(), watch.acked.load(Relaxed));
             seconds.push(CommitsSecond {
@@ -325,5 +325,18 @@ fn durability(cluster: &Cluster) -> CommitsDurability {
         synced_before_answer: flush_messages.as_ref().map(|value| value == "1"),
         flush_messages,
         flush_ms: setting(&of_topic, "flush.ms"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_timeline_ends_when_the_run_is_interrupted() {
+        let watch = Arc::new(Watch::default());
+        watch.enter(Phase::Over);
+        let seconds = count_seconds(watch, Instant::now(), 3 * SECOND);
+        assert!(seconds.join().unwrap().is_empty());
     }
 }

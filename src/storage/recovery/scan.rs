@@ -92,14 +92,6 @@ pub enum BadBatch {
     Crc { declared: u32, computed: u32 },
 }
 
-/// Reads the batches of a segment file in order and checks each: header, base offset, counts, leader epoch, length and CRC. Stops at the
-/// first batch that does not continue the log, and reads nothing after it. Calls `on_batch` with each valid batch.
-///
-/// `source` must be at `start.position`. `segment_end` is the next segment's base offset, if any. The scan uses no memory besides
-/// `source`'s buffer, whatever length a batch declares.
-///
-/// If a segment file were reused for a new segment, it would hold old batches with valid CRCs after the log end. Only the base offset check
-/// rejects those. So a file may be reused only within its partition, where the old offsets are always lower.
 #[cfg(test)]
 pub(crate) fn scan(
     source: &mut impl BufRead,
@@ -119,6 +111,14 @@ enum Continuity {
     WithGaps,
 }
 
+/// Reads the batches of a segment file in order and checks each: header, base offset, counts, leader epoch, length and CRC. Stops at the
+/// first batch that does not continue the log, and reads nothing after it. Calls `on_batch` with each valid batch.
+///
+/// `source` must be at `start.position`. `segment_end` is the next segment's base offset, if any. The scan uses no memory besides
+/// `source`'s buffer, whatever length a batch declares.
+///
+/// If a segment file were reused for a new segment, it would hold old batches with valid CRCs after the log end. Only the base offset check
+/// rejects those. So a file may be reused only within its partition, where the old offsets are always lower.
 fn scan_batches(
     source: &mut impl BufRead,
     start: ScanStart,

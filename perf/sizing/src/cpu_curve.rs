@@ -7,8 +7,8 @@ use serde::Serialize;
 /// the maximum rate, below which requests also get smaller.
 const ONE_RATE_EXPONENT: f64 = 0.5;
 
-/// The assumed exponents below and above `light_load`, the load at a rate below the benchmark's highest. The first applies only if no lower
-/// rate was measured. Both are under 1: requests keep their size in that range, but each costs more after the broker has been idle for long.
+/// The assumed exponents of the curve below and above `CpuCurve::light_load`. The first is used only if no rate below that load was measured.
+/// Both are under 1: requests keep their size in that range, but each costs more after the broker has been idle for long.
 const LIGHTER_EXPONENT: f64 = 0.7;
 const HEAVIER_EXPONENT: f64 = 0.85;
 

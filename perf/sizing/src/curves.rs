@@ -9,8 +9,8 @@ use crate::spread::BROKERS_MAX;
 /// The number of chart points from zero to the requested ingest rate. It is small because each point needs its own broker count search.
 const STEPS_TO_THE_INGEST: u64 = 10;
 
-/// Above this partition count, a chart point assumes that replicas are spread perfectly evenly. That is nearly exact, and simulating the
-/// controller's replica placement would take long.
+/// If the cluster has more partitions or more disks than this, a chart point assumes that replicas are spread perfectly evenly. That is nearly
+/// exact, and simulating the controller's replica placement would take long.
 const PLACED_PARTITIONS_MAX: u64 = 2_000;
 
 /// The brokers needed at evenly spaced ingest rates, up to twice the estimate's ingest rate.

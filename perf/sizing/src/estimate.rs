@@ -190,7 +190,7 @@ pub struct ConsumerGroup {
     pub leaders_per_broker_most: u64,
     pub partition_bytes_per_s: f64,
     pub segment_seconds: f64,
-    /// The bytes that are copied when one partition moves to another broker.
+    /// The bytes that one partition retains, including those in tiered storage. Without tiered storage, moving a replica copies this much.
     pub partition_bytes: f64,
 }
 
@@ -242,7 +242,8 @@ impl DatabaseModel {
 }
 
 impl Estimate {
-    /// Evaluates `brokers`, or without them the smallest cluster that stays within `utilisation_max` after any failure.
+    /// Evaluates a cluster of `brokers` brokers. If that is None, finds the smallest cluster that stays within `utilisation_max` even after the
+    /// loss of a broker or a rack.
     pub fn of(
         mut demand: Demand,
         mut broker: BrokerCapacity,

@@ -158,8 +158,8 @@ impl<'a> Planner<'a> {
             .unwrap_or_else(|| self.even_brokers(target))
     }
 
-    /// The step by which the search raises the broker count. If every rack holds a replica of each partition, it is the number of racks, so that
-    /// all racks stay the same size. Otherwise it is 1.
+    /// The step between the broker counts that `even_brokers` tries. If every rack holds a replica of each partition, it is the number of racks, so
+    /// that all racks stay the same size. Otherwise it is 1.
     pub fn step(&self) -> u64 {
         match self.demand.racks.value {
             racks if racks <= self.demand.replication_factor.value => racks,

@@ -43,8 +43,9 @@ impl Resource {
         }
     }
 
-    /// The formula for the whole cluster, which n brokers share. U is the ingest, I the ingest after compression, L its record batches, R the
-    /// replication factor, F the reader groups (of which C read from disk), Q the Produce requests, T the retention and P the partitions.
+    /// The formula for how much of this resource the whole cluster needs. U is the ingest rate, I that rate after compression, and L the rate of
+    /// record batches (I plus their framing). R is the replication factor, F the number of consumer groups (of which C read from disk), Q the
+    /// rate of Produce requests, T the retention and P the partition count.
     pub fn formula(self) -> &'static str {
         match self {
             Self::DiskBandwidth => "I*R*write factor, + L*C unless reads have their own limit",

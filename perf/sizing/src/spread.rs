@@ -15,7 +15,7 @@ use crate::demand::LostBroker;
 pub const BROKERS_MAX: u64 = MEMBERS_MAX as u64;
 /// The most partitions in a Corelog cluster, including the internal topics.
 pub const PARTITIONS_MAX: u64 = PARTITIONS_PER_CLUSTER_MAX as u64;
-/// The default partitions of `__consumer_offsets` and `__transaction_state`.
+/// The default partition counts of `__consumer_offsets` and `__transaction_state`, added together.
 pub const INTERNAL_PARTITIONS: u64 = 100;
 
 /// Limits the simulation time. If brokers times partitions is at most this, the reassignment after a broker loss is simulated for every broker.

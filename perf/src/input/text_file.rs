@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-/// Reads a text file and strips its byte order mark. UTF-16 is detected only by that mark. Other bytes that are not UTF-8 are read as Latin-1.
+/// Reads a text file and strips its byte order mark. UTF-16 is detected only by that mark. Any other file that is not UTF-8 is read as Latin-1.
 pub fn read(path: &Path) -> io::Result<String> {
     decode(&fs::read(path)?)
 }
@@ -19,7 +19,8 @@ fn decode(bytes: &[u8]) -> io::Result<String> {
     }
 }
 
-/// Decodes a Latin-1 byte, but replaces 0x80 to 0x9f. They are punctuation in Windows-1252, and as control characters YAML would reject them.
+/// Decodes a Latin-1 byte, except that 0x80 becomes the euro sign, as in Windows-1252, and 0x81 to 0x9f become U+FFFD. In Latin-1 those bytes
+/// are control characters, which YAML would reject.
 fn latin1(byte: u8) -> char {
     match byte {
         0x80 => '€',

@@ -2,7 +2,7 @@
 
 use strsim::damerau_levenshtein;
 
-/// The nearest of the known names by edit distance, if no more than a third of the word would have to change.
+/// The known name that is nearest to `word` by edit distance, ignoring case. It may differ by a third of its length, or by one edit if it is short.
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = word.to_lowercase();
     let distance = |name: &str| damerau_levenshtein(&lower, &name.to_lowercase());
@@ -14,7 +14,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         .map(|(_, name)| name)
 }
 
-/// The end of an error message: a suggestion, or nothing.
+/// Formats the end of an error message: ", did you mean 'NAME'?", or an empty string without a suggestion.
 pub fn did_you_mean(suggestion: Option<&str>) -> String {
     suggestion.map_or_else(String::new, |near| format!(", did you mean '{near}'?"))
 }

@@ -147,7 +147,8 @@ pub struct Header {
     pub field: Field,
     /// The unit for this column's cells that have no unit of their own.
     pub unit: String,
-    /// The column's priority, from its position in `HEADERS`. If several columns give the machine's name or its price, the lowest rank wins.
+    /// The column's priority: if several columns give the machine's name or its price, the lowest rank wins. A price has rank 1 if its header
+    /// has one of `SPECIAL_PRICES`, and 0 otherwise. Other columns rank by their position in `HEADERS`.
     pub rank: usize,
 }
 

@@ -70,7 +70,7 @@ pub struct Unsuitable {
 }
 
 impl Ranking {
-    /// `estimate` sizes the load on one machine type. It gives None if the disk size is unknown.
+    /// Ranks the machine types in `list` by monthly cost. `estimate` sizes the load on one machine type, or gives None if its disk size is unknown.
     pub fn of<Error>(
         list: &MachineList,
         utilisation_max: Percent,

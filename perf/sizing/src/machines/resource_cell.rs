@@ -52,7 +52,7 @@ pub enum Amount {
     NoDisk,
     /// Less than one core, which cannot run a broker.
     SharedCore,
-    /// Words such as `Moderate`.
+    /// The cell has only a description without a number, such as `Moderate`.
     Vague,
 }
 

@@ -36,7 +36,7 @@ impl Cell {
 }
 
 pub struct Sheet {
-    /// The text above the header.
+    /// The list's title: the first row above a CSV header, or the YAML key `title`.
     pub title: Option<String>,
     /// The top-level YAML keys other than the machine list and its title.
     pub other_keys: Vec<String>,

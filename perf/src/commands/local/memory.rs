@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::results::report::provenance::Machine;
 
-/// The machine's memory, or the lowest limit of this process's cgroup and its ancestors.
+/// The machine's memory or, if that is lower, the lowest memory limit of this process's cgroup and its ancestors.
 pub fn limit_bytes() -> u64 {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     cgroups

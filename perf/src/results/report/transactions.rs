@@ -1,4 +1,4 @@
-//! The transactions of one step.
+//! The transaction rates and latencies of one load step.
 
 use std::fmt::{self, Write};
 

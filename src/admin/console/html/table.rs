@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::units;
 use crate::console::query::{Paged, Query};
 
-/// The heading of a column. Cells of a `Number` or `Sorted` column have the class `n`.
+/// The heading of a column. The caller must give the cells of a `Number` or `Sorted` column the CSS class `n`.
 #[derive(Clone, Copy)]
 pub enum Column<'a> {
     Text(&'a str),
@@ -14,7 +14,7 @@ pub enum Column<'a> {
     Sorted(&'a str, &'a Query, &'a str),
 }
 
-/// `cells` renders the `td` elements of one row. `empty` is shown instead of a table without rows.
+/// Renders a table. `cells` renders the `td` elements of one row. If there are no rows, the text `empty` is shown instead.
 pub fn table<T>(
     columns: &[Column<'_>],
     rows: &[T],

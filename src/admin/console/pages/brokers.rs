@@ -175,7 +175,7 @@ pub(super) fn rows(
 }
 
 impl Disk {
-    /// The usage of the fullest of `log_dirs`. `None` before the first measurement.
+    /// The usage of the fullest of `log_dirs`, which counts as 100 % if all are offline. `None` before the first measurement.
     fn of(log_dirs: &[LogDirRow]) -> Option<Self> {
         let measured = log_dirs
             .iter()

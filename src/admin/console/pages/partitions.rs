@@ -117,7 +117,7 @@ impl Volume {
         }
     }
 
-    /// Sorts `rows` as the parameter `sort` asks, the largest first. Any other value keeps their order.
+    /// Sorts `rows`, the largest first, if the query parameter `sort` is `size`, `records` or `bytes`. Any other value keeps their order.
     pub(super) fn sort<T>(rows: &mut [T], query: &Query, volume: impl Fn(&T) -> Self) {
         let key: fn(Self) -> Option<u64> = match query.get("sort") {
             "size" => |volume| volume.size_bytes,

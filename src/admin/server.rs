@@ -213,7 +213,7 @@ impl AdminServer {
         })
     }
 
-    /// Adds the metric of the schema backup to `/metrics`. A broker with a remote store has it even without a schema registry.
+    /// Adds the metric of the schema registry's backup to `/metrics`. A broker with a remote store exports it even if it runs no schema registry.
     #[doc(hidden)]
     pub fn export_schema_backup(&self, metrics: BackupMetrics) {
         self.schema_backup.get_or_init(|| metrics);
@@ -357,7 +357,7 @@ async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
 async fn readyz(State(pages): State<Arc<Pages>>, uri: Uri) -> (StatusCode, String) {
     let phase = pages.readiness.phase();
     if phase == Phase::Ready && pages.cluster.disk_health().is_offline() {
-        // The metadata log's directory has failed, or all log directories have. One of several does not count, because the others still serve.
+        // The metadata log's directory has failed, or all log directories have. A broker that has lost only some log directories stays ready.
         let message = "log directory offline\n".to_owned();
         return (StatusCode::SERVICE_UNAVAILABLE, message);
     }

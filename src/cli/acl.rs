@@ -251,7 +251,7 @@ impl Selection {
             .or(self.deny.then_some(Permission::Deny))
     }
 
-    /// Builds one filter for each combination of the given values. `for_names` is the pattern filter, unless `--prefixed` is given.
+    /// Builds one filter for each combination of the flags' values. `for_names` says how resource names match, unless `--prefixed` is given.
     fn filters(&self, for_names: PatternFilter) -> Vec<AclFilter> {
         let resources = self.resources();
         let pattern = if self.prefixed {

@@ -65,7 +65,7 @@ pub(super) enum CliError {
 }
 
 impl CliError {
-    /// The error message, with terminal control characters escaped. Only the errors that list several problems keep their line feeds.
+    /// The error message, with terminal control characters escaped. Line feeds are kept, except in `Client`, `Usage` and `Input` errors.
     pub(super) fn message(&self) -> String {
         match self {
             Self::Client(_) | Self::Usage(_) | Self::Input(_) => printable(&self.to_string()),

@@ -17,7 +17,7 @@ use corelog_shard::log_dirs::{REPLACED_FILE, is_formatted};
 #[derive(Debug, Serialize)]
 pub(super) struct Declaration {
     directory: PathBuf,
-    /// Removing this file before the next start withdraws the declaration.
+    /// The marker file that records the declaration. Removing it before the broker's next start withdraws the declaration.
     file: PathBuf,
     pub warnings: Vec<String>,
 }
@@ -83,7 +83,7 @@ fn check_unused(directory: &Path) -> Result<(), String> {
     ))
 }
 
-/// The highest directory above `directory` that is on `device`.
+/// Finds the mount point of `directory`: its highest ancestor that is still on `device`, which may be `directory` itself.
 fn mount_point(directory: &Path, device: u64) -> PathBuf {
     let real = directory.canonicalize();
     let real = real.as_deref().unwrap_or(directory);

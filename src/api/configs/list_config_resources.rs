@@ -42,7 +42,7 @@ pub async fn handle(
     response.with_config_resources(resources.collect())
 }
 
-/// Returns an empty list for a resource type that has no configs in Corelog.
+/// Lists the resources of one type. The list is empty for a type that has no configs in Corelog.
 fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
     let resource = |name| {
         ConfigResource::default()

@@ -1,5 +1,5 @@
-//! The parts of the share APIs that the codec lacks: the request fields of version 2, and responses with later fields or with records that
-//! are not copied.
+//! Decodes and encodes what the `kafka-protocol` crate cannot for the share group APIs: the request fields that version 2 adds, responses with
+//! newer fields, and responses whose records must not be copied.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -10,8 +10,8 @@ use corelog_base::model::TopicId;
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::{response, varint};
 
-/// Takes the `COUNT` bytes that version 2 adds out of `body`, which then has the layout of version 1. They follow the group id, the member id
-/// and `fixed_bytes`. A body of version 1 gives zeros, which are their defaults.
+/// Removes and returns the `COUNT` bytes that version 2 adds to a request, so that `body` can be decoded as version 1. They come after the group
+/// id, the member id and `fixed_bytes` more bytes. For a version 1 request it returns zeros, which are the defaults of those fields.
 pub fn take_later_fields<const COUNT: usize>(body: &mut Body, fixed_bytes: usize) -> [u8; COUNT] {
     let mut fields = [0; COUNT];
     if body.id.version >= 2 {
@@ -29,17 +29,17 @@ pub fn take_later_fields<const COUNT: usize>(body: &mut Body, fixed_bytes: usize
     fields
 }
 
-/// Writes a flexible response, field by field.
+/// Encodes a response of a flexible version (compact lengths and tagged fields), field by field.
 pub struct ResponseWriter {
     id: RequestId,
     head: BytesMut,
-    /// Records, and the length of the head before them.
+    /// The buffers with record batches, which are not copied into `head`. Each has the position in `head` at which `finish` inserts it.
     records: Vec<(usize, Bytes)>,
     error_codes: Vec<i16>,
 }
 
 impl ResponseWriter {
-    /// Writes the header and the throttle time.
+    /// Starts a response: writes a placeholder for its size, the response header and the throttle time.
     pub fn new(id: RequestId, throttle_time_ms: i32) -> Self {
         let mut writer = Self {
             id,
@@ -54,7 +54,7 @@ impl ResponseWriter {
         writer
     }
 
-    /// For numbers.
+    /// The output buffer, for writing fixed-width integers.
     pub fn head(&mut self) -> &mut impl BufMut {
         &mut self.head
     }
@@ -72,7 +72,7 @@ impl ResponseWriter {
         self.head.put_slice(id.0.as_bytes());
     }
 
-    /// An error code and its message.
+    /// Writes an error code and its message, or 0 and a null message for `None`.
     pub fn error(&mut self, failure: Option<&Failure>) {
         let code = failure.map(|(error, _)| error.code());
         self.error_codes.extend(code);
@@ -99,7 +99,7 @@ impl ResponseWriter {
         self.head.put_slice(bytes);
     }
 
-    /// Ends the response's own struct.
+    /// Ends the response's top-level struct, fills in the size prefix, and inserts the record batches at their positions.
     pub fn finish(mut self) -> Result<Reply, response::ResponseError> {
         self.end_struct();
         let records_bytes: usize = self.records.iter().map(|(_, piece)| piece.len()).sum();

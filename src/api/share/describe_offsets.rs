@@ -25,7 +25,7 @@ struct DescribedTopic {
     name: String,
     id: TopicId,
     denial: Option<Failure>,
-    /// Without an offset if the group has never read the partition.
+    /// Each partition with the group's offsets in it, which are `None` if the group has never read the partition.
     partitions: Vec<(PartitionIndex, Option<ShareOffset>)>,
 }
 
@@ -117,7 +117,7 @@ async fn describe(
     Ok(described.collect())
 }
 
-/// One for each partition that has an offset.
+/// Asks the leaders for the high watermark of each partition in which the group has a start offset, in order. `None` if a leader does not answer.
 async fn high_watermarks(context: &ApiContext, topics: &[DescribedTopic]) -> Vec<Option<Offset>> {
     let offsets = topics
         .iter()

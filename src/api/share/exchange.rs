@@ -1,4 +1,4 @@
-//! Code shared by ShareFetch and ShareAcknowledge: the session, the acknowledgements and the response.
+//! Code shared by ShareFetch and ShareAcknowledge: it updates the share session, applies the acknowledgements and encodes the response.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,16 +29,16 @@ use corelog_shard::share_sessions::SessionView;
 pub const OPENING_EPOCH: i32 = 0;
 pub const CLOSING_EPOCH: i32 = -1;
 
-/// Kafka's limit: a UUID in its long form.
+/// The longest member id, as in Kafka: the length of a UUID written with hyphens.
 const MEMBER_ID_BYTES_MAX: usize = 36;
 
-/// From this version on, a ShareAcknowledge response has the lock duration.
+/// The first version whose ShareAcknowledge response carries the acquisition lock timeout.
 const RENEWAL_FROM: i16 = 2;
 
-/// A first offset, a last offset, and one type for all offsets or one for each.
+/// An acknowledgement batch of a request: its first offset, its last offset, and either one acknowledge type for all offsets or one per offset.
 pub type WireBatch = (i64, i64, Vec<i8>);
 
-/// The fields of both requests.
+/// The fields that ShareFetch and ShareAcknowledge requests have in common.
 pub struct SessionRequest<'a> {
     pub group: Option<&'a str>,
     pub member: Option<&'a str>,
@@ -57,17 +57,18 @@ pub struct PartitionResult {
 
 pub type Results = BTreeMap<TopicPartition, PartitionResult>;
 
-/// A request whose acknowledgements are on their way to the leaders.
+/// A ShareFetch or ShareAcknowledge request in progress. Its acknowledgements have been sent to the shards that own the partitions.
 pub struct Exchange {
     pub group: GroupId,
-    /// The partitions that the response lists.
+    /// The result so far for each partition that the response will list.
     pub results: Results,
     acknowledged: Vec<TopicPartition>,
     asked: Asked<Result<(), ShareError>>,
 }
 
 impl Exchange {
-    /// Applies the request to its session. The view of a closed session has no partitions.
+    /// Applies the request to its share session, and sends its acknowledgements to the partitions' shards. If the request closes the session, this
+    /// also releases the records that the session still holds, and the returned `SessionView` has no partitions.
     pub fn begin(
         context: &ApiContext,
         key: ApiKey,
@@ -129,7 +130,7 @@ impl Exchange {
         ))
     }
 
-    /// Completes when the acknowledgements are stored or have failed.
+    /// Waits until the acknowledgements are replicated or have failed, and then encodes the response.
     pub async fn respond(
         self,
         context: &ApiContext,
@@ -228,7 +229,7 @@ fn release(context: &ApiContext, holder: &Arc<Holder>, items: &[FetchItem]) {
     });
 }
 
-/// Whether the partition exists, and the client may read it.
+/// Checks that the partition exists and that the client may read its topic.
 pub fn check_partition(context: &ApiContext, id: TopicPartition) -> Result<(), Failure> {
     let topic =
         context

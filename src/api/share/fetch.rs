@@ -19,17 +19,18 @@ use crate::reply::PendingReply;
 use crate::reply_budget::{ReplyBudget, ReplySize};
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 
-/// The fields between the member id and those of version 2.
+/// The size of the fixed-width request fields between the member id and the fields that version 2 adds.
 const FETCH_FIXED_BYTES: usize = 24;
 const ACKNOWLEDGE_FIXED_BYTES: usize = 4;
 
 const BATCH_OPTIMIZED: u8 = 0;
 const RECORD_LIMIT: u8 = 1;
 
-/// The records of one response, unless its first batch is larger. Clients ask for 50 MB, which would take the room of other responses.
+/// The most record bytes in one response, unless its first batch is larger. Clients ask for 50 MB, which would use up the memory budget that all
+/// responses of a shard share.
 const RESPONSE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The two requests have types of their own for the same fields.
+/// Builds a `SessionRequest` from a ShareFetch or ShareAcknowledge request. It is a macro because the two have different types for the same fields.
 macro_rules! session_request {
     ($request:ident, $is_renewal:expr, $forgotten:expr) => {
         SessionRequest {
@@ -75,7 +76,7 @@ pub fn acknowledge(
     let [is_renewal] = take_later_fields(&mut body, ACKNOWLEDGE_FIXED_BYTES);
     let (id, context) = (body.id, context.clone());
     let mut request: ShareAcknowledgeRequest = body.decode()?;
-    // The response would otherwise queue behind a fetch that waits for records.
+    // End this connection's waiting fetches. Responses leave in request order, so this response would otherwise be held up by them.
     replies.end_long_polls();
     Ok(
         match Exchange::begin(
@@ -119,7 +120,7 @@ pub fn fetch(
         Ok(begun) => begun,
         Err(failure) => return Ok(Box::pin(future::ready(refuse(&context, id, &failure)))),
     };
-    // The session's epoch rotates the partition that comes first.
+    // Rotate the partitions by the share session epoch, so that the same partition does not always come first and use up the fetch's limits.
     let mut items = view.items.to_vec();
     let first = (request.share_session_epoch.unsigned_abs() as usize).checked_rem(items.len());
     items.rotate_left(first.unwrap_or(0));

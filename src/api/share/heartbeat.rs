@@ -47,7 +47,7 @@ pub fn dispatch(
     })
 }
 
-/// The messages are Kafka's.
+/// Authorizes and validates the request, and returns its group. The validation errors have the same messages as in Kafka.
 fn check(context: &ApiContext, request: &ShareGroupHeartbeatRequest) -> Result<GroupId, Failure> {
     if request.group_id.trim().is_empty() {
         return Err(invalid("GroupId can't be empty."));

@@ -1,4 +1,5 @@
-//! The APIs of share groups (KIP-932). As in Kafka they are always advertised, and answer UNSUPPORTED_VERSION below their cluster level.
+//! The APIs of share groups (KIP-932). As in Kafka, they are always advertised. They return UNSUPPORTED_VERSION until the cluster level (metadata
+//! version) supports share groups.
 
 pub mod alter_offsets;
 mod codec;
@@ -22,14 +23,14 @@ use corelog_coordinator::group::{
 };
 use corelog_metadata::ClusterLevel;
 
-/// An error with its message.
+/// An error code and the error message for the response.
 type Failure = (ResponseError, String);
 
 pub fn are_available(context: &impl AdminContext) -> bool {
     context.image().level() >= ClusterLevel::SHARE_GROUPS
 }
 
-/// The group, if the cluster has share groups and the client may perform `operation` on it.
+/// Returns the group id `name`. Fails unless the cluster supports share groups, the client may perform `operation` on the group, and the id is valid.
 fn admit(
     context: &impl AdminContext,
     operation: Operation,
@@ -62,7 +63,7 @@ fn invalid(reason: &str) -> Failure {
     (ResponseError::InvalidRequest, reason.to_owned())
 }
 
-/// Asks now.
+/// Sends `request` to the group's coordinator immediately, not when the future is first polled. The future yields the reply.
 fn ask_coordinator(
     context: &ApiContext,
     group: &GroupId,

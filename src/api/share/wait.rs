@@ -1,7 +1,7 @@
 //! Gets the records of one ShareFetch request from the shards that lead its partitions, and waits while they have none.
 //!
-//! The record limit spans all partitions, and an acquired record cannot be handed back. So the shards acquire one after the other. If there
-//! are several, all are first asked at once which of them have records.
+//! The record limit applies to all partitions together, and an acquired record cannot be handed back. So the shards acquire records one after
+//! another, each within what is left of the limit. If several shards are involved, all are first asked in parallel whether they have records.
 
 use std::pin::pin;
 use std::sync::{Arc, Weak};
@@ -23,14 +23,15 @@ use corelog_shard::share_command::{
     ShareFetch,
 };
 
-/// After this many wake-ups without a record, a fetch pauses before each further attempt. Otherwise every append would wake all idle members.
+/// After this many attempts without a record, a fetch pauses for `ATTEMPT_PAUSE` before each further one. Otherwise every append would make all
+/// idle members of the group try again.
 const EAGER_ATTEMPT_COUNT: usize = 8;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy)]
 pub struct Limits {
     pub record_count: usize,
-    /// Otherwise `record_count` is rounded up to the end of a batch.
+    /// Whether `record_count` is a hard limit (the acquire mode `record_limit`). If not, the fetch may exceed it to finish a batch.
     pub is_strict: bool,
     pub min_bytes: u64,
     pub max_bytes: usize,
@@ -47,7 +48,7 @@ pub struct RecordWait<'a> {
 }
 
 impl RecordWait<'_> {
-    /// Completes with the first records or errors, at the client's deadline, or with `ended`.
+    /// Fetches into `results`. Completes as soon as there are records or errors, when the client's maximum wait is over, or when `ended` completes.
     pub async fn run(mut self, ended: impl Future<Output = ()>) {
         let shard = &self.context.shard;
         let deadline = shard.clock().monotonic() + self.limits.max_wait;
@@ -90,12 +91,13 @@ impl RecordWait<'_> {
         }
     }
 
-    /// Returns whether the response is due.
+    /// Tries once to acquire records, and returns whether to respond now. Shards without records wake `poll` when some arrive. With `is_counting`,
+    /// the shards only count their available bytes towards `poll`, which waits for the request's MinBytes.
     async fn attempt(&mut self, is_counting: bool, poll: &Weak<LongPoll>) -> bool {
         let (router, mut is_due) = (self.context.shard.router(), false);
         let mut by_owner = ByOwner::default();
         for item in &self.items {
-            // The client may lose its right while the fetch waits.
+            // Check on every attempt: the topic may be deleted, or the client may lose its Read permission, while the fetch waits.
             match check_partition(self.context, item.partition) {
                 Ok(()) => by_owner.push(router, item.partition, 0, *item),
                 Err(failure) => {
@@ -124,7 +126,7 @@ impl RecordWait<'_> {
                     has_records |= matches!(reply, Ok(Fetched::Available));
                     is_due |= self.note(item, reply);
                 }
-                // A shard without records watches its partitions from now on.
+                // Do not ask a shard without records to acquire any. It has registered `poll`, and wakes the fetch when records arrive.
                 items.retain(|_| has_records);
             }
         }
@@ -132,7 +134,7 @@ impl RecordWait<'_> {
         !owners.is_empty() && self.acquire(owners, poll).await || is_due
     }
 
-    /// Returns whether the reply makes the response due.
+    /// Stores the records or the error of one partition's `reply` in `results`. Returns whether it had either, so that the response must be sent now.
     fn note(&mut self, item: &FetchItem, reply: FetchReply) -> bool {
         let (delivery, fetch_error) = match reply {
             Ok(Fetched::Nothing | Fetched::Available) => return false,
@@ -144,7 +146,7 @@ impl RecordWait<'_> {
         true
     }
 
-    /// Returns whether the response is due.
+    /// Acquires records from one shard after another, until the fetch's limits are reached. Returns whether to respond now.
     async fn acquire(
         &mut self,
         owners: Vec<(ShardId, Vec<FetchItem>)>,
@@ -157,7 +159,7 @@ impl RecordWait<'_> {
             ..
         } = self.limits;
         let Some(left_bytes) = self.held.grant(max_bytes) else {
-            // Other responses fill the memory. The client's next request waits for room.
+            // Unsent responses fill the shard's memory budget, so respond without records. The client's next request waits until memory is free.
             return true;
         };
         let demand = Demand {

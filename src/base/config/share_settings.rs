@@ -143,12 +143,12 @@ pub(super) const GROUP_RENEWAL: Setting =
         .online()
         .doc("Whether the members of a share group may renew their locks.");
 
-/// `share.auto.offset.reset`
+/// The value of `share.auto.offset.reset`: where a share group starts in a partition for which it has no start offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     Latest,
     Earliest,
-    /// The first record that is at most this old.
+    /// Start at the first record that is at most this old.
     ByDuration(Duration),
 }
 
@@ -164,7 +164,7 @@ impl OffsetReset {
     }
 }
 
-/// The form of Java's `Duration.parse`, without signs.
+/// Parses an ISO 8601 duration such as `P1DT2H30M`. It has the format of Java's `Duration.parse`, but without plus or minus signs.
 fn parse_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
     let text = text
@@ -204,7 +204,7 @@ pub struct ShareRules {
     pub member_count_max: usize,
     pub lock_duration: Duration,
     pub delivery_count_max: u8,
-    /// Counted from the start offset.
+    /// `share.partition.max.record.locks`: how many offsets of a partition, counted from the group's start offset, may be in delivery.
     pub lock_count_max: usize,
     pub offset_reset: OffsetReset,
     pub isolation: IsolationLevel,
@@ -247,7 +247,7 @@ impl ShareGroupConfig {
         Ok(config)
     }
 
-    /// `group` has the group's own configs.
+    /// Returns the effective configs of a share group: its overrides in `group`, or else the broker's values.
     pub fn rules(&self, group: Option<&Overrides>) -> ShareRules {
         let number = |names: BoundedNames| number_in(group?, names.of_group);
         let text = |setting: Setting| Some(group?.get(setting.name)?.trim());

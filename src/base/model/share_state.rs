@@ -1,33 +1,35 @@
-//! The stored progress of a share group in one partition, and the requests with which the partition's leader loads and stores it at the
-//! group's coordinator. The rkyv layout of these types is part of the peer protocol.
+//! The stored progress of a share group in one partition, and the requests with which the partition's leader loads that state from the group's
+//! coordinator and stores it there. The rkyv layout of these types is part of the peer protocol.
 
 use super::{LeaderEpoch, Offset, TopicPartition};
 
-/// The most offsets that a share partition tracks above its start offset. Their snapshot fits into one peer message.
+/// The most offsets that a share partition tracks from its start offset on. A `ShareSnapshot` of that many offsets fits into one peer message.
 pub const SHARE_WINDOW_OFFSETS_MAX: usize = 12_000;
 
-/// Locks are not stored: a locked record appears as available, without its current delivery.
+/// The stored state of a share partition. Acquisition locks are not stored: a locked record appears as available, and its delivery count leaves
+/// out the delivery in progress.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct ShareSnapshot {
-    /// Every record below it is finished.
+    /// The share-partition start offset. Every record below it is finished, and is never delivered again.
     pub start: Offset,
     /// The states of the offsets from `start` on. Later offsets were never delivered.
     pub runs: Vec<StateRun>,
-    /// The leader epoch of the log that the offsets refer to. Unknown after an operator's reset.
+    /// The leader epoch of the log that the offsets refer to, with which a new leader detects that the log was truncated since. `UNKNOWN` after
+    /// an operator has reset the group's offsets.
     pub log_epoch: LeaderEpoch,
     pub totals: ShareTotals,
 }
 
-/// Consecutive offsets in the same state.
+/// A run of consecutive offsets that have the same delivery state and delivery count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct StateRun {
     pub offset_count: u16,
     pub delivery_count: u8,
-    /// Accepted, rejected, given up, or without a record to deliver.
+    /// Whether the offsets need no further delivery: their records were accepted or rejected, have reached the delivery limit, or do not exist.
     pub is_finished: bool,
 }
 
-/// Since the group first read the partition, or since its last reset.
+/// A share partition's counters, since the group first read the partition or since the last reset of its offsets.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -66,7 +68,8 @@ impl ShareSnapshot {
     }
 }
 
-/// A random number that names one load. Only the latest load of a share partition may store, and a reset or a deletion ends that right.
+/// A random number that identifies one load of a share partition's state by a leader, and acts as a fencing token. The coordinator accepts a
+/// `Store` only with the id of the latest load. Resetting or deleting the group's offsets invalidates that id too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct LoadId(pub u64);
 
@@ -79,23 +82,24 @@ pub struct StateRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum StateAction {
-    /// From the leader in this epoch. Answered when the load's id is replicated.
+    /// Loads the state for the partition's leader in this leader epoch. The coordinator answers once it has replicated the new `LoadId`.
     Load(LeaderEpoch),
-    /// `sequence` increases with each attempt. Answered when the snapshot is replicated.
+    /// Stores `snapshot`. `sequence` increases with each attempt, so that a delayed request cannot overwrite newer state. The coordinator answers
+    /// once the snapshot is replicated.
     Store {
         sequence: u64,
         snapshot: ShareSnapshot,
     },
-    /// Asks whether the load is still the latest.
+    /// Checks that the request's `LoadId` is still the latest, without storing anything.
     Verify,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum StateResponse {
-    /// `None` if the group has never read the partition.
+    /// The answer to `Load`: the stored state, or `None` if the group has none for the partition.
     Loaded(Option<Box<ShareSnapshot>>),
     Done,
-    /// A later leader epoch, load, reset or deletion has superseded the request.
+    /// The request is stale: a later leader epoch, load or store has superseded it, or the group's offsets were reset or deleted.
     Fenced,
     UnknownGroup,
     /// The request may or may not take effect, and can be repeated.

@@ -12,7 +12,7 @@ use super::output::Output;
 use super::retry::{Attempt, retry};
 use super::session::{Bounds, FETCH_WAIT, LEAVE_GRACE, Timeouts};
 
-/// After a signal, how long a fetch may take. Dropping its connection would use up a delivery of the records that are on their way.
+/// How long a fetch in flight may still take after a signal. Dropping its connection would waste a delivery attempt of the records that it acquired.
 const FETCH_GRACE: Duration = Duration::from_secs(1);
 
 /// After a signal, how long the last acknowledgement may take.
@@ -47,7 +47,7 @@ impl<'a> ShareSession<'a> {
 
     pub(super) fn run(mut self, cluster: &mut Cluster) -> Result<(), CliError> {
         let ended = self.consume(cluster);
-        // Leave after an error too, so that the group's offsets can be reset at once.
+        // Leave the group after an error too. Its offsets can be reset only while it has no members.
         let limit = if ended.is_ok() {
             self.timeouts.request
         } else {
@@ -56,7 +56,7 @@ impl<'a> ShareSession<'a> {
         cluster.wait().restart(limit, LEAVE_GRACE);
         let left = self.consumer.leave(cluster);
         ended?;
-        // All records are acknowledged, and the coordinator removes a silent member.
+        // A failure to leave is not an error: no records remain to be acknowledged, and the coordinator removes the member after its session timeout.
         if let Err(error) = left {
             print_notice(&format!("stopped without leaving the group: {error}"));
         }
@@ -64,7 +64,7 @@ impl<'a> ShareSession<'a> {
     }
 
     fn consume(&mut self, cluster: &mut Cluster) -> Result<(), CliError> {
-        // A cluster that is unavailable from the start is an error, as for every other command.
+        // The first join does not wait out an outage: a cluster that is unavailable from the start is an error, as for every other command.
         cluster.wait().restart(self.timeouts.join, FETCH_GRACE);
         let joined = self.consumer.join(cluster);
         if cluster.wait().is_interrupted() {
@@ -75,7 +75,7 @@ impl<'a> ShareSession<'a> {
         self.idle_since = joined_at;
         while self.left_count > 0 && !self.output.is_abandoned() && !cluster.wait().is_interrupted()
         {
-            // Kafka assigns the partitions some heartbeats after the join.
+            // Kafka assigns partitions only a few heartbeats after the join. That wait does not count towards the idle timeout.
             let is_joining =
                 !self.consumer.has_partitions() && joined_at.elapsed() < self.timeouts.join;
             match self.fetch(cluster)? {
@@ -100,7 +100,7 @@ impl<'a> ShareSession<'a> {
                 .is_some_and(|timeout| self.idle_since.elapsed() >= timeout)
     }
 
-    /// None: no record has come, or a signal has.
+    /// Fetches records, and retries during an outage. Returns `None` if there were no records, or if a signal interrupted the fetch.
     fn fetch(&mut self, cluster: &mut Cluster) -> Result<Option<Delivery>, CliError> {
         let wait = FETCH_WAIT
             .min(self.timeouts.request / 2)
@@ -116,7 +116,7 @@ impl<'a> ShareSession<'a> {
         Ok(fetched?.flatten())
     }
 
-    /// Accepts the records that it has printed, and releases the others. False: the reader has closed stdout.
+    /// Prints the delivered records, accepts those that were printed, and releases the others. Returns false if the reader has closed stdout.
     fn print(&mut self, cluster: &mut Cluster, mut delivery: Delivery) -> Result<bool, CliError> {
         let decoded = delivery.accept_while(|partition, record, timestamp_type| {
             if self.left_count == 0 || !self.output.write(partition, record, timestamp_type) {

@@ -28,7 +28,7 @@ pub(super) fn check_file(path: &Path, findings: &mut Findings) -> Result<(), Cli
     let bytes = fs::read(path)
         .map_err(|error| CliError::Usage(format!("cannot read {subject}: {error}")))?;
     let configs = parse_properties(&decode_text(&bytes));
-    // A pipe can be read only once. Loading a regular file again adds line numbers to the messages.
+    // Load a regular file again by its path, so that error messages have line numbers. A pipe can be read only once, so use the parsed configs.
     let is_file = path.is_file();
     let configs: Configs = match configs {
         Ok(configs) => configs.into_iter().collect(),

@@ -30,7 +30,7 @@ pub struct Displayed {
     pub format: Format,
     /// The text to show. It has no control characters except line feeds and tabs, and none that are invisible or change the direction of text.
     pub text: String,
-    /// The exact bytes for which `text` stands.
+    /// The raw bytes of the key, value or header, in base64. If `truncated` is set, these are only its first bytes.
     pub base64: String,
     pub size_bytes: usize,
     pub truncated: bool,

@@ -113,7 +113,7 @@ impl Peers {
             .map_err(|error| error.to_string())
     }
 
-    /// Creates a client for requests that it routes itself, such as those to a coordinator. It bootstraps from this node if this node is unfenced.
+    /// Creates a client that finds the right broker for each request, such as a coordinator. It bootstraps from this node if this node is unfenced.
     pub(super) fn connect_to_any(&self) -> Result<Cluster, String> {
         let mut brokers = self.brokers.clone();
         if brokers.is_empty() {

@@ -1,4 +1,4 @@
-//! Converts between JSON and the body of a record, which is what follows the id or GUID.
+//! Converts between JSON and the body of a record's key or value: the bytes after the schema id or GUID.
 
 use crate::avro::{self, AvroSchema};
 use crate::error::SchemaError;
@@ -7,7 +7,8 @@ use crate::json_schema::{Documents, Validator};
 use crate::model::{Format, Schema};
 use crate::protobuf;
 
-/// Parses on the calling thread, so a broker must use [`Worker::decode`](crate::Worker::decode) instead.
+/// Decodes record bodies to JSON. It parses in the calling process, where a parser could crash a broker, so a broker must use
+/// [`Worker::decode`](crate::Worker::decode) instead.
 pub struct Decoder(Reader);
 
 enum Reader {

@@ -7,7 +7,7 @@ pub enum SchemaError {
     /// The schema or one of its imports breaks the rules of its format.
     #[error("{0}")]
     Invalid(String),
-    /// The input exceeds one of the [limits](crate::limits), or ended the worker process. The same input would fail again.
+    /// The input exceeds one of the [limits](crate::limits), or has crashed the worker process. The same input would fail again.
     #[error("{0}")]
     OverLimit(String),
     /// The record does not match its schema.
@@ -18,7 +18,7 @@ pub enum SchemaError {
     Unavailable(String),
 }
 
-/// Messages quote their input, which can be as long as a whole schema.
+/// Error messages are truncated to this length, because they quote their input, which can be as long as a whole schema.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
 impl SchemaError {
@@ -30,7 +30,7 @@ impl SchemaError {
         Self::BadRecord(shortened(reason.to_string()))
     }
 
-    /// Says which import is invalid.
+    /// Adds the name of the invalid import to the message.
     pub(crate) fn in_import(self, name: &str) -> Self {
         match self {
             Self::Invalid(reason) => Self::invalid(format!("in the reference {name}: {reason}")),

@@ -1,11 +1,11 @@
-//! The state of one compatibility check: where it is, what it has found, and how much work it has done.
+//! The state of one compatibility check: its current path in the schema, the incompatibilities (findings) so far, and the work it has done.
 
 use std::fmt::Display;
 
 use crate::error::{SchemaError, shortened};
 use crate::limits;
 
-/// A check ends early once it has this many findings.
+/// A check records at most this many findings.
 const FINDINGS_MAX: usize = 50;
 
 /// A message shows only the end of a longer path.
@@ -61,7 +61,7 @@ impl Findings {
         limits::COMPARISON_STEPS.check(self.step_count)
     }
 
-    /// Appends to the path, and returns what [`Self::leave`] needs.
+    /// Appends `segment` to the current path. Returns the path's previous length, for [`Self::leave`].
     pub(crate) fn enter(&mut self, segment: impl Display) -> Result<usize, SchemaError> {
         self.step()?;
         self.depth += 1;
@@ -113,7 +113,7 @@ impl Findings {
         &self.found
     }
 
-    /// Starts a comparison that may fail without consequence. It ends at its first finding.
+    /// Starts a tentative comparison, whose findings are not reported. It ends at its first finding.
     pub(crate) fn begin_trial(&mut self) -> Trial {
         let found_count = self.found.len();
         Trial {

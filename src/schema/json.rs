@@ -15,7 +15,7 @@ pub(crate) type Object = IndexMap<String, Json>;
 pub(crate) enum Json {
     Null,
     Bool(bool),
-    /// As it was written.
+    /// The number's text, exactly as it was written.
     Number(String),
     String(String),
     Array(Vec<Json>),
@@ -77,7 +77,7 @@ impl Json {
         }
     }
 
-    /// A number that is no 64-bit integer becomes the nearest finite `f64`.
+    /// Converts to `serde_json`'s tree. A number that is not a 64-bit integer becomes the nearest finite `f64`.
     pub(crate) fn to_value(&self) -> Value {
         match self {
             Self::Null => Value::Null,
@@ -103,7 +103,7 @@ impl From<&str> for Json {
     }
 }
 
-/// Without white space.
+/// Prints compact JSON, without white space.
 impl fmt::Display for Json {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let comma = |index| if index == 0 { "" } else { "," };

@@ -59,7 +59,7 @@ pub struct Source {
     pub references: Vec<Reference>,
 }
 
-/// The text behind a [`Reference`].
+/// The schema text that a [`Reference`] resolves to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Import {
     pub name: String,
@@ -71,7 +71,7 @@ pub struct Import {
 pub struct Schema {
     pub format: Format,
     pub text: String,
-    /// Direct and indirect references, each after those that it uses.
+    /// The direct and indirect references, in dependency order: each comes after those that it uses.
     pub imports: Vec<Import>,
 }
 
@@ -158,7 +158,7 @@ impl Schema {
 pub struct Printed {
     /// Equal schemas get the same text.
     pub text: String,
-    /// A broken rule that other registries do not enforce, and that leaves the schema readable. Only a new schema is refused for it.
+    /// Describes a rule that the schema breaks, but that other registries do not enforce. The schema is still usable, so only a new one is refused.
     pub flaw: Option<String>,
 }
 
@@ -178,9 +178,9 @@ impl Printed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Normalization {
     Off,
-    /// The writer does not know of it, so message indexes stay as they are.
+    /// Because of the registry's `normalize` config. The producer does not know of it, so Protobuf message indexes stay as they are.
     ByRegistry,
-    /// A writer that sends Protobuf text then gives no index to the entry messages of maps.
+    /// Because of the request's `?normalize=true`. A producer that sends Protobuf text this way does not count map entries in its message indexes.
     ByClient,
 }
 
@@ -188,37 +188,37 @@ pub enum Normalization {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     pub printed: Printed,
-    /// `None` if it is the printed text.
+    /// The value of `content()`, or `None` if that equals the printed text.
     pub(crate) content: Option<String>,
-    /// The indexes of the nested Protobuf messages.
+    /// The index of each nested Protobuf message in its parent. Records name their message type by these indexes.
     pub message_indexes: Vec<usize>,
-    /// The text has a `map<>` before a nested message, and does not say which indexes its writers use.
+    /// The Protobuf text has a `map<>` before a nested message, and does not say whether its producers count map entries in their message indexes.
     pub has_unknown_indexes: bool,
     /// The message indexes of the descriptor that the registry returns, if they differ from `message_indexes`.
     pub(crate) descriptor_indexes: Option<Vec<usize>>,
 }
 
 impl Identity {
-    /// A text without the differences that clients introduce. Avro references are written out, and Protobuf's maps, oneofs and nested
-    /// messages have one form and place.
+    /// A text for comparing schemas, without the differences that clients introduce: Avro references are inlined, and Protobuf's maps, oneofs and
+    /// nested messages have a fixed form and order.
     pub fn content(&self) -> &str {
         self.content.as_ref().unwrap_or(&self.printed.text)
     }
 
-    /// Whether `stored` is the printed text, as this release or 0.2.0 stores it.
+    /// Whether `stored` equals the printed text, in the form of this release or of release 0.2.0, which lacks the last line `MAPS_HAVE_NO_INDEX`.
     pub fn is_printed_as(&self, stored: &str) -> bool {
         let (text, stored) = (&self.printed.text, stored.trim());
         stored == text.trim() || stored == text.trim_end_matches(MAPS_HAVE_NO_INDEX).trim()
     }
 
-    /// The message indexes of `format=serialized` and of the tools, for a stored text.
+    /// The message indexes that `?format=serialized` and the command-line tools use if this schema is a stored one.
     pub fn descriptor_indexes(&self) -> &[usize] {
         self.descriptor_indexes
             .as_ref()
             .unwrap_or(&self.message_indexes)
     }
 
-    /// Whether an index of the descriptor can name another message in the text. That needs a later message in the same parent.
+    /// Whether a message's index in the descriptor could name a different message in the text. That takes a later message in the same parent.
     pub fn can_confuse_messages(&self) -> bool {
         let mut pairs = self
             .message_indexes

@@ -1,4 +1,4 @@
-//! The commands of share groups to the shards that lead their partitions, and the replies.
+//! The commands that share group requests (KIP-932) send to the shards that lead their partitions, and the replies.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -14,7 +14,7 @@ pub use corelog_partition::share_window::{
     AcknowledgeError, Acknowledgement, Acquired, Demand, HolderId,
 };
 
-/// What a share session holds its locks as. The session owns it. When it is dropped, the leaders release those records at their next tick.
+/// The identity under which a share session holds record locks. When the session drops it, the leaders release those records at their next tick.
 #[derive(Debug)]
 pub struct Holder {
     pub group: GroupId,
@@ -23,7 +23,7 @@ pub struct Holder {
 
 #[derive(Debug)]
 pub enum ShareCommand {
-    /// Each item is answered when its result is replicated.
+    /// Applies acknowledgements. An item succeeds once the group's coordinator has replicated the resulting state.
     Acknowledge(
         Arc<Holder>,
         Vec<AcknowledgeItem>,
@@ -32,14 +32,14 @@ pub enum ShareCommand {
     /// Releases the holder's records in these partitions now.
     Release(Arc<Holder>, Vec<TopicPartition>),
     Fetch(ShareFetch, ReplyTo<Vec<FetchReply>>),
-    /// Asks the leaders, on any broker. `None` if a leader does not answer.
+    /// Asks the partitions' leaders, on any broker, for their high watermarks. `None` if a leader does not answer.
     HighWatermarks(Vec<TopicPartition>, ReplyTo<Vec<Option<Offset>>>),
 }
 
 #[derive(Debug)]
 pub struct AcknowledgeItem {
     pub partition: TopicPartition,
-    /// They ascend.
+    /// The acknowledged offset ranges, in ascending order.
     pub ranges: Vec<(Range<Offset>, Acknowledgement)>,
 }
 
@@ -48,22 +48,22 @@ pub struct ShareFetch {
     pub holder: Weak<Holder>,
     pub items: Vec<FetchItem>,
     pub mode: FetchMode,
-    /// If no item has records, the poll is woken when one may have.
+    /// The request's long poll. If no item has records, it is woken when one may have some.
     pub poll: Weak<LongPoll>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct FetchItem {
     pub partition: TopicPartition,
-    /// Changes each time that the session adds the partition. The leader then checks whether the group was reset or deleted.
+    /// A number that changes each time the session adds the partition. The leader then checks whether the group was reset or deleted.
     pub addition: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum FetchMode {
-    /// Counts the items' bytes towards the poll, even if they have records.
+    /// Acquires nothing, and only counts the items' available bytes towards the long poll's minimum.
     Count,
-    /// Reports which items have records.
+    /// Reports which items have records, without acquiring any.
     Look,
     Acquire(FetchBudget),
 }
@@ -72,9 +72,9 @@ pub enum FetchMode {
 #[derive(Clone, Copy, Debug)]
 pub struct FetchBudget {
     pub demand: Demand,
-    /// No further batch is begun once the fetch has this many records.
+    /// The fetch takes no further batch once it has this many records.
     pub wanted_count: usize,
-    /// The first batch of a fetch may be larger.
+    /// The bytes that the response may still take. The first batch of a fetch may exceed them.
     pub left_bytes: usize,
 }
 
@@ -100,7 +100,7 @@ pub struct Delivery {
     /// Whole batches. The client skips the records that it has not acquired.
     pub pieces: Vec<Bytes>,
     pub acquired: Vec<Acquired>,
-    /// After this delivery.
+    /// What is left of the fetch's limits after this delivery.
     pub budget: FetchBudget,
 }
 

@@ -8,12 +8,12 @@ use crate::share_command::{FetchItem, Holder, HolderId};
 use corelog_base::model::TopicPartition;
 use corelog_coordinator::group::{GroupId, MemberId};
 
-/// The partitions of all sessions, at about 32 bytes each. A session that would exceed the limit is closed.
+/// The limit on the partitions of all sessions together, at about 32 bytes each. A session that would exceed it is closed.
 const PARTITIONS_MAX: usize = 250_000;
 
 pub type SessionKey = (GroupId, MemberId);
 
-/// A clone has the same sessions.
+/// A shared handle to the broker's share sessions. Clones refer to the same table.
 #[derive(Clone, Default)]
 pub struct ShareSessions(Arc<Mutex<Table>>);
 
@@ -33,7 +33,7 @@ struct Session {
     items: Arc<[FetchItem]>,
 }
 
-/// What a request gets of its session.
+/// The parts of a share session that a request needs: its lock holder and its partitions.
 pub struct SessionView {
     pub holder: Arc<Holder>,
     pub items: Arc<[FetchItem]>,
@@ -51,7 +51,7 @@ pub enum SessionError {
     LimitReached,
 }
 
-/// Closes the sessions that its connection has opened, when it is dropped.
+/// Belongs to one client connection. Dropping it closes the sessions that the connection has opened.
 pub struct SessionOwner {
     sessions: ShareSessions,
     connection: u64,
@@ -69,7 +69,7 @@ impl ShareSessions {
         }
     }
 
-    /// Takes the session's next request. It adds `added`, and then removes `forgotten`.
+    /// Continues a session with its next request: checks and advances the session epoch, adds `added`, and then removes `forgotten`.
     pub fn resume(
         &self,
         key: &SessionKey,
@@ -98,7 +98,7 @@ impl ShareSessions {
 }
 
 impl SessionOwner {
-    /// Replaces the member's earlier session, whose locks it keeps.
+    /// Opens a session. It replaces any earlier session of the member, and takes over that session's record locks.
     pub fn open(
         &self,
         key: &SessionKey,

@@ -9,11 +9,11 @@ use crate::share_sessions::ShareSessions;
 use corelog_io::answer::{AnswerSender, answer};
 use corelog_tiering::Store;
 
-/// One for each broker. A clone is the same budgets.
+/// Each broker has one set of these budgets. Clones refer to the same set.
 #[derive(Clone, Default)]
 pub struct SharedBudgets {
     pub(crate) cleaner_keys: Pool,
-    /// The right to decompress with the broker's window, for one compaction and for one check or lookup at a time.
+    /// Locks on the larger decompression memory that all shards share: this one for compactions, the next for batch validations and offset lookups.
     pub(crate) large_compaction: Pool,
     pub(crate) large_decompression: Pool,
     pub(crate) groups: Total,
@@ -49,7 +49,7 @@ impl SharedBudgets {
     }
 }
 
-/// The memory that several owners use together. Owners on different shards may pass a limit by one request each.
+/// The memory that several owners use together. Owners on different shards may exceed a limit on it by one request each.
 #[derive(Clone, Default)]
 pub(crate) struct Total(Arc<AtomicUsize>);
 
@@ -91,7 +91,7 @@ impl Drop for Usage {
     }
 }
 
-/// Memory that jobs reserve in the order in which they ask. At the limit they wait. Each shard has only a few such jobs.
+/// Memory that jobs reserve in FIFO order. A job waits until its reservation fits. Each shard has only a few such jobs.
 #[derive(Clone, Default)]
 pub(crate) struct Pool(Arc<Mutex<PoolState>>);
 
@@ -114,7 +114,7 @@ pub(crate) struct Reservation {
 }
 
 impl Pool {
-    /// The caller passes the pool's size, because a dynamic config can change it.
+    /// Waits until `bytes` are free. The caller passes the pool's size, `limit_bytes`, because a dynamic config can change it.
     pub async fn reserve(&self, bytes: usize, limit_bytes: usize) -> Reservation {
         assert!(bytes <= limit_bytes, "a reservation fits its pool");
         let (sender, granted) = answer();
@@ -141,7 +141,7 @@ impl Pool {
             }
             let Waiter { bytes, sender, .. } = state.waiting.pop_front().expect("it has a front");
             state.reserved_bytes += bytes;
-            // If the waiter is gone, sending drops the reservation, which takes the lock.
+            // Unlock first: if the waiter is gone, sending drops the reservation, and that takes the lock.
             drop(state);
             let pool = self.clone();
             sender.send(Reservation { pool, bytes });

@@ -1,4 +1,4 @@
-//! Avro. `apache-avro` parses and validates the structure of a schema, and `README.md` says why it does not do more.
+//! Avro schemas. The `apache-avro` crate only parses and validates a schema's structure. `src/schema/README.md` says why the rest is our own code.
 
 mod compatibility;
 mod decimal;
@@ -34,16 +34,17 @@ pub(crate) struct AvroSchema {
 struct Definition {
     name: Name,
     body: Type,
-    /// Full names.
+    /// The type's aliases, as full names.
     aliases: Vec<String>,
-    /// For each field of a record. The library would refuse an alias that is also the name of a later field.
+    /// The aliases of each field of a record. They are kept here because `apache-avro` would refuse an alias that is also a later field's name.
     field_aliases: Vec<Vec<String>>,
-    /// One for each field of a record.
+    /// The default value of each field of a record.
     defaults: Vec<Option<Json>>,
     is_imported: bool,
 }
 
-/// Only a new schema must have valid names and defaults. Other registries have accepted invalid ones, and their schemas must stay usable.
+/// Parses the schema and returns the text to store. Invalid names and defaults are reported as a flaw, which only a new schema is refused for:
+/// other registries have accepted them, and their schemas must stay usable.
 pub(crate) fn identify(schema: &Schema, normalize: bool) -> Result<Identity, SchemaError> {
     let (parsed, imports, stored) = AvroSchema::parse_and_reprint(schema, normalize)?;
     let mut identity = Identity::from(Printed::new(
@@ -51,7 +52,7 @@ pub(crate) fn identify(schema: &Schema, normalize: bool) -> Result<Identity, Sch
         names::check(&parsed).and_then(|()| encode::check_defaults(&parsed)),
     )?);
     if !imports.is_empty() {
-        // A schema that is too deep when it is written out cannot arrive in that form either.
+        // Ignore the error: if the schema is too deep with its references inlined, no client can register that form either.
         identity.content = inline::inlined(imports, stored)
             .ok()
             .map(|json| json.to_string());
@@ -69,7 +70,7 @@ impl AvroSchema {
         Ok(Self::parse_and_reprint(schema, false)?.0)
     }
 
-    /// Also returns the stored spelling of the imports and of the schema itself.
+    /// Parses the schema. Also returns the JSON of each import and of the schema itself, in the form in which the registry stores it.
     fn parse_and_reprint(
         schema: &Schema,
         normalize: bool,
@@ -89,7 +90,8 @@ impl AvroSchema {
             .map(|outline| outline.body.take())
             .collect();
 
-        // The library needs each name before its first use. A placeholder for each name lets it read the definitions without recursion.
+        // `apache-avro` needs each name defined before its first use.
+        // A placeholder type for each name lets it parse the definitions without recursion.
         let placeholders =
             (outlines.keys()).map(|name| json!({"type": "fixed", "name": name, "size": 0}));
         let mut types = parse_all(placeholders.chain(bodies).chain([root.outline]))?;
@@ -121,7 +123,7 @@ impl AvroSchema {
         }
     }
 
-    /// Follows a name.
+    /// The definition of a named type, or `of` itself for any other type.
     fn body<'a>(&'a self, of: &'a Type) -> &'a Type {
         self.definition(of).map_or(of, |named| &named.body)
     }
@@ -133,7 +135,7 @@ impl AvroSchema {
         )
     }
 
-    /// Whether the JSON of a value alone could belong to two of these union branches. Numbers do not count.
+    /// Whether a plain JSON value could belong to two of these union branches, because both are JSON strings or both are JSON objects.
     fn is_ambiguous(&self, branches: &[Type]) -> bool {
         let (mut string_count, mut object_count) = (0, 0);
         for branch in branches {

@@ -13,13 +13,13 @@ use apache_avro::validator::{
 use super::{AvroSchema, Type};
 use crate::error::SchemaError;
 
-/// Lets the library parse the names that other registries have accepted. [`check`] has the rules for a new schema.
+/// A lenient validator that lets `apache-avro` parse the names that other registries have accepted. [`check`] has the rules for a new schema.
 struct AnyName;
 
 pub(super) fn install_rules() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        // These fail only if the process has used the library before. Its stricter rules then stay.
+        // Ignore errors: these calls fail only if the process has already used `apache-avro`, whose stricter default rules then stay.
         let _ = set_schema_name_validator(Box::new(AnyName));
         let _ = set_schema_namespace_validator(Box::new(AnyName));
         let _ = set_record_field_name_validator(Box::new(AnyName));
@@ -27,7 +27,8 @@ pub(super) fn install_rules() {
     });
 }
 
-/// Wider than the specification, as in Avro's Java library: letters need not be ASCII, and a namespace may have hyphens.
+/// Checks the names that the schema itself defines. As in Avro's Java library, the rules are looser than the specification: letters need not be
+/// ASCII, and a namespace may have hyphens.
 pub(super) fn check(schema: &AvroSchema) -> Result<(), SchemaError> {
     let own = schema
         .definitions
@@ -129,7 +130,7 @@ pub(super) fn abbreviate(full_name: &str, namespace: &str) -> String {
     }
 }
 
-/// The full name of the type that `name` refers to inside `namespace`. A type without a namespace is the second choice.
+/// The full name of the type that `name` refers to inside `namespace`. If that namespace lacks the type, falls back to the null namespace.
 pub(super) fn resolve(
     name: &str,
     namespace: &str,

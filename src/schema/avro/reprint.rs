@@ -1,5 +1,5 @@
-//! Rewrites an Avro schema in one spelling, with the key order of Avro's Java library. It also extracts the outline that `apache-avro`
-//! parses: the structure alone, with each named type on its own.
+//! Rewrites an Avro schema in the canonical form that the registry stores, with the key order of Avro's Java library. It also extracts the
+//! outline that `apache-avro` parses: the structure alone, with each named type as a separate definition.
 
 use std::collections::HashSet;
 
@@ -15,7 +15,7 @@ const PRIMITIVES: [&str; 8] = [
     "null", "boolean", "int", "long", "float", "double", "bytes", "string",
 ];
 
-/// One type in both forms.
+/// One Avro type, as the registry stores it and as an outline for `apache-avro`.
 pub(super) struct Reprinted {
     pub(super) stored: Json,
     pub(super) outline: Value,
@@ -32,7 +32,7 @@ pub(super) struct Outline {
 
 pub(super) struct Reprinter {
     normalize: bool,
-    /// By full name. A document may repeat a definition of an earlier document, and then replaces it.
+    /// The named types, by full name. If a schema text defines a type that an earlier import has defined, the later definition wins.
     outlines: IndexMap<String, Outline>,
     names_in_document: HashSet<String>,
 }
@@ -46,7 +46,7 @@ impl Reprinter {
         }
     }
 
-    /// A document can use the named types of all documents before it.
+    /// Reprints one schema text. It can use the named types of all texts that were reprinted before it.
     pub(super) fn document(&mut self, text: &str) -> Result<Reprinted, SchemaError> {
         // Avro's Java library accepts comments, and many files start with a license.
         let mut json = Json::parse_schema(&without_comments(text))?;
@@ -154,7 +154,7 @@ impl Reprinter {
                 "the type \"{full_name}\" is already defined"
             )));
         }
-        // A record's fields can use its name.
+        // Define the name first, because a record's fields may refer to the record itself.
         self.outlines.insert(full_name.clone(), Outline::default());
 
         let mut stored = Object::from([
@@ -284,7 +284,7 @@ fn absolute(full_name: &str) -> Value {
     format!("{namespace}.{name}").into()
 }
 
-/// Clients print the same floating-point default as `1`, `1.0` or `1.00`.
+/// Normalizes the default of a `float` or `double` field, because clients print the same value as `1`, `1.0` or `1.00`.
 fn respell_default(default: Json, of: &Json) -> Json {
     if let (Json::Number(text), Some("float" | "double")) = (&default, of.as_str())
         && let Ok(number) = text.parse::<f64>()

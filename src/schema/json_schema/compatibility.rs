@@ -19,9 +19,9 @@ type Pair = (usize, usize, Types);
 pub(super) struct Comparison<'a> {
     pub(super) findings: &'a mut Findings,
     pub(super) policy: Policy,
-    /// `None` for a pattern that Rust cannot compile.
+    /// The compiled regular expressions of `patternProperties`. `None` for a pattern that the `regex` crate cannot compile.
     pub(super) patterns: HashMap<String, Option<Regex>>,
-    /// The pairs that are compatible, or are being compared and count as compatible meanwhile. That ends recursion.
+    /// The pairs that are compatible, or are still being compared and count as compatible meanwhile. That makes recursive schemas terminate.
     assumed: IndexSet<Pair>,
     failed: HashMap<Pair, Finding>,
     sameness: Sameness,
@@ -67,7 +67,7 @@ pub(crate) fn check(
 }
 
 impl Comparison<'_> {
-    /// Reports unless a value that meets all of `writer` also meets all of `reader`.
+    /// Reports a finding unless every value that meets all schemas in `writer` also meets all schemas in `reader`.
     pub(super) fn schemas(
         &mut self,
         segment: &str,
@@ -97,7 +97,8 @@ impl Comparison<'_> {
         Ok(self.findings.end_trial(trial).is_none())
     }
 
-    /// `position` is where the counterpart probably is, if the order has not changed.
+    /// Reports a finding unless the writer's conditions, `written`, imply the reader's `condition`. `position` is the index of the condition or
+    /// union branch to try first: the likely match if the schemas have the same order.
     fn implies(
         &mut self,
         written: &[Condition<'_>],
@@ -142,7 +143,7 @@ impl Comparison<'_> {
         })
     }
 
-    /// If every argument fails, reports the failure that got furthest into the schema.
+    /// Tries each of `arguments` until one succeeds. If all fail, reports the failure with the deepest path in the schema.
     fn argue_any(
         &mut self,
         written: &[Condition<'_>],
@@ -157,7 +158,7 @@ impl Comparison<'_> {
             let Some(finding) = self.findings.end_trial(trial) else {
                 return Ok(());
             };
-            // An `anyOf` cannot be spread over the branches of a `oneOf`, but may fit into one of them.
+            // The writer's `anyOf` cannot be spread over the branches of the reader's `oneOf`. It may still fit into one branch, so keep trying then.
             let is_exhaustive = matches!(argument, Argument::EachBranch { .. })
                 && !(finding.rule == "COMBINED_TYPE_CHANGED"
                     && self.meets_one_branch_at_most(written, condition)?);
@@ -217,7 +218,7 @@ impl Comparison<'_> {
         Ok(read.filter(|types| types.overlaps(possible)).count() <= 1)
     }
 
-    /// Whether an `anyOf` that is a branch of the writer's `oneOf` is still such a branch for the reader.
+    /// Whether an `anyOf` in a branch of the writer's `oneOf` is accepted by a branch of the reader's `oneOf` that has an `anyOf` too.
     fn keeps_inner_union(
         &mut self,
         written: &[Condition<'_>],
@@ -319,9 +320,10 @@ impl Comparison<'_> {
         if self.assumed.insert(pair) {
             self.keywords(reader, writer, types)?;
             if let Some(finding) = self.findings.found().get(found_count) {
-                // Later pairs may have passed only because this one was assumed to pass.
+                // Forget this pair and all that were added after it: those may have passed only because this one was assumed to pass.
                 self.assumed.truncate(assumed_count);
-                // The schema `true` is shared, so its findings would name the wrong place.
+                // Cache no failure for the `true` that stands in for missing keywords.
+                // It has one address everywhere, so the finding's path would be wrong.
                 if writer.is_written() {
                     self.failed.insert(pair, finding.clone());
                 }
@@ -331,7 +333,7 @@ impl Comparison<'_> {
     }
 }
 
-/// The likeliest argument comes first.
+/// The ways in which the writer's conditions, `written`, could imply the reader's `condition`. The likeliest comes first.
 fn arguments<'a>(
     written: &[Condition<'a>],
     condition: Condition<'a>,

@@ -43,15 +43,16 @@ pub(super) const MAPS: [&str; 6] = [
 
 const POINTER_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'~');
 
-/// Each `$ref` has been replaced by the [`Place::url`] of its target, unless it names a draft's metaschema or a remote document.
+/// A parsed schema and its imports. Each `$ref` is replaced by its target's [`Place::url`], unless it names a metaschema or a remote document.
 pub(crate) struct Documents {
-    /// The schema itself is the first.
+    /// The JSON documents: first the schema itself, and then its imports.
     pub(super) values: Vec<Value>,
     /// The draft of the schema itself.
     pub(super) draft: Draft,
     /// Every subschema that is an object.
     pub(super) places: BTreeSet<Place>,
-    /// The flaw of a `$ref` that another registry may have downloaded. Such references are compared by their text.
+    /// Set if a `$ref` is an unresolved HTTP URL, which another registry may have downloaded. Only a new schema is refused with this error.
+    /// Compatibility checks compare such references by their text.
     pub(super) remote_ref: Option<SchemaError>,
     targets: HashMap<String, Place>,
 }
@@ -71,7 +72,7 @@ struct Resource {
 
 #[derive(Default)]
 struct Index {
-    /// By URL, and imports also by the name of their reference.
+    /// Keyed by URL. An import is also keyed by the name of its reference.
     resources: HashMap<String, Rc<Resource>>,
     anchors: HashMap<(Place, String), Place>,
     unresolved: Vec<(Place, Rc<Resource>, String)>,
@@ -210,7 +211,7 @@ impl Index {
                 });
             match found {
                 Some((value, target, resource)) => {
-                    // The target can be under a keyword that holds no schemas by itself.
+                    // Index the target too: it can be under an unknown keyword, which the first traversal has skipped.
                     self.visit(value, target.clone(), &resource);
                     resolved.push((place, target));
                 }

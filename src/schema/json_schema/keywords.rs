@@ -8,7 +8,7 @@ use super::compatibility::Comparison;
 use super::node::{Node, Types};
 use crate::findings::Checked;
 
-/// A keyword that limits a count, the type that it applies to, and the rules for adding and for tightening it.
+/// Each keyword that limits a count, the type that it applies to, and the names of the rules that adding and tightening it break.
 const COUNTS: [(&str, Types, &str, &str); 8] = [
     (
         "maxLength",
@@ -91,13 +91,13 @@ const OTHER_CONSTRAINTS: [&str; 28] = [
     "uniqueItems",
 ];
 
-/// Other keywords, such as `description` and `format`, do not affect compatibility.
+/// Whether `keyword` directly restricts values. Annotations such as `description` and `format` do not affect compatibility.
 pub(super) fn is_constraint(keyword: &str) -> bool {
     OTHER_CONSTRAINTS.contains(&keyword) || COUNTS.iter().any(|(count, ..)| *count == keyword)
 }
 
 impl Comparison<'_> {
-    /// `types` are those that the writer allows.
+    /// Reports each keyword of `reader` that is stricter than the writer's. `types` are the JSON types that the writer allows.
     pub(super) fn keywords(&mut self, reader: Node<'_>, writer: Node<'_>, types: Types) -> Checked {
         let accepted = Types::declared(reader);
         if !accepted.contains(types) {
@@ -297,7 +297,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// `not`, and `if` with `then` and `else`.
+    /// Compares the keywords `not`, `if`, `then` and `else`.
     fn logic(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
         let (reader_schema, writer_schema) = (self.findings.reader, self.findings.writer);
         if let Some(excluded) = reader.get("not") {
@@ -344,13 +344,14 @@ impl Comparison<'_> {
 
 /// A schema's tightest upper or lower bound.
 struct Bound {
-    /// Greater for a bound that allows more: the value, exactly if it is an integer, and whether the value itself is allowed.
+    /// A sort key that is greater for a looser bound: the value as a float, the value as an exact integer, and whether the bound is inclusive.
+    /// The value of a lower bound is negated.
     reach: (f64, i128, bool),
     text: String,
 }
 
 impl Bound {
-    /// `sign` is -1 for a lower bound. In draft 4, the exclusive keyword is a flag.
+    /// `sign` is 1 for an upper bound and -1 for a lower bound. In draft 4, `exclusiveMaximum` and `exclusiveMinimum` are booleans, not numbers.
     fn of(schema: Node<'_>, [inclusive, exclusive]: [&str; 2], sign: f64) -> Option<Self> {
         let bound = |keyword: &str, is_inclusive: bool| {
             let number = schema.value[keyword].as_number()?;
@@ -377,7 +378,7 @@ impl Bound {
     }
 }
 
-/// The tolerance allows for decimal fractions, such as 0.3 / 0.1.
+/// Whether `number` is a multiple of `divisor`, with a tolerance for floating-point rounding, as in 0.3 / 0.1.
 pub(super) fn is_multiple(number: f64, divisor: f64) -> bool {
     ((number / divisor).round() * divisor - number).abs() <= number.abs() * 4.0 * f64::EPSILON
 }

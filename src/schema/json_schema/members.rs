@@ -14,7 +14,7 @@ use crate::model::Policy;
 
 const UNDECLARED_PROPERTIES: [&str; 2] = ["additionalProperties", "unevaluatedProperties"];
 
-/// The rules for a property or a tuple item that only one of the schemas declares.
+/// The names of the rules that are reported for a property or a tuple item that only one of the schemas declares.
 struct Member {
     noun: &'static str,
     added_to_open: &'static str,
@@ -154,7 +154,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// The same for tuple items and `unevaluatedItems`.
+    /// A tuple item that only a subschema of the writer declares must meet the reader's `unevaluatedItems`.
     fn unevaluated_items(&mut self, reader: Node<'_>, writer: Node<'_>) -> Checked {
         if reader.get("unevaluatedItems").is_none() {
             return Ok(());
@@ -251,7 +251,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// The schemas of the properties or items that neither side declares.
+    /// Compares the schemas that apply to the properties or items that neither side declares.
     fn remainder(
         &mut self,
         segment: &str,
@@ -343,7 +343,7 @@ impl<'a> Applying<'a> {
         }
     }
 
-    /// Different patterns are assumed to match different names.
+    /// The schema for the properties that match `pattern` of `patternProperties`. Different patterns are assumed never to match the same name.
     fn to_pattern(object: Node<'a>, pattern: &str) -> Self {
         let declared = object
             .get("patternProperties")

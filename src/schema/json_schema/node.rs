@@ -11,7 +11,7 @@ use super::keywords::is_constraint;
 use crate::error::SchemaError;
 use crate::findings::Findings;
 
-/// A union inside this many others counts as allowing any type. That also ends recursion.
+/// A union nested inside this many others counts as allowing any type. That also makes recursive schemas terminate.
 const UNION_DEPTH_MAX: usize = 3;
 
 static ANYTHING: Value = Value::Bool(true);
@@ -25,7 +25,7 @@ pub(super) struct Node<'a> {
 
 #[derive(Clone, Copy)]
 pub(super) enum Condition<'a> {
-    /// The schema's own keywords, for values of these types. `false` has no types.
+    /// The schema's own keywords, and the JSON types that they allow. The schema `false` allows no type.
     Keywords(Node<'a>, Types),
     /// The array of an `anyOf` or a `oneOf`.
     Union {
@@ -179,7 +179,7 @@ pub(super) fn conditions<'a>(
     Ok(conditions)
 }
 
-/// Includes the type of every value that meets `all`. `depth` is the number of unions around them.
+/// A superset of the types of the values that meet all conditions in `all`. `depth` is the number of unions around those conditions.
 pub(super) fn possible_types(
     all: &[Condition<'_>],
     depth: usize,
@@ -284,7 +284,7 @@ impl Types {
         self.and(other) == other
     }
 
-    /// Each type with its name. Integers are listed only without `number`.
+    /// Each type in the set, with its name. `integer` is listed only if the set lacks `number`, which includes it.
     pub(super) fn each(self) -> Vec<(&'static str, Self)> {
         let is_listed = |types: Self| {
             self.contains(types) && !(types == Self::INTEGER && self.contains(Self::NUMBER))

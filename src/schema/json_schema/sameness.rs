@@ -1,5 +1,5 @@
-//! Recognizes subschemas that differ only in annotations. The search in `compatibility.rs` is incomplete and can be exponential, so it
-//! does not decide about those.
+//! Recognizes subschemas that differ only in annotations. Those are always compatible, so they bypass the search in `compatibility.rs`, which
+//! can miss a match and can take exponential time.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -9,20 +9,20 @@ use super::documents::{APPLICATORS, MAPS};
 use super::keywords::is_constraint;
 use super::node::Node;
 
-/// In one direction of a check. After that, only the search decides.
+/// The most pairs of subschemas to compare in one direction of a compatibility check. After that, only the search in `compatibility.rs` decides.
 const COMPARED_PAIRS_MAX: usize = 1_000_000;
 
 type Queue<'a> = VecDeque<(Node<'a>, Node<'a>)>;
 
 #[derive(Default)]
 pub(super) struct Sameness {
-    /// The addresses of a reader's and a writer's node.
+    /// The pairs of a reader's and a writer's subschema that are known to be the same, by their addresses.
     proven: HashSet<(usize, usize)>,
     compared_count: usize,
 }
 
 impl Sameness {
-    /// For two schemas, or two arrays of schemas.
+    /// Whether two schemas, or two arrays of schemas, differ only in annotations.
     pub(super) fn holds(&mut self, reader: Node<'_>, writer: Node<'_>) -> bool {
         let (mut seen, mut queue) = (HashSet::new(), Queue::from([(reader, writer)]));
         while let Some((reader, writer)) = queue.pop_front() {
@@ -56,7 +56,7 @@ pub(super) fn significant_keywords(schema: &Value) -> Option<Vec<&str>> {
     )
 }
 
-/// Adds the pairs of subschemas that must match too.
+/// Whether the two schemas match at their top level. Adds the pairs of subschemas that must match too to `queue`.
 fn match_at_top<'a>(reader: Node<'a>, writer: Node<'a>, queue: &mut Queue<'a>) -> bool {
     if let (Value::Array(read), Value::Array(written)) = (reader.value, writer.value) {
         queue.extend(reader.items().into_iter().zip(writer.items()));

@@ -24,7 +24,7 @@ const METASCHEMAS: [(Draft, &str); 5] = [
     ),
 ];
 
-/// An error names this many violations.
+/// An error message lists at most this many violations.
 const VIOLATIONS_SHOWN_MAX: usize = 3;
 
 pub(crate) struct Validator {
@@ -32,7 +32,7 @@ pub(crate) struct Validator {
     root: SchemaIndex,
 }
 
-/// Replaces the library's loader, which reads files.
+/// Replaces the default loader of the `boon` crate, which would read the files that a schema names.
 struct NoLoader;
 
 impl UrlLoader for NoLoader {
@@ -41,7 +41,7 @@ impl UrlLoader for NoLoader {
     }
 }
 
-/// Does not compile the schema, because `boon` needs quadratic time for that.
+/// Validates the schema against its draft's metaschema. Does not compile the schema itself, because `boon` needs quadratic time for that.
 pub(super) fn check_schema(documents: &Documents) -> Result<(), SchemaError> {
     static COMPILED: [OnceLock<Validator>; METASCHEMAS.len()] =
         [const { OnceLock::new() }; METASCHEMAS.len()];
@@ -93,7 +93,7 @@ impl Validator {
     }
 }
 
-/// `boon` divides binary fractions, so it finds that 19.99 is no multiple of 0.01.
+/// Whether `error` is only due to floating-point rounding in `multipleOf`: `boon` finds that 19.99 is not a multiple of 0.01.
 fn is_from_rounding(error: &ValidationError<'_, '_>) -> bool {
     let mut causes = error.causes.iter();
     match &error.kind {
@@ -129,7 +129,7 @@ fn collect_leaves(error: &ValidationError<'_, '_>, shown: &mut Vec<String>) {
 fn adapted(documents: &Documents) -> Result<Vec<Value>, SchemaError> {
     let mut values = documents.values.clone();
     let drafts: Vec<Draft> = values.iter().map(draft_of).collect();
-    // Inner schemas come first, because a change to `patternProperties` moves them.
+    // Visit inner schemas first, because removing a pattern from `patternProperties` invalidates the JSON pointers below it.
     for place in documents.places.iter().rev() {
         let Some(Value::Object(schema)) = place.find_mut(&mut values) else {
             continue;
@@ -137,9 +137,9 @@ fn adapted(documents: &Documents) -> Result<Vec<Value>, SchemaError> {
         let draft = drafts[place.document];
         schema.retain(|keyword, value| match (keyword.as_str(), value.as_str()) {
             ("$schema", Some(url)) => Draft::from_url(url).is_some(),
-            // References are resolved already, and generated schemas often repeat an id. Dynamic references still need theirs.
+            // Drop ids: `$ref`s are resolved already, and generated schemas often repeat an id. From draft 2019-09 on, dynamic references need them.
             ("$id" | "id", Some(_)) => draft >= Draft::V2019_09,
-            // Only draft 4 forbids an empty list.
+            // Drop an empty `required` list, which draft 4 forbids.
             ("required", _) => value.as_array().is_none_or(|names| !names.is_empty()),
             _ => true,
         });
@@ -149,7 +149,8 @@ fn adapted(documents: &Documents) -> Result<Vec<Value>, SchemaError> {
     Ok(values)
 }
 
-/// Rust's regular expressions lack look-around and backreferences. Such a pattern is stored, but it accepts every string.
+/// Removes the patterns that Rust's `regex` crate cannot compile, such as those with look-around or backreferences. They stay in the stored
+/// schema, but are not enforced.
 fn drop_unsupported_patterns(schema: &mut Map<String, Value>) -> Result<(), String> {
     if let Some(Value::String(pattern)) = schema.get("pattern")
         && !is_supported(pattern)?
@@ -167,7 +168,7 @@ fn drop_unsupported_patterns(schema: &mut Map<String, Value>) -> Result<(), Stri
     Ok(())
 }
 
-/// `Err` for a pattern that is invalid in every dialect.
+/// Whether `boon` can compile `pattern`. `Err` for a pattern that is invalid in every regex dialect.
 fn is_supported(pattern: &str) -> Result<bool, String> {
     static SYNTAX: OnceLock<Validator> = OnceLock::new();
     let syntax = SYNTAX.get_or_init(|| {

@@ -1,10 +1,11 @@
-//! The imports that need no reference, besides the `google/protobuf/` files that `protox` has. Only their declarations are here.
+//! The well-known files that a schema may import without a reference, besides the `google/protobuf/` files that `protox` includes. They are
+//! reduced to their declarations.
 
 use prost_types::FileDescriptorProto;
 
 pub(super) const META: &str = "confluent/meta.proto";
 
-/// Each file's package is its folder.
+/// Each file's import path and declarations. The package name is derived from the path's directory.
 pub(super) const FILES: [(&str, &str); 21] = [
     (
         META,
@@ -91,7 +92,7 @@ pub(super) fn source(name: &str) -> Option<String> {
     ))
 }
 
-/// Confluent's registry accepts its own options without their import, so schemas from there may lack it.
+/// Whether the schema uses Confluent's options without importing `confluent/meta.proto`. Confluent's registry accepts that.
 pub(super) fn lacks_meta_import(text: &str, file: &FileDescriptorProto) -> bool {
     let uses = |level: &&str| text.contains(&format!("confluent.{level}_meta)"));
     file.package() != "confluent"

@@ -18,7 +18,7 @@ struct Comparison<'a> {
     findings: &'a mut Findings,
 }
 
-/// The types of one class share an encoding.
+/// A group of field types that share a wire encoding, so that a field may change between them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
     Varint,
@@ -133,7 +133,7 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// `reader` and `writer` are `field` and its counterpart, or the keys or values of their maps.
+    /// Compares the types of `reader` and `writer`. These are `field` and the writer's field with its number or, for maps, their keys or values.
     fn types(
         &mut self,
         field: &FieldDescriptor,
@@ -281,7 +281,7 @@ fn explicit_label(field: &FieldDescriptor) -> Option<&'static str> {
     }
 }
 
-/// An `optional` field of proto3 has a synthetic oneof.
+/// The oneof that contains `field`, ignoring the synthetic oneof of a proto3 `optional` field.
 fn real_oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field
         .containing_oneof()

@@ -4,7 +4,7 @@ use prost::{DecodeError, Message};
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 use prost_types::FileDescriptorProto;
 
-/// Calls `edit` with the file and with each part of it, outer parts first. Its second argument is the part's full name.
+/// Calls `edit` with the file's descriptor and each one nested in it (message, field, enum and so on), outermost first, and with its full name.
 pub(super) fn edit_parts(
     file: &[u8],
     mut edit: impl FnMut(&mut DynamicMessage, &str),
@@ -36,7 +36,7 @@ pub(super) fn full_name(scope: &str, name: &str) -> String {
     }
 }
 
-/// Empty if the part has no such string.
+/// The value of the string field `field` of `part`. Empty if there is none.
 pub(super) fn text(part: &DynamicMessage, field: &str) -> String {
     let value = part.get_field_by_name(field);
     value

@@ -25,7 +25,7 @@ const LOCATED_BYTES_MAX: usize = 50_000;
 
 const NO_EDITIONS: &str = "; editions are not supported, so use proto2 or proto3";
 
-/// A part of the parser's message, and what the user needs to know beside it.
+/// Each entry is a substring of a parser error, and the hint to append to that error.
 const HINTS: [(&str, &str); 3] = [
     ("found 'edition'", NO_EDITIONS),
     ("unknown syntax 'editions'", NO_EDITIONS),
@@ -39,7 +39,7 @@ const HINTS: [(&str, &str); 3] = [
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tolerance {
     Strict,
-    /// Similar fields are renamed, and the imports are relaxed.
+    /// Fields whose names clash are renamed, and the checks on the imports are relaxed.
     Renamed,
     /// The schema itself is [relaxed](tolerance::relax) too.
     Relaxed,
@@ -54,13 +54,13 @@ pub(super) struct Linked {
 }
 
 impl Linked {
-    /// Whether some message has a lower index than in `file`.
+    /// Whether skipping map entries gives some nested message a lower index than it has in the descriptor `file`.
     pub(super) fn skips_indexes(&self) -> bool {
         self.numbering.differs_from_descriptor(&self.file)
     }
 }
 
-/// The schema, its imports and the built-in files. It never reads the file system.
+/// Gives `protox` the schema, its imports and the built-in files. It never reads the file system.
 struct Sources {
     texts: HashMap<String, String>,
     keeps_positions: bool,
@@ -158,7 +158,7 @@ fn compile(
     })
 }
 
-/// Text has spaces or semicolons, so it is never valid base64.
+/// Decodes `text` if it is a base64 descriptor. Protobuf source has spaces or semicolons, so it is never valid base64.
 fn as_descriptor(text: &str) -> Option<Vec<u8>> {
     BASE64_STANDARD
         .decode(text.trim())
@@ -238,7 +238,7 @@ fn decode_file(name: &str, mut descriptor: Vec<u8>) -> Result<File, protox::Erro
             prost::encoding::string::encode(SYNTAX_FIELD, &"proto2".to_owned(), &mut descriptor);
             decode_file(name, descriptor)
         }
-        // The linker would panic.
+        // Reject it here, because the linker would panic on an unknown syntax.
         Some(other) => Err(refuse(format!("unknown syntax '{other}'"))),
     }
 }

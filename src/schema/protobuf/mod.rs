@@ -27,22 +27,23 @@ use numbering::Numbering;
 use printer::Layout;
 pub(crate) use records::{Reader, Writer};
 
-/// Ends a stored text that has a `map<>` before a nested message. Release 0.2.0 stored the same text, without this line, for writers that
-/// count the map. It is part of the stored format.
+/// The last line of a stored text that has a `map<>` before a nested message. Release 0.2.0 stored the same text without this line, even
+/// for producers that count map entries in their message indexes. The line is part of the stored format.
 pub(crate) const MAPS_HAVE_NO_INDEX: &str = "// The indexes in records do not count map fields.\n";
 
 pub(crate) fn parse(schema: &Schema) -> Result<FileDescriptor, SchemaError> {
     Ok(link(schema)?.file)
 }
 
-/// Whether release 0.2.0 may have served this text, with a descriptor that counts its maps. It could only link strictly.
+/// Whether it is unknown if the schema's records count map entries in their message indexes. That holds for a text that release 0.2.0 may have
+/// served, with a descriptor that counts them. That release accepted only schemas that link with `Tolerance::Strict`.
 fn has_unknown_indexes(schema: &Schema, linked: &Linked) -> bool {
     linked.tolerance == Tolerance::Strict
         && !schema.text.ends_with(MAPS_HAVE_NO_INDEX)
         && linked.skips_indexes()
 }
 
-/// With the numbering that the records of a stored schema have.
+/// Links a stored schema, with the message indexes that its records use. If those are unknown, assumes that they count map entries.
 fn link_stored(schema: &Schema) -> Result<Linked, SchemaError> {
     let mut linked = link(schema)?;
     if has_unknown_indexes(schema, &linked) {
@@ -105,14 +106,14 @@ fn identity_of(
 }
 
 fn stored_text(schema: &Schema, linked: &Linked, normalize: bool) -> Result<String, SchemaError> {
-    // Sorting the fields would move the message of a group.
+    // Fall back to unsorted fields if sorting changes a message index, which happens when it moves the message of a proto2 group.
     for is_sorted in [normalize, false] {
         let printed = Schema {
             text: printer::print(&linked.file, is_sorted, Layout::Indexed(&linked.numbering)),
             ..schema.clone()
         };
         limits::SCHEMA_BYTES.check(printed.text.len())?;
-        // A descriptor can hold what the language forbids, such as a name with spaces.
+        // Link the printed text again to validate it, because a descriptor can hold what the language forbids, such as a name with spaces.
         let is_changed = printed.text != schema.text.trim_end_matches(MAPS_HAVE_NO_INDEX);
         let relinked = is_changed.then(|| link(&printed)).transpose()?;
         let served = relinked.as_ref().unwrap_or(linked);
@@ -143,7 +144,7 @@ pub(crate) fn serialized(schema: &Schema) -> Result<String, SchemaError> {
     Ok(BASE64_STANDARD.encode(descriptor))
 }
 
-/// Records name their message by its position.
+/// The names of all messages in order, and the indexes of the nested ones. Printing must keep both, because records name their message by index.
 fn message_positions(linked: &Linked) -> (Vec<String>, Vec<usize>) {
     let messages = records::all_messages(&linked.file).into_iter();
     let names = messages.map(|message| message.full_name().to_owned());

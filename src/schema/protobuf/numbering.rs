@@ -1,4 +1,5 @@
-//! The indexes by which records name nested messages. Clients disagree on whether a map's entry message takes one: see `README.md`.
+//! The indexes by which records name nested messages. Clients disagree on whether the implicit entry message of a `map<>` field takes an index:
+//! see `src/schema/README.md`.
 
 use std::collections::HashSet;
 
@@ -8,7 +9,7 @@ use prost_types::{DescriptorProto, FileDescriptorProto};
 use super::edit::{full_name, list, text};
 use super::records::all_messages;
 
-/// The default is the numbering of a descriptor, in which every entry message has an index.
+/// Which map entry messages take no index. The default is the numbering of a descriptor, in which every entry message has an index.
 #[derive(Clone, Default)]
 pub(super) struct Numbering {
     /// The full names of the entry messages that have no index.
@@ -16,7 +17,8 @@ pub(super) struct Numbering {
 }
 
 impl Numbering {
-    /// Skips the `map<>` fields. Before a text is linked, a written `option map_entry` is still uninterpreted.
+    /// The numbering of Protobuf text, which skips the entry messages of `map<>` fields. A message with an explicit `option map_entry` keeps its
+    /// index, because that option is still uninterpreted before linking.
     pub(super) fn of_text(unlinked: &FileDescriptorProto) -> Self {
         let mut numbering = Self::default();
         numbering.skip_entries(unlinked.package(), &unlinked.message_type);
@@ -109,7 +111,7 @@ impl Numbering {
         (!message.is_map_entry()).then_some(message)
     }
 
-    /// Moves the skipped entries of a `DescriptorProto` to the end, so that a client that counts them gets the same indexes.
+    /// Moves the skipped map entries of a `DescriptorProto` after its other nested messages, so that a client that counts them gets the same indexes.
     pub(super) fn reorder(&self, message: &mut DynamicMessage, name: &str) {
         if let Some(children) = list(message, "nested_type") {
             children.sort_by_cached_key(|child| {

@@ -12,7 +12,8 @@ pub(super) fn assignments(options: &DynamicMessage) -> Vec<String> {
         .collect()
 }
 
-/// A repeated field gives one entry for each element. The name of an extension stands between `brackets`.
+/// The name and the printed value of each field that is set. A repeated field gives one pair per element. An extension's name is enclosed in
+/// `open` and `close`.
 fn entries(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, String)> {
     let is_nested = open == '[';
     let fields = message.fields().map(|(field, value)| {
@@ -23,7 +24,7 @@ fn entries(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, S
         (name, field.kind(), value)
     });
     let extensions = message.extensions().map(|(extension, value)| {
-        // Without the leading dot, an option's name is looked up from the innermost scope.
+        // Add a leading dot if the name is ambiguous. Without the dot, an option's name is looked up from the innermost scope.
         let dot = if is_nested || !is_shadowed(&extension) {
             ""
         } else {
@@ -52,7 +53,7 @@ fn entries(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, S
             _ => vec![constant(value, &kind)],
         };
         for value in values {
-            // `protox` takes `inf` only inside a message.
+            // `protox` parses `inf` only inside a message literal, so write `1e999` elsewhere.
             let is_infinite =
                 !is_nested && matches!(kind, Kind::Float | Kind::Double) && value.ends_with("inf");
             entries.push((

@@ -20,9 +20,9 @@ const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 /// How maps and nested messages are printed.
 #[derive(Clone, Copy)]
 pub(super) enum Layout<'a> {
-    /// A map's entry is a `message` block if a later message's index depends on it.
+    /// Keeps the message indexes: a map's entry is printed as an explicit `message` block if a later message's index depends on it.
     Indexed(&'a Numbering),
-    /// Fields with `map<>`, then oneofs, then messages. It loses the indexes, and serves only for comparison.
+    /// Prints plain and `map<>` fields, then oneofs, then nested messages. That loses the message indexes, so it is only for comparing schemas.
     Uniform,
 }
 
@@ -45,8 +45,8 @@ struct Field {
     own_message: Option<MessageDescriptor>,
 }
 
-/// The messages of a file or message that are still to be printed. Records name a message by its index among them, and maps and groups
-/// take an index too. So a message is printed when all indexes before its own are taken.
+/// The messages of a file or message that are still to be printed, in index order. `None` stands for the message of a map or a group, which is
+/// printed with its field. Records name a message by its index, so the order must be kept.
 struct Pending(VecDeque<Option<MessageDescriptor>>);
 
 /// `is_sorted`: orders imports by name, and fields, enum values and reserved entries by number.
@@ -118,7 +118,7 @@ impl Printer<'_> {
         enums.for_each(|symbols| self.enumeration(&symbols));
     }
 
-    /// Prints the messages whose indexes come before those that `fields` take.
+    /// Prints the pending messages that must precede the maps and groups among `fields`.
     fn make_way(&mut self, pending: &mut Pending, fields: &[Field]) {
         if matches!(self.layout, Layout::Uniform) {
             return;
@@ -165,7 +165,8 @@ impl Printer<'_> {
             .collect();
         let mut pending = Pending::new(message.child_messages(), fields.iter().chain(&extensions));
         if let Layout::Indexed(numbering) = self.layout {
-            // An entry with an unusual name stays a block, and must not shift other messages.
+            // A map entry with a nonstandard name is still printed as a `message` block.
+            // If it has no index, print it last, so that it shifts no other.
             pending
                 .0
                 .make_contiguous()
@@ -190,7 +191,7 @@ impl Printer<'_> {
                 .and_then(|_| extension_range_options(message, index));
             let options = options.as_ref().map(assignments).unwrap_or_default();
             let (first, last) = (range.start(), range.end().saturating_sub(1));
-            // `protox` cannot parse options after a single number.
+            // Write `N to N`, because `protox` cannot parse options after a single number.
             let range = if first == last && !options.is_empty() {
                 format!("{first} to {last}")
             } else {
@@ -205,7 +206,7 @@ impl Printer<'_> {
         let declared = &field.declared;
         let mut options = Vec::new();
         if let Some(default) = &field.default {
-            // Two enum values can have the same number.
+            // Print an enum default by its declared name, because two enum values can have the same number.
             let is_enum = field.kind.as_enum().is_some();
             let default = if is_enum {
                 declared.default_value().to_owned()
@@ -296,7 +297,7 @@ impl Printer<'_> {
         self.close();
     }
 
-    /// The ranges include their ends.
+    /// Prints the `reserved` statements. The ranges are inclusive.
     fn reserved(
         &mut self,
         ranges: impl Iterator<Item = (i32, i32)>,
@@ -355,7 +356,7 @@ impl Field {
     fn of(field: FieldDescriptor) -> Self {
         let declared = as_declared(field.field_descriptor_proto());
         let kind = field.kind();
-        // Older tools print a map as a repeated field and an entry message, which may have any name.
+        // Only an entry message with the standard name can be printed as `map<>`. Older tools declare the entry explicitly, under any name.
         let is_own_entry = |entry: &MessageDescriptor| {
             field.is_map()
                 && entry.parent_message().as_ref() == Some(field.parent_message())
@@ -415,7 +416,7 @@ impl Pending {
     }
 }
 
-/// Each field alone, except that the fields of a oneof join its first field.
+/// Groups the fields for printing. The fields of a oneof form one block, at the position of the first. Every other field is its own block.
 fn blocks(fields: Vec<Field>) -> Vec<Vec<Field>> {
     let mut blocks: indexmap::IndexMap<_, Vec<Field>> = indexmap::IndexMap::new();
     for field in fields {

@@ -25,7 +25,8 @@ const JSON_FORM: SerializeOptions = SerializeOptions::new()
 
 pub(crate) struct Reader {
     file: FileDescriptor,
-    /// The schema's own, and then those of writers that ignore it. A later one is used only if a record is unreadable otherwise.
+    /// The ways to interpret message indexes: first the schema's own, then with and without map entries, for producers that count differently.
+    /// A later one is used only if a record is unreadable otherwise.
     numberings: Vec<Numbering>,
 }
 
@@ -85,7 +86,7 @@ impl Writer {
     pub(crate) fn encode(&self, json: serde_json::Value) -> Result<Vec<u8>, SchemaError> {
         let of = &self.message;
         let message = DynamicMessage::deserialize(of.clone(), &json).map_err(|error| {
-            // The library's error does not say where it is.
+            // The error of `prost-reflect` does not name the field, so find the first top-level field that fails on its own.
             let fails_alone = |(key, value): &(&String, &serde_json::Value)| {
                 DynamicMessage::deserialize(of.clone(), serde_json::json!({*key: value})).is_err()
             };
@@ -164,7 +165,7 @@ fn read_indexes(body: &mut &[u8]) -> Option<Vec<usize>> {
     }
 }
 
-/// Other libraries refuse to read a message that lacks a required field.
+/// Fails if a required field is missing at any depth, because other Protobuf libraries refuse to read such a message.
 fn check_required(message: &DynamicMessage) -> Result<(), SchemaError> {
     let descriptor = message.descriptor();
     if let Some(missing) = descriptor

@@ -20,7 +20,7 @@ use super::edit::{children, list, set_text, text};
 use super::printer::camel_case;
 use super::records::all_messages;
 
-/// Unicode reserves these two for a program's internal use.
+/// These two delimiters are Unicode noncharacters, which are reserved for a program's internal use.
 const START: char = '\u{fdd0}';
 const END: char = '\u{fdd1}';
 
@@ -60,7 +60,8 @@ pub(super) fn parse_source(name: &str, source: &str) -> Result<File, protox::Err
     })
 }
 
-/// Renames the fields that differ only in case and underscores, or share a JSON name. The encoder finds them by their real names.
+/// Adds a suffix to the fields that differ only in case and underscores, or share a JSON name. Each gets its real name as its JSON name, so that
+/// the encoder still finds it.
 pub(super) fn rename_similar_fields(message: &mut DynamicMessage) {
     let json_name = |field: &DynamicMessage| match text(field, "json_name") {
         unset if unset.is_empty() => camel_case(&text(field, "name"), false),
@@ -99,7 +100,7 @@ pub(super) fn rename_similar_fields(message: &mut DynamicMessage) {
             set_text(field, "json_name", name);
         }
     }
-    // As in `protoc`, the oneof of `optional int32 id` avoids the name of a field `_id`.
+    // As in `protoc`, prefix a synthetic oneof with `X` if its name is taken: that of `optional int32 id` would clash with a field `_id`.
     for (oneof, index) in children(message, "oneof_decl").into_iter().zip(0..) {
         let mut name = text(oneof, "name");
         while !names.insert(name.clone()) && synthetic.contains(&index) {
@@ -154,7 +155,7 @@ pub(super) fn tokens(source: &str) -> String {
     Vec::from_iter(code).join(" ")
 }
 
-/// Gives an enum of proto3 the first value 0, and one name for each number.
+/// Makes each proto3 enum linkable: puts a value 0 first, and drops the values that repeat a number, unless the enum may allow aliases.
 pub(super) fn relax_proto3(part: &mut DynamicMessage) {
     let number_of = |value: &Value| {
         value
@@ -209,7 +210,7 @@ pub(super) fn restore_name(part: &mut DynamicMessage) {
     }
 }
 
-/// For JSON or a message that may have names from `pool`.
+/// Restores the real names of the renamed fields and enum values of `pool` in `output`, which is JSON, schema text or an error message.
 pub(super) fn without_suffixes(mut output: String, pool: &DescriptorPool) -> String {
     if !output.contains(START) {
         return output;
@@ -228,7 +229,7 @@ pub(super) fn without_suffixes(mut output: String, pool: &DescriptorPool) -> Str
     output
 }
 
-/// The flaw of a file in which two fields have one JSON name.
+/// An error message if two fields of one message have the same JSON name.
 pub(super) fn shared_json_name(file: &FileDescriptor) -> Option<String> {
     all_messages(file).iter().find_map(|message| {
         let mut seen = HashSet::new();

@@ -16,7 +16,7 @@ use crate::error::SchemaError;
 use crate::model::Schema;
 use crate::{avro, limits, parsed, protobuf};
 
-/// Enough for the parsers at the limits on nesting, even without optimization.
+/// The stack of the parsing thread. It is enough for input at the nesting limits, even in a debug build.
 const STACK_BYTES: usize = 16 << 20;
 
 /// Answers requests on the socket that is stdin, and returns when the parent has closed it or has died.
@@ -27,7 +27,7 @@ pub fn serve_parent() -> io::Result<()> {
     restrict_self()?;
     // As in a release build, a panic ends the process.
     panic::set_hook(Box::new(|_| process::abort()));
-    // A second thread does the work, so that this thread notices the end of the parent at any time.
+    // A second thread does the work, so that this thread notices at once when the parent exits.
     let (sender, received) = sync_channel::<Vec<u8>>(1);
     thread::Builder::new()
         .stack_size(STACK_BYTES)
@@ -76,7 +76,7 @@ fn restrict_self() -> io::Result<()> {
     Ok(())
 }
 
-/// Gives the request the same stack as in the worker process.
+/// Handles a request in this process, on a thread with the same stack size as in the worker process.
 pub(super) fn answer_on_own_thread(request: &[u8]) -> Vec<u8> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().stack_size(STACK_BYTES);

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::limits::Limit;
 use crate::model::{Direction, Normalization, Policy, Schema};
 
-/// Tells a worker that a request has ended from one that had ended before.
+/// The worker sends this byte once it has read a request. So the broker can tell a worker that died of this request from one that was already dead.
 pub(super) const RECEIVED: u8 = 1;
 
 pub(super) const FRAME_BYTES: Limit = Limit::new(
@@ -41,7 +41,7 @@ pub(super) enum Request {
     },
 }
 
-/// A key or value without its id or GUID.
+/// A record's key or value, without its schema id or GUID.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Body {
     pub bytes: Vec<u8>,

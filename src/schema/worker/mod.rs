@@ -21,8 +21,8 @@ use process::{Failure, Process};
 /// The hidden subcommand with which the executable must call [`serve_parent`].
 pub const WORKER_COMMAND: &str = "schema-worker";
 
-/// Starts its process at the first call, and again after the process has ended. Calls from several threads run one at a time, so the
-/// callers must limit how many threads wait. The process inherits the CPU affinity and the priority of the thread that starts it.
+/// A handle to the worker process, which starts at the first call and again after it has exited. Calls from several threads run one at a time, so
+/// the callers must limit how many threads wait. The process inherits the CPU affinity and the priority of the thread that starts it.
 #[derive(Debug)]
 pub struct Worker(Place);
 
@@ -53,7 +53,7 @@ impl Worker {
         Ok(self.identify(schema, normalization)?.printed)
     }
 
-    /// Like [`Self::print`], with all that a search for the schema needs.
+    /// Like [`Self::print`], but also returns the data that is needed to find an equal schema among the stored ones.
     pub fn identify(
         &self,
         schema: &Schema,
@@ -66,7 +66,7 @@ impl Worker {
         })
     }
 
-    /// The reasons why `new` may not follow `old`. Each names a field and a rule.
+    /// The reasons why `new` is incompatible with `old`. Each names a field and a rule.
     pub fn incompatibilities(
         &self,
         new: &Schema,
@@ -82,7 +82,7 @@ impl Worker {
         })
     }
 
-    /// Like [`Self::identify`], for the Protobuf schema of a writer that gives no index to the entry messages of maps.
+    /// Like [`Self::identify`], for the Protobuf schema of a producer that does not count map entries in its message indexes.
     pub fn identify_without_map_indexes(
         &self,
         schema: &Schema,
@@ -148,7 +148,7 @@ fn exchange(slot: &mut Option<Process>, request: &[u8]) -> Result<Vec<u8>, Schem
                 *slot = Some(process);
                 return Ok(response);
             }
-            // The process ended while it was idle.
+            // The process exited while it was idle, so retry with a new one.
             Err(Failure::NotReceived(_)) if !is_new => {}
             Err(Failure::NotReceived(error)) => return Err(unavailable(&error)),
             Err(Failure::NotAnswered(error)) => return Err(error),

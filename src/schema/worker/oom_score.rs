@@ -15,7 +15,7 @@ pub(super) struct OomScore {
 }
 
 impl OomScore {
-    /// `None` if the score must stay as it is, or if a sandbox forbids the change.
+    /// `None` if the OOM killer would kill the whole cgroup anyway, or if a sandbox forbids changing the score.
     pub(super) fn open() -> Option<Self> {
         let (score, group) = (
             "/proc/self/oom_score_adj",
@@ -25,7 +25,8 @@ impl OomScore {
     }
 
     fn open_at(score: &Path, oom_group: &Path) -> Option<Self> {
-        // Kubernetes has the kernel kill all processes of a container together, so a high score would only endanger the broker.
+        // With `memory.oom.group`, which Kubernetes sets, the kernel kills all processes of a container together. A high score would then
+        // only endanger the broker.
         if fs::read_to_string(oom_group).is_ok_and(|text| text.trim() == "1") {
             return None;
         }
@@ -36,7 +37,7 @@ impl OomScore {
     }
 
     pub(super) fn raised_during<T>(&self, work: impl FnOnce() -> T) -> T {
-        // The score is only a preference, so the request does not depend on these writes.
+        // Ignore write errors: the score is only a preference, and the request does not depend on it.
         let _ = self.file.write_at(KILL_FIRST.as_bytes(), 0);
         let result = work();
         let _ = self.file.write_at(self.inherited.as_bytes(), 0);

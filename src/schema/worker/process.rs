@@ -18,7 +18,7 @@ use crate::limits::{WORKER_CPU_SECONDS, WORKER_MEMORY_BYTES};
 /// How often a waiting caller reads the process's CPU time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Ends the wait for a process that gets no CPU time. Unlike the limit on CPU time, this is not the request's fault.
+/// The wall-clock timeout of a request, for a process that gets no CPU time. Unlike the CPU limit, reaching it is not blamed on the request.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -33,11 +33,11 @@ pub(super) enum Failure {
     NotAnswered(SchemaError),
 }
 
-/// Reads from the process until one of the limits on time is reached.
+/// Reads from the worker process until the request reaches `WORKER_CPU_SECONDS` or `WAIT_MAX`.
 struct Watched<'a> {
     process: &'a Process,
     started: Instant,
-    /// Read at the first check, so that a quick request costs no look at `/proc`.
+    /// The process's CPU time at the first check. It is read only then, so that a quick request never reads `/proc`.
     first_cpu_time: Option<Duration>,
     exceeded: Option<SchemaError>,
 }
@@ -74,7 +74,7 @@ impl Process {
     }
 
     fn explain(&mut self, error: &io::Error) -> SchemaError {
-        // A process that is already exiting keeps its own status.
+        // The kill does not change the exit status of a process that is already exiting, so a crash is still recognized below.
         let _ = self.child.kill();
         let signal = self.child.wait().ok().and_then(|status| status.signal());
         match signal.and_then(Signal::from_named_raw) {

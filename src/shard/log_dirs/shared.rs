@@ -1,4 +1,4 @@
-//! The log directories and the table, as all shards share them while the broker runs.
+//! The broker's log directories, and the table that records which directory holds each replica. All shards share them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,17 +24,17 @@ mod moves;
 
 pub use moves::{MoveProgress, MoveRefusal, ReplicaMove};
 
-/// The directories that were requested for replicas which have not arrived yet. At the limit, further requests are not remembered.
+/// The most directory preferences (from AlterReplicaLogDirs) to remember for replicas that are not on this broker yet. Further ones are ignored.
 const PREFERENCES_MAX: usize = PARTITIONS_PER_CLUSTER_MAX;
 
-/// A clone is the same directories.
+/// A shared handle to the broker's log directories. Clones refer to the same state.
 #[derive(Clone)]
 pub struct LogDirs(Arc<Shared>);
 
 struct Shared {
     directories: Vec<LogDir>,
     home: PathBuf,
-    /// `None` on a broker that has only ever had one directory. It keeps no table.
+    /// The table of replica locations. `None` on a broker that has only ever had one directory, which needs no table.
     state: Option<Mutex<State>>,
     /// For each directory, how many of the directories share its file system.
     sharer_counts: Vec<u64>,
@@ -47,7 +47,7 @@ struct State {
     table: Table,
     version: u64,
     saved_version: u64,
-    /// The replicas whose location the file may lack, each with the version that has it.
+    /// The replicas whose location may not be in the table's file yet, each with the table version in which it last changed.
     unsaved: BTreeMap<TopicPartition, u64>,
     /// Why the file can no longer be written.
     failure: Option<String>,
@@ -86,13 +86,13 @@ impl<'a> Placing<'a> {
         }
     }
 
-    /// A replica that is created again keeps its move count. Otherwise its former copy would outrank it if the removed directory returned.
+    /// Sets the move count that a replica keeps when it is created again. Otherwise its old files would look newer if their directory returned.
     #[must_use]
     pub(super) fn after_moves(self, move_count: u32) -> Self {
         Self { move_count, ..self }
     }
 
-    /// Whether the directory at `location` holds nothing of this replica.
+    /// Whether the replica may be created in another directory, because the one at `location` holds none of its records that are still needed.
     fn may_leave(&self, location: &Location) -> bool {
         let is_reassigned = location.rank.assignment_epoch < self.assignment_epoch;
         self.was_never_served || is_reassigned && !self.is_counted_on
@@ -100,7 +100,7 @@ impl<'a> Placing<'a> {
 }
 
 impl LogDirs {
-    /// For a broker that has only ever had this directory.
+    /// For a broker that has only ever had this one log directory, and so keeps no table.
     pub fn only(log_dir: LogDir) -> Self {
         Self(Arc::new(Shared {
             home: log_dir.path().to_owned(),
@@ -151,7 +151,7 @@ impl LogDirs {
         &self.0.home
     }
 
-    /// The name under which the watchdog times the directory's operations. `None` for the home directory.
+    /// The name under which the watchdog times the directory's disk operations. `None` for the directory of the metadata log.
     pub fn timed_as(&self, index: LogDirIndex) -> Option<String> {
         let path = self.get(index).path();
         (path != self.home()).then(|| absolute_path(path).display().to_string())
@@ -175,7 +175,7 @@ impl LogDirs {
         found.unwrap_or(&self.all()[0])
     }
 
-    /// Where the replica is. Without a table, every partition is in the only directory.
+    /// The log directory that holds the replica. Without a table, every partition is in the only directory.
     pub fn index_of(&self, id: TopicPartition) -> Option<LogDirIndex> {
         match self.lock() {
             Some(state) => Some(state.table.replicas.get(&id)?.directory),
@@ -183,7 +183,7 @@ impl LogDirs {
         }
     }
 
-    /// Whether the directory is offline beside others. Nothing in it is touched then, because its disk may be unmounted.
+    /// Whether the directory is offline on a broker that has, or has had, several. Nothing in it is touched then, because its disk may be unmounted.
     pub fn is_abandoned(&self, log_dir: &LogDir) -> bool {
         self.has_table() && log_dir.failure().is_some()
     }
@@ -193,7 +193,7 @@ impl LogDirs {
         self.iter().filter(|(_, dir)| !self.is_abandoned(dir))
     }
 
-    /// Whether the broker as a whole is unfit for replicas: its home or all of its log directories have failed.
+    /// Whether the broker can host no replicas at all: the metadata log's directory or all log directories have failed, or the table cannot be saved.
     pub fn is_broker_offline(&self) -> bool {
         let mut offline = self.all().iter().filter(|dir| dir.failure().is_some());
         offline.clone().count() == self.all().len()
@@ -201,7 +201,7 @@ impl LogDirs {
             || self.lock().is_some_and(|state| state.failure.is_some())
     }
 
-    /// The least room of any directory in use.
+    /// The disk guard level of the fullest directory in use.
     pub fn least_room(&self, room: impl Fn(&LogDir) -> Room) -> Room {
         let rooms = self.in_use().map(|(_, dir)| room(dir));
         rooms.max().unwrap_or(Room::Full)
@@ -212,7 +212,7 @@ impl LogDirs {
         self.0.sharer_counts[index.position()]
     }
 
-    /// Sorted. Empty without a table.
+    /// The replicas in offline directories, sorted. Empty on a broker without a table.
     pub fn offline_replicas(&self) -> Vec<TopicPartition> {
         let is_offline = |dir: &LogDir| dir.failure().is_some();
         let Some(state) = self.lock().filter(|_| self.all().iter().any(is_offline)) else {
@@ -223,7 +223,7 @@ impl LogDirs {
         offline.map(|(id, _)| *id).collect()
     }
 
-    /// Without a table, the counts of replicas are 0.
+    /// The status of each log directory. On a broker without a table, the replica counts are 0.
     pub fn statuses(&self, config: &BrokerConfig) -> Vec<LogDirStatus> {
         let status = |dir: &LogDir| LogDirStatus {
             path: absolute_path(dir.path()).display().to_string(),
@@ -244,7 +244,7 @@ impl LogDirs {
         statuses
     }
 
-    /// Takes a directory offline whose disk was unmounted or emptied, so that nothing is created under its mount point. Blocks.
+    /// Takes the directory offline if its disk was unmounted or emptied, so that nothing is created under its mount point. Does blocking I/O.
     pub fn check_present(&self, log_dir: &LogDir) {
         if self.has_table() && log_dir.failure().is_none() {
             match stamp::is_formatted(log_dir.path()) {
@@ -318,7 +318,8 @@ impl LogDirs {
         state.on_located(replica.id);
     }
 
-    /// The online directories of the best kind: uncordoned before cordoned, and then with room before full.
+    /// The candidates for a new replica: the online directories of the best available class. Uncordoned beats cordoned, and then the disk guard
+    /// level decides.
     fn choices(&self, table: &Table, config: &BrokerConfig) -> Vec<Choice> {
         let kind = |dir: &LogDir| (config.is_log_dir_cordoned(dir.path()), dir.room());
         let kinds: Vec<_> = self
@@ -355,7 +356,7 @@ impl LogDirs {
         }
     }
 
-    /// Whether opening the replica has no chance before the next start.
+    /// Whether the replica is tied to an offline directory, and so cannot be opened before the broker restarts.
     pub fn is_stranded(&self, replica: &Placing<'_>) -> bool {
         let Some(state) = self.lock() else {
             return self.all()[0].failure().is_some();
@@ -369,7 +370,7 @@ impl LogDirs {
             })
     }
 
-    /// The replica has left this broker.
+    /// Removes a replica that has left this broker from the table.
     pub fn forget(&self, id: TopicPartition) {
         if let Some(mut state) = self.lock() {
             state.table.remove(id);
@@ -410,7 +411,8 @@ impl LogDirs {
         self.write()
     }
 
-    /// Raises the stamps at a clean stop, so that a snapshot of the running broker's disk cannot pass for its final state.
+    /// Increments the number in each directory's `directory.stamp` at a clean stop, so that a disk snapshot taken while the broker was running
+    /// cannot be mistaken for the final state.
     pub async fn mark_stopped(&self) -> Result<(), FileError> {
         if !self.has_table() {
             return Ok(());
@@ -429,7 +431,7 @@ impl LogDirs {
         .await
     }
 
-    /// The blocking call holds the lock, so a caller that is dropped cannot release it early.
+    /// Runs `work` on a blocking thread while no other save runs. That thread holds the lock, so dropping this future cannot release it early.
     async fn while_no_save_runs<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
@@ -439,7 +441,7 @@ impl LogDirs {
         result
     }
 
-    /// Blocks. The caller makes sure that no other write runs.
+    /// Writes the table's file if the table has changed. Does blocking I/O. The caller must ensure that no other write runs.
     fn write(&self) -> Result<(), FileError> {
         let state = self.state();
         if state.saved_version == state.version {
@@ -465,7 +467,7 @@ impl LogDirs {
         written
     }
 
-    /// Never held during I/O.
+    /// Locks the table, if the broker has one. The lock is never held during I/O.
     fn lock(&self) -> Option<MutexGuard<'_, State>> {
         let state = self.0.state.as_ref()?;
         Some(state.lock().unwrap_or_else(PoisonError::into_inner))

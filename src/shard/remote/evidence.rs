@@ -2,7 +2,7 @@
 
 use corelog_tiering::{Damage, Location, SegmentEntry, Store, StoreError};
 
-/// Succeeds if the segment's data object has the right size. The store has verified the data at the upload.
+/// Succeeds if the segment's data object has at least the expected size. Its contents are not read: the store has verified them at the upload.
 pub async fn find_data(
     store: &Store,
     location: Location,

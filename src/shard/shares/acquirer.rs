@@ -13,24 +13,24 @@ use corelog_base::model::Offset;
 use corelog_base::model::share_state::SHARE_WINDOW_OFFSETS_MAX;
 use corelog_partition::share_window::{Demand, Lock, ShareWindow};
 
-/// A read is sized for the fetch's records, within these bounds.
+/// A log read is sized for the number of records that the fetch wants, within these bounds.
 const READ_BYTES_MIN: usize = 32 * 1024;
 const READ_BYTES_MAX: usize = 1024 * 1024;
 const READ_PIECES_MAX: usize = 1024;
 
-/// Reads for one partition of one fetch. At the limit the fetch has what these have found.
+/// The most log reads for one partition of one fetch. After that, the fetch returns the records that it has acquired so far.
 const READ_COUNT_MAX: usize = 8;
 
-/// What one fetch takes from one partition.
+/// Acquires the records of one partition for one ShareFetch request.
 pub struct Acquirer<'a> {
     context: &'a ShardContext,
     reader: &'a Rc<Reader>,
     share: &'a SharePartition,
     rules: ShareRules,
-    /// The records of one session, so that all sessions can work at once and the window has room to move on.
+    /// One session's fair share of the record locks. It lets all sessions work at once, and leaves the in-flight window room to advance.
     fair_count: usize,
     count_before: usize,
-    /// Lower offsets would be out of order in the response.
+    /// The end of the last batch that this fetch has acquired. Lower offsets would be out of order in the response.
     floor: Offset,
     delivery: Delivery,
 }
@@ -66,7 +66,7 @@ impl<'a> Acquirer<'a> {
         }
     }
 
-    /// The delivery may have no records. Locks begin after the read, which may take long.
+    /// Reads and locks records, possibly none. The lock duration starts only after the read, which may take long.
     pub async fn run(mut self, holder: &Holder) -> Result<Delivery, ShareError> {
         let _lock = self.share.fetches().take().await;
         match self.read_and_acquire(holder).await {
@@ -80,7 +80,7 @@ impl<'a> Acquirer<'a> {
     }
 
     async fn read_and_acquire(&mut self, holder: &Holder) -> Result<(), ShareError> {
-        // A newer leader may have accepted acknowledgements that this state lacks.
+        // Make sure that this broker still leads: a newer leader may have accepted acknowledgements that this state lacks.
         self.share.partition().check_knows_end(self.context).await?;
         for read_count in 0.. {
             self.share.check_usable()?;
@@ -188,7 +188,8 @@ impl<'a> Acquirer<'a> {
         let estimate_bytes = self.share.buffer().borrow().bytes_for(count);
         let max_bytes =
             (estimate_bytes.min(budget.left_bytes) + READ_BYTES_MIN).min(READ_BYTES_MAX);
-        // Otherwise each redelivery would leave a download behind, and these would use up the shard's download budget.
+        // If this read does not continue the previous one, free what was prefetched from the remote store for that position. Otherwise each
+        // redelivery would leave a download behind, and these would use up the shard's download budget.
         let read_end = self.share.buffer().borrow().read_end();
         if let Some(left) = read_end.filter(|end| *end != offset) {
             let item = self.share.read_item(left, &self.rules, max_bytes);

@@ -30,21 +30,21 @@ use corelog_base::model::TopicPartition;
 use corelog_coordinator::group::GroupId;
 use corelog_io::executor;
 
-/// The precision of lock expiry, and of the release after a disconnect.
+/// The timer's period. It bounds how late a record lock expires, or is released after a disconnect.
 const TICK: Duration = Duration::from_millis(100);
 
 /// At the limit, the fetch of a further share partition fails until one is unloaded.
 const PARTITIONS_PER_SHARD_MAX: usize = 20_000;
 
-/// The offsets that all windows of a shard track, at 32 bytes each. Above the limit, each window takes new offsets only up to
-/// `CROWDED_LOCK_COUNT_MAX`.
+/// The limit on the in-flight offsets that all share partitions of a shard track, at 32 bytes each. Above it, each uses `CROWDED_LOCK_COUNT_MAX`
+/// in place of `share.partition.max.record.locks`.
 const SLOTS_PER_SHARD_MAX: usize = 512 * 1024;
 const CROWDED_LOCK_COUNT_MAX: usize = 16;
 
-/// Above the limit, batches that a fetch has left over are dropped and read again.
+/// The limit on the batches that a shard has read but not yet delivered. Above it, a fetch drops its leftover batches, which are read again later.
 const BUFFERED_BYTES_PER_SHARD_MAX: usize = 16 * 1024 * 1024;
 
-/// After a refused load, fetches get its error for this long.
+/// After a share partition's state has failed to load, fetches get that error for this long before the load is retried.
 const RELOAD_PAUSE: Duration = Duration::from_millis(200);
 
 pub struct ShareHost {
@@ -56,7 +56,7 @@ pub struct ShareHost {
     calls: TransactionCalls,
     shares: RefCell<BTreeMap<(TopicPartition, GroupId), Rc<SharePartition>>>,
     is_ticking: Cell<bool>,
-    /// As of the last tick, plus what fetches have added since.
+    /// The in-flight offsets of all share partitions: the count at the last tick, plus what fetches have added since.
     slot_count: Cell<usize>,
     buffered_bytes: Cell<usize>,
 }
@@ -142,7 +142,7 @@ impl ShareHost {
         }
     }
 
-    /// The share partition, and whether the session may get its records. Begins the load if necessary.
+    /// Returns the share partition, and whether the session may get its records. Starts loading its state from the coordinator if necessary.
     fn admit(
         self: &Rc<Self>,
         holder: &Arc<Holder>,
@@ -212,7 +212,7 @@ impl ShareHost {
         replies
     }
 
-    /// If the partition has nothing, `idle` gets the position at which new records would be delivered.
+    /// Handles one partition of a fetch. If it delivers nothing, adds the read position at which the long poll must wait for records to `idle`.
     async fn fetch_one(
         self: &Rc<Self>,
         holder: &Arc<Holder>,

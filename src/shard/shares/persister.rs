@@ -1,5 +1,5 @@
-//! The task that loads a share partition's state from the group's coordinator, and then stores each change there. One call is in flight,
-//! and the changes that arrive meanwhile share the next.
+//! The task that loads a share partition's state from the group's coordinator, and then stores each change there. At most one call is in
+//! flight, and the changes that arrive meanwhile are stored together by the next call.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl Persister {
         let (round, stored) = loop {
             // The leader must have all committed records before it compares the state with its log.
             if !self.share.partition().is_unverified_leader() {
-                // Each attempt has its own id, so that a delayed one fences this load instead of passing for it.
+                // Use a new load id for each attempt. A delayed earlier attempt then fences this load, instead of being mistaken for it.
                 self.load = LoadId(random::up_to(u64::MAX - 1));
                 let round = self.share.begin_round();
                 match self
@@ -76,7 +76,7 @@ impl Persister {
             self.back_off().await?;
         };
         let Some(snapshot) = stored.filter(|snapshot| snapshot.is_valid()) else {
-            // No session is admitted before the start offset is stored. Otherwise `latest` could skip records after a failover.
+            // Deliver nothing until the start offset is stored. Otherwise `share.auto.offset.reset=latest` could skip records after a failover.
             let start = self.initial_offset().await?;
             self.share.on_loaded(
                 ShareWindow::restore(&ShareSnapshot::starting_at(start), start),
@@ -86,7 +86,8 @@ impl Persister {
         };
         self.share.check_usable()?;
         let window = ShareWindow::restore(&snapshot, self.common_end(&snapshot));
-        // After a reset, the stored offset may lie beyond the log, which grows.
+        // After an offset reset, the stored start offset may lie beyond the log end, and `restore` has then lowered it. Store the state again,
+        // because the log end will have moved by the next load.
         let is_stored = snapshot.log_epoch.is_known();
         self.share.on_loaded(window, is_stored);
         if is_stored {
@@ -95,8 +96,8 @@ impl Persister {
         Ok(())
     }
 
-    /// Where the log that the snapshot describes ends in this log. After a power loss or an unclean election, the offsets from there on
-    /// belong to other records.
+    /// The offset up to which this log matches the log that the stored state refers to. After a power loss or an unclean election, the offsets from
+    /// there on belong to other records.
     fn common_end(&self, snapshot: &ShareSnapshot) -> Offset {
         let replica = self.share.partition().replica();
         let end = replica.end_of_epoch(snapshot.log_epoch, self.share.leader_epoch());
@@ -132,7 +133,8 @@ impl Persister {
         }
     }
 
-    /// Returns why it has stopped. After the end of the leadership it still tries once to store the last acknowledgements.
+    /// Stores each change until the state is no longer usable, and returns why. After losing the leadership, it still tries once to store the last
+    /// acknowledgements.
     async fn keep_stored(&mut self) -> ShareError {
         let mut sequence = 0;
         loop {

@@ -10,13 +10,13 @@ use corelog_base::model::{FilePosition, IsolationLevel, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_storage::reading::byte_run::ByteRun;
 
-/// Until the first read.
+/// The estimated size of a record, until the first read has measured it.
 const ASSUMED_BYTES_PER_OFFSET: usize = 256;
 
-/// Consecutive offsets.
+/// A range of offsets: one batch, or a gap between batches.
 pub struct Span {
     pub offsets: Range<Offset>,
-    /// `None` if they have nothing to deliver: a gap, a marker or an aborted batch.
+    /// `None` if the offsets have nothing to deliver: a gap, a transaction marker, or an empty or aborted batch.
     pub batch: Option<ByteRun>,
 }
 
@@ -35,12 +35,12 @@ impl ReadBuffer {
         self.size_bytes
     }
 
-    /// By the last read.
+    /// Estimates the size of `offset_count` records from the average of the last read.
     pub fn bytes_for(&self, offset_count: usize) -> usize {
         offset_count.saturating_mul(self.bytes_per_offset.unwrap_or(ASSUMED_BYTES_PER_OFFSET))
     }
 
-    /// Where the last read has ended.
+    /// The offset after the last batch that was read.
     pub fn read_end(&self) -> Option<Offset> {
         self.read_end
     }

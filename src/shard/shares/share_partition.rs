@@ -1,4 +1,4 @@
-//! One share group's state in one partition, for one leader epoch and one load.
+//! One share group's state in one partition. It is loaded once from the group's coordinator, and lasts for at most one leader epoch.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -30,13 +30,13 @@ use corelog_partition::share_window::{Lock, ShareWindow};
 /// An acknowledgement that is not stored after this time gets an error. It stays applied, and is stored later.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// While members fetch, the leader asks the coordinator at least this often whether its load is still the latest.
+/// While members fetch, the leader checks with the coordinator at least this often that its state was not reset, deleted or loaded by another leader.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A session that has not used the partition for this long and for a lock duration no longer counts. Without sessions the state is unloaded.
+/// A session is dropped from the partition once it has been idle for this long and for a lock duration. An idle state without sessions is unloaded.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// Batches that no fetch has taken for this long are dropped, because they pin the cache.
+/// Buffered batches are dropped after this long without a fetch, because they pin memory of the cache.
 const BUFFERED_MAX: Duration = Duration::from_secs(2);
 
 type AckSlot = ReplySlot<Result<(), ShareError>>;
@@ -48,7 +48,8 @@ pub struct Round(u64);
 struct Session {
     holder: Weak<Holder>,
     addition: u64,
-    /// The session gets records once this round has succeeded. It began after the session added the partition.
+    /// The first call to the coordinator that starts after the session has added the partition.
+    /// The session gets records once that call has succeeded.
     awaited: Round,
     used_at: Monotonic,
 }
@@ -64,7 +65,7 @@ pub struct SharePartition {
     group: GroupId,
     partition: Rc<HostedPartition>,
     leader_epoch: LeaderEpoch,
-    /// `None` until it is loaded.
+    /// The state of the in-flight records. `None` until it is loaded from the coordinator.
     window: RefCell<Option<ShareWindow>>,
     stored_version: Cell<u64>,
     sessions: RefCell<BTreeMap<HolderId, Session>>,
@@ -73,7 +74,8 @@ pub struct SharePartition {
     wanted: Cell<Round>,
     succeeded_at: Cell<Monotonic>,
     used_at: Cell<Monotonic>,
-    /// In the order of their versions. The requests in flight bound these and the polls.
+    /// The acknowledgements that wait for their state version to be stored, in version order.
+    /// The limit on requests in flight bounds these and `polls`.
     acks: RefCell<VecDeque<PendingAck>>,
     polls: RefCell<Vec<DataWaiter>>,
     /// Why the state is no longer used, and since when.
@@ -166,7 +168,7 @@ impl SharePartition {
         self.end.borrow().clone()
     }
 
-    /// Ends the use of the state. The persister still stores what has been acknowledged.
+    /// Marks the state as unusable, and wakes the waiting fetches. The persister still stores what has been acknowledged.
     pub fn end(&self, why: ShareError) {
         self.end
             .borrow_mut()
@@ -188,7 +190,7 @@ impl SharePartition {
         }
     }
 
-    /// Notes a fetch. Returns whether the session may get records.
+    /// Registers a fetch by this session. Returns whether the session may get records: the coordinator must first verify that the state is current.
     pub fn admit(&self, holder: &Arc<Holder>, addition: u64) -> bool {
         let (now, awaited) = (
             self.context.clock().monotonic(),
@@ -220,7 +222,7 @@ impl SharePartition {
         session.awaited <= self.succeeded.get()
     }
 
-    /// Wakes `poll` when a session is admitted, when records become available again, when the window gets room, or at the end.
+    /// Wakes `poll` when a session is admitted, records become available again, the in-flight window gets room, or the state becomes unusable.
     pub fn add_poll(&self, poll: &Weak<LongPoll>) {
         let mut polls = self.polls.borrow_mut();
         if polls.len() == polls.capacity() {
@@ -239,7 +241,7 @@ impl SharePartition {
         }
     }
 
-    /// Calls `change` after the window has followed the log start offset. `None` until the state is loaded.
+    /// Advances the in-flight window to the log start offset, and then calls `change` on it. `None` until the state is loaded.
     pub fn with_window<R>(&self, change: impl FnOnce(&mut ShareWindow) -> R) -> Option<R> {
         let mut window = self.window.borrow_mut();
         let window = window.as_mut()?;
@@ -253,7 +255,7 @@ impl SharePartition {
         Some(result)
     }
 
-    /// Like `with_window`, for a change that may give the waiting fetches something.
+    /// Like `with_window`, but wakes the waiting fetches if `change` alters the next offset to deliver.
     fn unlock<R>(
         &self,
         rules: &ShareRules,
@@ -319,7 +321,7 @@ impl SharePartition {
         });
     }
 
-    /// Ends the locks, sessions and waits that are over, and counts the metrics.
+    /// Expires record locks, idle sessions and acknowledgements that have waited for `STORE_TIMEOUT`, and updates the metrics.
     pub fn tick(&self, now: Monotonic) {
         self.answer_acks(|ack| ack.deadline <= now, &Err(ShareError::NotStored));
         if let Err(why) = self.check_usable() {
@@ -375,7 +377,7 @@ impl SharePartition {
         }
     }
 
-    // The persister calls the rest.
+    // The remaining methods are for the persister.
 
     pub fn due(&self) -> &Signal {
         &self.due
@@ -390,7 +392,7 @@ impl SharePartition {
         self.wanted.get() > self.succeeded.get()
     }
 
-    /// `is_stored`: the coordinator has this very window.
+    /// Installs the loaded state. `is_stored` says whether the coordinator already has exactly this state.
     pub fn on_loaded(&self, window: ShareWindow, is_stored: bool) {
         self.stored_version
             .set(if is_stored { window.version() } else { 0 });
@@ -400,7 +402,7 @@ impl SharePartition {
         );
     }
 
-    /// The window with its version, unless that version is stored.
+    /// The current state with its version, or `None` if the coordinator has stored that version.
     pub fn unstored(&self) -> Option<(u64, ShareSnapshot)> {
         let window = self.window.borrow();
         let window = window
@@ -423,7 +425,7 @@ impl SharePartition {
         }
     }
 
-    /// Nothing more will be stored.
+    /// Fails the pending acknowledgements and marks the state as unusable, because nothing more will be stored.
     pub fn on_persister_ended(&self, why: ShareError) {
         self.answer_acks(|_| true, &Err(why.clone()));
         self.end(why);

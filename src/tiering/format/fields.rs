@@ -1,4 +1,4 @@
-//! The fields that the formats share. A list is a u32 count and its items, and a text is a list of UTF-8 bytes.
+//! The field encodings that the formats of all remote objects share. A list is a u32 count and its items, and a text is a list of UTF-8 bytes.
 
 use bytes::{Buf, BufMut, TryGetError};
 
@@ -8,7 +8,7 @@ use corelog_storage::leader_epochs::LeaderEpochs;
 
 use crate::key::ObjectId;
 
-/// Why an object is not what its key or its manifest says.
+/// The ways in which a remote object can be damaged, or differ from what its key or its manifest says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     #[error(transparent)]
@@ -37,7 +37,7 @@ impl From<TryGetError> for Damage {
 
 pub(super) const FRAME_HEAD_BYTES: usize = 16;
 
-/// The length that the checksum frame at the start of `object` declares, with its head.
+/// The total length of the checksum frame at the start of `object`: its header, plus the body length that the header declares.
 pub(super) fn frame_bytes(object: &[u8]) -> Option<usize> {
     Some(FRAME_HEAD_BYTES + object.get(8..12)?.get_u32_le() as usize)
 }
@@ -47,7 +47,7 @@ pub(super) fn put_list<T>(body: &mut Vec<u8>, items: &[T], mut put: impl FnMut(&
     items.iter().for_each(|item| put(item, body));
 }
 
-/// The list grows only with items that the body really has, whatever its count says.
+/// Decodes a list. It allocates only for the items that `body` really has, so a damaged count cannot exhaust the memory.
 pub(super) fn take_list<T>(
     body: &mut &[u8],
     mut take: impl FnMut(&mut &[u8]) -> Result<T, Damage>,
@@ -88,7 +88,7 @@ pub(crate) fn take_id(body: &mut &[u8]) -> Result<ObjectId, Damage> {
     })
 }
 
-/// Every object begins with its own id.
+/// Checks the id with which every object's body begins.
 pub(super) fn expect_id(body: &mut &[u8], id: ObjectId) -> Result<(), Damage> {
     if take_id(body)? == id {
         Ok(())

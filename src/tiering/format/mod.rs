@@ -1,4 +1,5 @@
-//! The formats of manifests, pages and indexes. Each is a checksum frame (magic, version, length, CRC-32) around little-endian fields.
+//! The formats of remote manifests (segment lists), their pages, and segment indexes. Each is a checksum frame (magic, version, length, CRC-32)
+//! around little-endian fields.
 //!
 //! No object contains its cluster id or topic id, so a restore can copy objects unchanged.
 

@@ -1,4 +1,5 @@
-//! Searches in a manifest. `load` gets a page, from a cache or from the store. Each search loads only the pages whose summary can match.
+//! Searches for a segment in a manifest, which lists its older segments in separate page objects. `load` gets a page, from a cache or from the
+//! store. Each search loads only the pages whose summary in the manifest can match.
 
 use std::borrow::Borrow;
 
@@ -58,7 +59,7 @@ impl Manifest {
         }
     }
 
-    /// `matches` must hold for a page if it holds for one of the page's segments.
+    /// The first segment that ends above `from` and whose span `matches`. `matches` must hold for a page if it holds for one of the page's segments.
     async fn first_segment<P: Borrow<Page>, E>(
         &self,
         from: Offset,
@@ -84,8 +85,8 @@ impl Manifest {
         Ok(first_of(&self.segments))
     }
 
-    /// The log start after retention: the end of the last segment that is due, or `log_start` if that is higher. `local_bytes` is the size
-    /// of the log above the manifest's end, so that each offset counts once.
+    /// The log start offset after retention: the end of the last segment that is due for deletion, or `log_start` if that is higher. `local_bytes` is
+    /// the size of the local log above the manifest's end, so that each offset counts once towards `retention.bytes`.
     pub async fn retained_start<P: Borrow<Page>, E>(
         &self,
         rules: RetentionRules,
@@ -94,7 +95,7 @@ impl Manifest {
         mut load: impl AsyncFnMut(PageEntry) -> Result<P, E>,
     ) -> Result<Offset, E> {
         let (mut start, mut left_bytes) = (log_start, self.size_bytes() + local_bytes);
-        // If a whole page is due, so is each of its segments.
+        // If a whole page is due for deletion, so is each of its segments, and the page need not be loaded.
         let mut drop_if_due = |span: Span| {
             let age = SegmentAge {
                 next_offset: span.end,

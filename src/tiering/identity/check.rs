@@ -1,4 +1,5 @@
-//! One broker's periodic check of the store's identity. It sets the store's [`Standing`](crate::Standing).
+//! One broker's periodic check that the remote store is this cluster's, and that no copy of the cluster uses it. The result is the store's
+//! [`Standing`](crate::Standing). `README.md` in this folder explains claims, votes and takeovers.
 
 use std::time::Duration;
 
@@ -15,13 +16,13 @@ use super::obstacle::Obstacle;
 use super::sites::OwnSite;
 use crate::{Access, Key, Store};
 
-/// An obstacle that may pass by itself is reported after this many intervals.
+/// A failure that may be transient is reported as a fault only after it has lasted for this many check intervals.
 const REPORT_DELAY_INTERVALS: u32 = 2;
 
-/// The partitions that a broker audits before it uses the store. Their leaders' sweeps audit the others.
+/// How many partitions a broker audits (compares with the metadata) before it uses the store. Their leaders' periodic sweeps audit the others.
 const AUDITED_PARTITIONS_MAX: usize = 16;
 
-/// A broker that may not write reports a check that has had no result for this many intervals.
+/// A broker that may not write to the store reports a fault if the check has stayed undecided for this many intervals.
 const UNDECIDED_INTERVALS_MAX: u32 = 24;
 
 pub struct IdentityCheck {
@@ -30,20 +31,21 @@ pub struct IdentityCheck {
     interval: Duration,
     due_at: Monotonic,
     claimant: Claimant,
-    /// The store has the claim and has passed the audit. An audit before each attempt to claim would lose every race with other brokers.
+    /// The store has this cluster's claim and has passed the audit. This is remembered because a broker that audited before each attempt to claim
+    /// would lose every race with other brokers.
     is_audited: bool,
-    /// What the last audit could not account for.
+    /// The URL of an object that the last audit found in the store, but that this cluster's metadata does not explain.
     unaccounted: Option<String>,
     decided_at: Option<Monotonic>,
-    /// Another copy has claimed the store, and this process has not answered yet.
+    /// Another copy of the cluster has claimed the store, and this process has not yet answered with a claim of its own.
     owes_answer: bool,
-    /// The token of a takeover that has begun and not ended. Its own deletions change the obstacle, and with it the token.
+    /// The `remote.storage.takeover` token of an unfinished takeover. It is kept because the takeover's own deletions change the expected token.
     takeover: Option<String>,
     failing_since: Option<Monotonic>,
 }
 
 impl IdentityCheck {
-    /// `directory_stamp` differs in a copy of the broker's data directory.
+    /// `directory_stamp` identifies the broker's data directory by inode and creation time, so it differs in a copy of that directory.
     pub fn new(store: Store, node: NodeId, directory_stamp: u64, interval: Duration) -> Self {
         let site = OwnSite {
             node,
@@ -64,7 +66,8 @@ impl IdentityCheck {
         }
     }
 
-    /// Checks once in each interval, and at each call while the result is open. A cluster without tiered topics makes no request.
+    /// Runs the check once per interval, and at each call while its result is undecided.
+    /// A cluster without tiered topics sends no request to the store.
     pub async fn run_if_due(&mut self, broker: &impl Broker) {
         let (image, started) = (broker.image(), broker.now());
         if !image.needs_store() {
@@ -124,7 +127,7 @@ impl IdentityCheck {
                     standing.set_fault(Some(obstacle.to_fault(&broker.image())));
                     self.due_at = started + self.interval;
                 }
-                // One failed request does not abort the uploads in flight. Each commit checks the identity again.
+                // One failed request does not revoke write access, which would abort the uploads in flight. Each commit checks the identity again.
                 if verified.is_none() && (is_lasting || !matches!(obstacle, Obstacle::Store(_))) {
                     standing.set_access(Access::Read);
                 }
@@ -135,7 +138,7 @@ impl IdentityCheck {
         }
     }
 
-    /// Sets `verified` if the broker may use the store, even if the upkeep of the claims then fails.
+    /// Runs one check. Sets `verified` to the access that the broker has to the store, even if writing or deleting claims then fails.
     async fn check(
         &mut self,
         broker: &impl Broker,
@@ -159,7 +162,7 @@ impl IdentityCheck {
         if !self.site.is_known(&image) {
             return Err(Obstacle::UnknownSite);
         }
-        // A topic that is deleted or no longer tiered cannot be audited again.
+        // Keep the fault while remote deletions are pending: the object's topic may be deleted or no longer tiered, and cannot be audited again.
         if let Some(object) = self.unaccounted.clone()
             && image.remote_deletions().next().is_some()
         {
@@ -185,7 +188,7 @@ impl IdentityCheck {
         }
         let Some((identity, proof)) = identity.zip(proof) else {
             let vote = self.vote(&image, &markers).await;
-            // A store that is full at the upgrade takes no vote until something is deleted.
+            // If the vote cannot be written, allow deletions: a store that is full at the upgrade accepts no vote until something is deleted.
             let is_trusted =
                 identity.is_none() && (has_objects || self.store.standing().may_delete());
             *verified =
@@ -209,7 +212,7 @@ impl IdentityCheck {
         written
     }
 
-    /// Answers the claim of another copy with a new claim, which that copy cannot account for. Then neither copy deletes anything.
+    /// Answers the claim of another copy of the cluster with a new claim, which that copy's metadata lacks. Then neither copy deletes anything.
     async fn answer(
         &mut self,
         broker: &impl Broker,
@@ -217,11 +220,11 @@ impl IdentityCheck {
         proof: Option<Marker>,
         markers: &Markers,
     ) {
-        // The original may also have started just after its copy.
+        // The original cluster must also answer if it has started just after its copy, and so has no write access yet.
         let has_restarted_in_place = !self.claimant.has_claimed() && self.site.is_unchanged(image);
         self.owes_answer |= self.store.standing().may_write() || has_restarted_in_place;
         self.store.standing().set_access(Access::Read);
-        // Without a proof, the other copy has taken the store over.
+        // Do not answer if this cluster's own claim (`proof`) is gone: the other copy has then taken the store over.
         if let Some(base) = proof.filter(|_| self.owes_answer) {
             self.owes_answer = self
                 .claimant
@@ -231,7 +234,7 @@ impl IdentityCheck {
         }
     }
 
-    /// Returns whether it has found objects of this cluster.
+    /// Compares the objects of some partitions with the metadata. Returns whether it has found objects of this cluster.
     async fn audit(
         &self,
         broker: &impl Broker,
@@ -272,7 +275,7 @@ impl IdentityCheck {
         Ok(has_objects)
     }
 
-    /// Returns this broker's vote once the store has those of a majority.
+    /// Writes this broker's vote to the store. Returns that vote once the store has the votes of a majority of the registered brokers.
     async fn vote(&self, image: &MetadataImage, markers: &Markers) -> Result<Marker, Obstacle> {
         let own = self.own_vote(image)?;
         if !markers.has(own) {
@@ -301,7 +304,7 @@ impl IdentityCheck {
             .ok_or(Obstacle::Undecided)
     }
 
-    /// Makes the store this cluster's, whatever it holds.
+    /// Claims the store for this cluster, and deletes the claims of other copies of the cluster and the objects that they have uploaded.
     async fn take_over(&mut self, broker: &impl Broker) -> Result<(), Obstacle> {
         let store = self.store.clone();
         tracing::warn!(

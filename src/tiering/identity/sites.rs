@@ -1,4 +1,4 @@
-//! Recognizes a copy of a cluster by where its brokers run, which works even while the original is stopped.
+//! Recognizes a copy of a cluster by its brokers' sites (their addresses and data directories). That works even while the original is stopped.
 
 use corelog_base::model::NodeId;
 use corelog_metadata::store_identity::BrokerSite;
@@ -11,7 +11,8 @@ pub(super) struct OwnSite {
 }
 
 impl OwnSite {
-    /// A broker may change its addresses or move its data directory. If it does both, a broker that is known must first record it.
+    /// Whether the latest claim has this broker's addresses or its data directory.
+    /// If both have changed, a known broker must first record the new site.
     pub fn is_known(self, image: &MetadataImage) -> bool {
         image.store_identity().is_none_or(|identity| {
             let recorded = identity

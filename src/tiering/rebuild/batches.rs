@@ -13,11 +13,12 @@ use crate::format::{Damage, SegmentIndexBuilder};
 use crate::key::Key;
 use crate::store::Store;
 
-/// One read. A shard checks it without yielding.
+/// The size of one ranged read. A shard checks that many bytes without yielding.
 const DOWNLOAD_BYTES: u64 = 2 << 20;
 
 impl Rebuild<'_> {
-    /// Adds the batches that `builder` lacks of its data object, which has `size_bytes`. An uploaded segment has no gaps in its offsets.
+    /// Downloads and checks the batches that `builder` does not have yet, and adds them. `size_bytes` is the size of the segment's data object.
+    /// An uploaded segment has no gaps in its offsets, so a gap counts as damage.
     pub(crate) async fn add_batches(
         self,
         builder: &mut SegmentIndexBuilder,
@@ -43,7 +44,7 @@ impl Rebuild<'_> {
                 })
                 .await?;
             let header = RecordBatchHeader::parse(&kept).map_err(|_| damaged())?;
-            // The CRC covers neither the base offset nor the leader epoch.
+            // Check the base offset and the leader epoch separately, because the CRC covers neither.
             let is_next = header.base_offset == builder.span().end
                 && header.next_offset() > header.base_offset;
             if !is_next || header.leader_epoch < epoch {
@@ -77,14 +78,14 @@ impl Rebuild<'_> {
 struct Download<'a> {
     store: &'a Store,
     key: Key,
-    /// The position after `unread`.
+    /// The position in the object at which the next read starts.
     next: u64,
     size_bytes: u64,
     unread: Bytes,
 }
 
 impl Download<'_> {
-    /// Stops early at the object's end.
+    /// Passes the next `wanted_bytes` to `visit`, in pieces. Stops early at the object's end.
     async fn take(
         &mut self,
         mut wanted_bytes: usize,

@@ -16,12 +16,12 @@ use crate::key::{Object, ObjectId, fresh_id};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Gaps {
     Fail,
-    /// They get an entry without objects, so reads of them fail.
+    /// Those offsets get a manifest entry that refers to no existing object, so reads of them fail.
     Keep,
 }
 
 impl Rebuild<'_> {
-    /// Gives `head` the segments from its log start to `end`. Also returns all pages, including the lost ones.
+    /// Completes the manifest `head` with the segments from its log start offset to `end`. Also returns all its pages, both intact and rebuilt.
     pub(crate) async fn fill(
         self,
         mut head: Manifest,
@@ -30,7 +30,7 @@ impl Rebuild<'_> {
         gaps: Gaps,
     ) -> Result<(Manifest, Vec<Page>), StoreError> {
         inventory.keep_up_to(head.id);
-        // The manifest's own segments, and then those of each page. A page has the id of the segment that follows it.
+        // The segment lists, newest first: the one in the manifest itself, and then that of each page. A page has the id of the segment after it.
         let mut runs: Vec<Vec<SegmentEntry>> = Vec::new();
         while end > head.log_start {
             let page = runs.last().map(|following| following[0].id);
@@ -78,7 +78,7 @@ impl Rebuild<'_> {
         Ok(run.filter(|run| run.last().is_some_and(|last| last.span.end == end)))
     }
 
-    /// The segments before `end`, back to a page or to the log start, but no more than a page holds.
+    /// Finds the segments before `end`, going back until it reaches a stored page or the log start offset. Returns at most one page's worth.
     async fn find_run(
         self,
         head: &Manifest,
@@ -137,7 +137,7 @@ impl Rebuild<'_> {
         Ok(None)
     }
 
-    /// Prefers an upload with an index, because one without was probably abandoned.
+    /// The manifest entry of the first intact one of `uploads`. Prefers an upload with an index, because one without was probably abandoned.
     async fn first_intact(
         self,
         uploads: &[Candidate],
@@ -159,7 +159,7 @@ impl Rebuild<'_> {
         Err(failure)
     }
 
-    /// Reads the index, and the batches after its last point.
+    /// Rebuilds a segment's manifest entry from its index, and from the batches after the last indexed position.
     async fn entry_from_index(self, upload: &Candidate) -> Result<SegmentEntry, StoreError> {
         let (index, [index_bytes, producers_bytes]) = self.index_of(upload).await?;
         let mut builder = SegmentIndexBuilder::at_last_point(upload.id, index);
@@ -174,7 +174,8 @@ impl Rebuild<'_> {
         })
     }
 
-    /// `None` if the segment has transactions: with both its entry and its index lost, nothing says how many were aborted.
+    /// Rebuilds a segment's manifest entry from its batches alone.
+    /// `None` if it has transactions: without the index, nothing says how many were aborted.
     async fn entry_from_batches(
         self,
         upload: &Candidate,
@@ -189,7 +190,7 @@ impl Rebuild<'_> {
         Ok((!has_transactions).then(|| builder.finish(end, &[], &[], upload.modified).0))
     }
 
-    /// The index, with the lengths of its frame and of the producer snapshot.
+    /// Reads an upload's index. Also returns the sizes of the two parts of the index object: the index and the producer snapshot.
     pub(super) async fn index_of(
         self,
         upload: &Candidate,
@@ -201,7 +202,7 @@ impl Rebuild<'_> {
             .map_err(|damage| self.damage(object, damage))
     }
 
-    /// Epochs only rise, so a bisection reads few indexes for each of them.
+    /// Collects the leader epochs from the segments' indexes. Epochs only rise, so a binary search finds each new epoch with few reads.
     async fn epochs_of(
         self,
         mut segments: &[&SegmentEntry],
@@ -233,7 +234,7 @@ impl Rebuild<'_> {
     }
 }
 
-/// Its sizes are not 0, so that a read asks for the objects and fails, instead of skipping the offsets.
+/// A placeholder entry for lost offsets. Its sizes are not 0, so that a read asks for the missing objects and fails, instead of skipping the offsets.
 fn without_objects(manifest: ObjectId, start: Offset, end: Offset) -> SegmentEntry {
     SegmentEntry {
         id: fresh_id(manifest.epoch, manifest.sequence),

@@ -17,7 +17,7 @@ use crate::store::Store;
 pub(crate) use chain::Gaps;
 pub(crate) use inventory::Inventory;
 
-/// The objects of one partition.
+/// Rebuilds lost objects of one partition from its other objects in `store`.
 #[derive(Clone, Copy)]
 pub struct Rebuild<'a> {
     pub store: &'a Store,
@@ -25,7 +25,7 @@ pub struct Rebuild<'a> {
 }
 
 impl Rebuild<'_> {
-    /// Fails unless the objects add up to exactly the remote log that `pointer` describes.
+    /// Rebuilds the manifest. Fails unless the objects add up to exactly the remote log that `pointer`, from the cluster metadata, describes.
     pub async fn manifest(
         self,
         pointer: RemotePointer,
@@ -47,7 +47,7 @@ impl Rebuild<'_> {
         Ok(manifest)
     }
 
-    /// Fails unless the objects add up to exactly the segments that `entry` summarizes.
+    /// Rebuilds a page of a manifest. Fails unless the objects add up to exactly the segments that `entry` summarizes.
     pub async fn page(self, entry: PageEntry) -> Result<Page, StoreError> {
         let mut inventory = Inventory::of_offsets(self, entry.span.start..entry.span.end).await?;
         inventory.keep_up_to(entry.id);

@@ -14,14 +14,14 @@ use crate::key::{Key, Location, Object, ObjectId};
 use crate::rebuild::{Inventory, Rebuild};
 use crate::store::Store;
 
-/// A running cluster may replace a manifest between the listing and the read.
+/// How often to list and read a partition's manifests. A running cluster may replace a manifest between the listing and the read.
 const LISTING_ATTEMPTS_MAX: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TopicFolder {
     pub cluster: ClusterId,
     pub topic: TopicId,
-    /// The folder is the copy of a restore that has not finished, so it may lack partitions.
+    /// An unfinished restore was copying objects into this folder, so it may lack partitions.
     pub is_unfinished_restore: bool,
 }
 
@@ -131,12 +131,13 @@ impl StoredTopic {
         }
     }
 
-    /// No manifest vouches for the name, and the rest of the description consists of defaults.
+    /// Whether no manifest was readable. The topic's name is then unverified, and the rest of the description consists of defaults.
     pub fn is_description_lost(&self) -> bool {
         self.written_at == TimestampMs::NONE
     }
 
-    /// Takes the configs of the newest manifest. A topic never loses partitions, so the largest count is right whatever the clocks say.
+    /// Combines the summaries of a topic's partitions. Takes the configs of the newest manifest, and the largest partition count: a topic never loses
+    /// partitions, so that count is right even if clocks were wrong.
     pub fn merge(partitions: impl IntoIterator<Item = Self>) -> Option<Self> {
         partitions.into_iter().reduce(|one, other| {
             let count = one
@@ -161,7 +162,7 @@ pub(super) struct Manifests {
     pub readable: Vec<Manifest>,
     /// The newest damaged manifest without an intact mirror, unless a readable one supersedes it.
     pub lost: Option<LostManifest>,
-    /// Why a mirror was read instead of the newest manifest.
+    /// The error of the newest manifest, if its mirror (second copy) was read instead.
     pub mirrored: Option<StoreError>,
 }
 
@@ -188,7 +189,7 @@ impl Manifests {
         ids.sort_unstable_by_key(|id| Reverse(*id));
         ids.dedup();
         let (mut readable, mut lost, mut mirrored) = (Vec::<Manifest>::new(), None, None);
-        // Only the newest commit can be unconfirmed, so the manifests before its predecessor are superseded.
+        // Only the newest manifest can be uncommitted. So its predecessor is committed, and supersedes all earlier manifests.
         let oldest_sequence = ids.first().map_or(0, |id| id.sequence.saturating_sub(1));
         for id in ids.into_iter().filter(|id| id.sequence >= oldest_sequence) {
             let is_superseded = lost.is_some()
@@ -230,7 +231,7 @@ impl Manifests {
     }
 }
 
-/// Of the manifest or of its mirror, whichever is better.
+/// Reads what is left of a damaged manifest and of its mirror. Prefers the one whose leading fields (its head) are intact.
 async fn read_remains(
     store: &Store,
     location: Location,

@@ -13,15 +13,15 @@ use crate::key::{Key, Location, Object, ObjectId, fresh_id};
 use crate::rebuild::Rebuild;
 use crate::store::Store;
 
-/// One read of a copy between two stores.
+/// The size of one ranged read when an object is copied between two stores.
 const DOWNLOAD_BYTES: u64 = 8 << 20;
 
-/// For how long such a copy repeats one request before it gives up what it has sent.
+/// How long a copy between two stores retries one request before it abandons the partial upload.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 pub struct Stores {
     pub source: Store,
-    /// `None` if the new cluster uses the source's store, which then copies the objects itself.
+    /// `None` if the new cluster uses the same store as the source. Objects are then copied on the server side.
     pub other_target: Option<Store>,
 }
 
@@ -30,7 +30,8 @@ impl Stores {
         self.other_target.as_ref().unwrap_or(&self.source)
     }
 
-    /// Copies what an earlier attempt has not left intact. Returns the source's damage that [`Missing::Allow`] has let pass.
+    /// Copies a segment's index and data, unless an earlier attempt has left them intact. Returns any damage in the source that
+    /// [`Missing::Allow`] has tolerated.
     ///
     /// A copy that does not verify fails with [`Failure::Other`], and the caller repeats the call.
     pub async fn copy_segment(
@@ -50,6 +51,7 @@ impl Stores {
         let is_allowed = |error: &StoreError| error.is_lost() && plan.missing == Missing::Allow;
         let (index, index_damage) = match source.intact_index(&segment).await {
             Ok((index, mut object)) => {
+                // Drop the producer snapshot from the last index.
                 // Otherwise a rebuild of the new topic's manifest would find the old cluster's producers.
                 if plan.manifest.last_segment() == Some(&segment) {
                     object.truncate(segment.index_bytes as usize);
@@ -99,7 +101,7 @@ impl Stores {
                 .await?;
         }
         let mut manifest = plan.manifest.clone();
-        // The sequence number stays, so that a sweep treats the copied objects as it treats the topic's own.
+        // Keep the sequence number, so that the sweep for unreferenced objects treats the copied objects like the topic's own.
         manifest.id = fresh_id(manifest.id.epoch, manifest.id.sequence);
         (manifest.topic, manifest.written_at) = (topic.clone(), now);
         manifest.forget_producers();
@@ -111,7 +113,7 @@ impl Stores {
         Ok(manifest.id)
     }
 
-    /// Writes a small object, unless the target has it.
+    /// Writes a small object and reads it back. Does nothing if the target already has the same bytes.
     async fn write(&self, key: &Key, bytes: Bytes) -> Result<(), StoreError> {
         let read = async || unless_lost(self.target().get(key).await);
         if read().await?.as_ref() == Some(&bytes) {
@@ -158,7 +160,7 @@ fn ranges(size_bytes: u64) -> impl Iterator<Item = std::ops::Range<u64>> {
     starts.map(move |start| start..size_bytes.min(start + DOWNLOAD_BYTES))
 }
 
-/// Checks the size and every batch of a data object, and that the batches are those of the entry and the index.
+/// Checks the size and every batch of a data object, and that the batches agree with the segment's manifest entry and its index.
 async fn verify_data(
     objects: Rebuild<'_>,
     segment: &SegmentEntry,

@@ -50,7 +50,7 @@ async fn sizes_in(store: &Store, location: Location) -> Result<Sizes, StoreError
 pub struct PartitionRestore {
     pub source: Location,
     pub manifest: Manifest,
-    /// The first problem that was passed over: in a newer manifest, or with [`Missing::Allow`].
+    /// The first problem that the restore has tolerated: one that made it skip a newer manifest, or one that [`Missing::Allow`] permits.
     pub warning: Option<StoreError>,
     pub remarks: Vec<Remark>,
     pub(super) missing: Missing,
@@ -71,7 +71,7 @@ impl PartitionRestore {
             store,
             location: source,
         };
-        // Before the manifests, so that the commits of a running cluster do not look like lost manifests.
+        // List the segments before reading the manifests, so that the new commits of a running cluster do not look like lost manifests.
         let inventory = Inventory::of_partition(objects).await?;
         let Manifests {
             mut readable,
@@ -80,7 +80,7 @@ impl PartitionRestore {
         } = Manifests::read(store, source).await?;
         let (mut remarks, mut pages) =
             (Vec::from_iter(mirrored.map(Remark::Recovered)), Vec::new());
-        // A segment proves that the commit before its own has happened.
+        // A segment with sequence number n proves that commit n - 1 has happened. If the newest readable manifest is older, a manifest is missing.
         let is_newer = |lost: &LostManifest| {
             readable
                 .first()
@@ -116,7 +116,7 @@ impl PartitionRestore {
         }))
     }
 
-    /// `manifests` has the newest first, and `rebuilt` the pages of that one if it was rebuilt.
+    /// Chooses the first of `manifests` (newest first) whose segments all exist. `rebuilt` has the pages of the newest, if that one was rebuilt.
     async fn choose(
         objects: Rebuild<'_>,
         manifests: Vec<Manifest>,
@@ -187,7 +187,8 @@ impl PartitionRestore {
         }
     }
 
-    /// The warning names the first object that is missing or too short. A lost index is rebuilt when it is copied.
+    /// Collects the manifest's pages and segments, and sets `warning` for the first that is missing or too short. Indexes are not checked, because
+    /// a lost index is rebuilt when it is copied.
     async fn find_segments(
         &mut self,
         objects: Rebuild<'_>,

@@ -24,10 +24,10 @@ use crate::key::Key;
 
 const PENDING_COPY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What the failed attempts of a request have achieved.
+/// The progress of a request's failed attempts, from which the next attempt continues.
 #[derive(Default)]
 pub(super) struct Partial {
-    /// The start of the range that is being read.
+    /// The bytes of a ranged read that have arrived so far.
     received: Vec<u8>,
     upload_id: Option<String>,
 }
@@ -110,7 +110,8 @@ impl Bucket {
                     None => client.create_multipart(path).await?,
                 };
                 partial.upload_id = Some(id.clone());
-                // The client cannot list multipart uploads, so the marker keeps the id that a sweep needs to abort this upload.
+                // `object_store` cannot list multipart uploads, so write the upload id to a marker object.
+                // A later sweep needs it to abort the upload.
                 client
                     .put(&self.path_of(marker)?, id.clone().into())
                     .await?;
@@ -157,7 +158,7 @@ impl Bucket {
         Ok(Response::Done)
     }
 
-    /// Objects that are read in ranges never change, so a download continues after the bytes that it has.
+    /// Reads the part of `range` that is not in `received` yet. Resuming is safe, because objects that are read in ranges never change.
     async fn read_rest(
         &self,
         path: &Path,
@@ -211,18 +212,18 @@ impl Bucket {
             .await
         {
             Ok(_) => expect_size(self.size_of(path).await?, size_bytes)?,
-            // An attempt whose answer was lost has completed the upload.
+            // An earlier attempt has completed the upload, but its response was lost.
             Err(error)
                 if describe(&error).contains("NoSuchUpload")
                     && self.size_of(path).await? == size_bytes => {}
             Err(error) => return Err(error),
         }
-        // A marker that stays is swept.
+        // Ignore errors: a later sweep deletes a leftover marker.
         let _ = timeout(IDLE_MAX, self.client.delete(&self.path_of(&upload.marker)?)).await;
         Ok(())
     }
 
-    /// After a failure the marker must stay, because nothing else can find the upload's parts.
+    /// Aborts the multipart upload whose id is in `marker`. If that fails, the marker must stay, because nothing else can find the upload's parts.
     async fn abort(&self, marker: &Path, target: &Path) -> object_store::Result<()> {
         let id = self.client.get(marker).await?.bytes().await?;
         let id = String::from_utf8_lossy(&id).into_owned();
@@ -283,7 +284,7 @@ impl Bucket {
         while objects.len() < count_max
             && let Some(object) = stream.try_next().await?
         {
-            // Azurite ignores the key at which a listing continues, so a caller would get the same objects for ever.
+            // Skip the keys up to `after`: Azurite (the Azure emulator) ignores that start key, so a caller would get the same objects forever.
             let key = self.key_of(&object.location);
             let key = key.filter(|key| Some(key) > after.as_ref());
             objects.extend(key.map(|key| Listed {

@@ -1,4 +1,4 @@
-//! Has the store verify the body of each PUT. `README.md` says why the checksum is MD5.
+//! Adds a checksum to each PUT, so that the store verifies the body. `src/tiering/README.md` says why the checksum is MD5.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,7 +20,7 @@ const S3_CHECKSUMS: [&str; 2] = ["x-amz-checksum-crc64nvme", "x-amz-checksum-sha
 /// A larger body is hashed on another thread, so that it delays no other request.
 const INLINE_BYTES_MAX: usize = 256 * 1024;
 
-/// The large bodies that are hashed at once, for each thread of the store. Further ones wait.
+/// How many large bodies each of the store's threads has hashed concurrently. Further ones wait.
 const HASHES_MAX: usize = 2;
 
 /// The codes with which S3, Google and Azure refuse a body that does not match its checksum.
@@ -33,7 +33,7 @@ const MISMATCH_CODES: [&str; 4] = [
 
 pub(super) const DAMAGED_UPLOAD: &str = "the store has received other bytes than were sent";
 
-/// An extension of a request whose body gets a flipped bit after it was hashed, to check the store.
+/// Marks a request whose body gets a flipped bit after it was hashed, to test whether the store verifies checksums.
 #[derive(Clone, Copy)]
 pub(super) struct FlipBit;
 
@@ -73,7 +73,7 @@ impl Checksums {
         })
     }
 
-    /// Here and below, `None` means that the store has received other bytes.
+    /// Sends the PUT with a checksum. Here and in the methods below, `Ok(None)` means that the store has received other bytes than were sent.
     async fn put_verified(
         &self,
         request: &HttpRequest,
@@ -102,7 +102,8 @@ impl Checksums {
         {
             return Ok(response);
         }
-        // Either the store has ignored the header, or its ETags are not MD5 hashes, as with keys from KMS. A wrong header shows which.
+        // The ETag is not the body's MD5. Either the store has ignored `Content-MD5` and stored damaged bytes, or its ETags are not MD5 hashes, as
+        // with KMS encryption. Send a wrong `Content-MD5` to find out which.
         if let Some(response) = self.send_with_md5(request, !md5).await? {
             return Ok((!response.status().is_success()).then_some(response));
         }
@@ -147,7 +148,7 @@ impl Checksums {
         let (head, body) = response.into_parts();
         let content = body.bytes().await?;
         let text = String::from_utf8_lossy(&content);
-        // Azurite has a general code, and gives the reason in its message.
+        // Azurite (the Azure emulator) returns a generic error code, and gives the reason only in its message.
         let is_mismatch = MISMATCH_CODES.iter().any(|code| text.contains(code))
             || text.contains("MD5 doesn't match");
         Ok((!is_mismatch).then(|| HttpResponse::from_parts(head, content.into())))

@@ -1,4 +1,4 @@
-//! Sets up the client of a cloud service from the environment variables. It makes no request.
+//! Sets up the `object_store` client for a cloud service from the environment variables. It makes no request.
 //!
 //! The client panics at its first request if a value is not valid in a URL or a header, so the values are checked here.
 
@@ -48,7 +48,7 @@ pub(super) struct Environment(BTreeMap<String, String>);
 /// What the value of a variable must look like.
 enum Form {
     Url,
-    /// Of a service that issues credentials. It may have a query.
+    /// The URL of a service that issues credentials. It may have a query.
     ProviderUrl,
     ProviderHost,
     ProviderPath,
@@ -84,7 +84,7 @@ impl Environment {
         bucket: &str,
         endpoint: Option<&str>,
     ) -> Result<Box<dyn Client>, OpenError> {
-        // `retry.rs` repeats requests.
+        // Disable the client's own retries, because `retry.rs` repeats requests.
         let retry = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
@@ -97,7 +97,7 @@ impl Environment {
                     .with_retry(retry);
                 let token_file = self.container_token_file();
                 token_file.map(container_token::check).transpose()?;
-                // Only a client that is built reveals which credentials it has chosen.
+                // Build the client twice: the signer needs the credential provider, and only a built client reveals which one it has chosen.
                 let client = builder.clone().build().and_then(|first| {
                     let mut provider = first.credentials().clone();
                     if let Some(path) = token_file {
@@ -164,7 +164,7 @@ impl Environment {
         let is_plain = server.is_some_and(is_plain);
         let mut options = ClientOptions::new().with_allow_http(is_plain);
         if is_plain && value_of(&configs, Name::AccessKeyId).is_some() {
-            // Such a client makes no TLS connection, so it must also work on a machine without certificates.
+            // With plain HTTP and a static key, the client makes no TLS connection. So it must also work on a machine without CA certificates.
             options = options.with_config(ClientConfigKey::NoSystemCertificates, "true");
         } else {
             for certificate in self.ca_bundle()? {
@@ -181,7 +181,8 @@ impl Environment {
                 .with_virtual_hosted_style_request(false)
                 .with_allow_http(is_plain);
         }
-        // Some servers do not verify the signature's hash of the payload. The signature covers the upload's checksum instead.
+        // Leave the payload unsigned, because some servers do not verify its hash in the signature.
+        // The signature covers the upload's checksum instead.
         Ok(builder
             .with_unsigned_payload(true)
             .with_disable_bulk_delete(true)
@@ -276,7 +277,7 @@ impl Environment {
         Ok(configs)
     }
 
-    /// For a variable that the client reads itself.
+    /// Validates a variable that `object_store` reads directly from the environment.
     fn check(&self, variable: &str, form: Form) -> Result<(), OpenError> {
         let checked = self.0.get(variable).map(|value| form.check(value));
         checked
@@ -285,7 +286,7 @@ impl Environment {
             .map_err(|reason| invalid(variable, reason))
     }
 
-    /// The client trusts these CAs as well as those of the system.
+    /// The CA certificates in the file that `AWS_CA_BUNDLE` names. The client trusts them as well as those of the system.
     fn ca_bundle(&self) -> Result<Vec<Certificate>, OpenError> {
         let Some(path) = self.0.get(CA_BUNDLE) else {
             return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! Why an attempt to move a replica has ended early.
+//! Why an attempt to move a replica to another log directory has ended early.
 
 use corelog_io::disk::DiskError;
 use corelog_io::file_error::FileError;
@@ -10,7 +10,7 @@ pub(super) enum MoveError {
     /// The source log was closed or truncated, or a resource such as file descriptors was exhausted. The move starts over.
     #[error("{0}")]
     Interrupted(String),
-    /// The move is cancelled.
+    /// A lasting failure, such as a full disk or an I/O error. The broker cancels the move.
     #[error("{0}")]
     Failed(String),
 }

@@ -1,4 +1,4 @@
-//! The table's part in a move between log directories: the request, the progress and the commit.
+//! Records a replica's move between log directories in the table of replica locations: the request, the progress and the commit.
 
 use super::{LogDirs, PREFERENCES_MAX};
 use crate::log_dirs::table::{LogDirIndex, Rank};
@@ -16,7 +16,7 @@ pub struct ReplicaMove {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MoveProgress {
     pub copied_bytes: u64,
-    /// How many offsets the copy is behind the replica.
+    /// How many offsets the copy in the target directory (Kafka's future replica) lags behind the replica.
     pub offset_lag: i64,
 }
 
@@ -46,7 +46,7 @@ impl LogDirs {
         }
     }
 
-    /// Starts or redirects a move. The replica's own directory cancels its move. The request survives a crash after [`Self::save`].
+    /// Starts or redirects a move. If `target` is the replica's current directory, cancels its move. The request is durable after [`Self::save`].
     pub fn request_move(
         &self,
         id: TopicPartition,
@@ -110,7 +110,7 @@ impl LogDirs {
         }
     }
 
-    /// Ends the move, unless it has been redirected meanwhile.
+    /// Cancels the move to `target`. Does nothing if the move has been redirected to another directory meanwhile.
     pub fn cancel_move(&self, id: TopicPartition, target: LogDirIndex) {
         let mut state = self.state();
         if state.table.moves.get(&id) == Some(&target) {
@@ -125,10 +125,10 @@ impl LogDirs {
         Some(self.state().table.replicas.get(&id)?.rank.move_count + 1)
     }
 
-    /// Durably makes the copy in `target` the replica. `Ok(false)`: the move was cancelled or redirected.
+    /// Durably switches the replica to its copy in `target`. `Ok(false)`: the move was cancelled or redirected.
     ///
-    /// After an error the replica stays in its source. If the file may say otherwise, the replica is not [`Self::is_saved`], and both
-    /// copies must stay as they are until it is.
+    /// After an error the replica stays in its source directory. If the table's file may already name the target, [`Self::is_saved`] is false, and
+    /// both copies must stay as they are until it is true.
     pub async fn commit_move(
         &self,
         id: TopicPartition,
@@ -158,7 +158,7 @@ impl LogDirs {
                 state.table.replicas.insert(id, before);
                 state.table.moves.insert(id, target);
                 state.on_located(id);
-                // Without space, the new file has not got its name.
+                // On a full disk the write fails before the rename, so the table's old file is still in place and correct.
                 if error.is_disk_full() && was_saved {
                     state.unsaved.remove(&id);
                 }

@@ -1,4 +1,4 @@
-//! The contents of the broker's high watermark file, in memory. Each shard updates its partitions' entries, and one shard writes the file.
+//! The contents of a log directory's high watermark file, in memory. Each shard updates its partitions' entries, and one shard writes the file.
 //!
 //! One file for all shards costs the same two syncs for any number of partitions, and does not depend on the number of cores.
 
@@ -20,7 +20,7 @@ struct State {
 }
 
 impl SharedHighWatermarks {
-    /// Reads the file, before any partition is opened. A partition that stays closed keeps its entry. Blocks.
+    /// Reads the file, before any partition is opened. A partition that stays closed keeps its entry. Does blocking I/O.
     pub fn load(&self, log_dir: &Path) -> Result<(), FileError> {
         let all = high_watermarks::read(log_dir)?;
         self.lock().all = all;

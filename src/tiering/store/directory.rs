@@ -1,4 +1,4 @@
-//! Performs requests on a directory. Every call blocks.
+//! A remote store in a directory (`file://`). Every call does blocking I/O.
 //!
 //! An object is written under the key of an unfinished upload, synced, and renamed. `object_store`'s own file store is not used, because its
 //! listings are unordered and hide such files, and it cannot tell a missing object from a missing mount.
@@ -23,24 +23,24 @@ use super::request::{Request, Response};
 use crate::error::Failure;
 use crate::key::Key;
 
-/// A deletion may remove an empty folder while a writer creates a file in it.
+/// How often to try to create a file. A concurrent deletion may remove its empty folder just before the file is created.
 const CREATE_ATTEMPTS_MAX: usize = 8;
 
-/// The files that are being filled with records at once, for each thread of the store. Further uploads wait; their syncs do not.
+/// How many files may be written into the page cache at once, for each thread of the store. Further uploads wait. Syncs are not limited.
 const COPIES_PER_THREAD: usize = 2;
 
-/// A read or write shows progress after each this many bytes.
+/// A read or write reports progress, which resets its idle timeout, after each piece of this size.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// A copy is synced after each this many bytes, because one long sync would show no progress.
+/// A file copy is synced after each piece of this size, because one long sync would report no progress and could time out.
 const COPY_PIECE_BYTES: u64 = 8 << 20;
 
 pub(super) struct Directory {
     root: PathBuf,
     /// The first write creates the root. If the root disappears later, the store is down, and nothing may be written in its place.
     has_seen_root: AtomicBool,
-    /// A thread holds one while it copies records into the page cache. Many such threads would outweigh the shards despite their
-    /// niceness, and those of one file would spin on its lock.
+    /// A thread holds one of these locks while it copies records into the page cache. Without the limit, many such threads would take CPU time from
+    /// the shards despite their niceness, and those that write the same file would spin on its kernel lock.
     copy_locks: Vec<Mutex<()>>,
 }
 
@@ -81,7 +81,7 @@ impl Directory {
         if !self.has_seen_root.load(Ordering::Relaxed) && is_write && !self.root.exists() {
             fs::create_dir_all(&self.root)?;
             for parent in self.root.ancestors().skip(1) {
-                // The folders that were just created can be opened. Those above them need no sync.
+                // Ignore errors: the folders that were just created can be opened, and those above them need no sync.
                 let _ = sync(parent);
             }
         }
@@ -130,7 +130,7 @@ impl Directory {
                 let lock = self.lock_copy(key);
                 write_all(&mut file, &buffers, progress)?;
                 drop(lock);
-                // Only the descriptor that wrote is sure to learn of a failed write-back. This also bounds the dirty pages.
+                // Sync now, because only the descriptor that wrote is sure to learn of a failed kernel writeback. This also bounds the dirty pages.
                 file.sync_data()?;
                 return Ok(Response::Id(String::new()));
             }
@@ -153,7 +153,7 @@ impl Directory {
             }
             Request::Delete | Request::DeleteWithoutAbort => {
                 fs::remove_file(&path)?;
-                // A manifest that came back after a power cut could be chosen by a restore.
+                // Sync the deletion. Otherwise a deleted manifest could reappear after a power loss, and a restore could choose it.
                 let _ = path.parent().map(sync);
                 for folder in self.folders_above(&path) {
                     if fs::remove_dir(folder).is_err() {
@@ -190,7 +190,7 @@ impl Directory {
         self.root.join(key.as_str())
     }
 
-    /// From the file's folder up, without the root.
+    /// The folders that contain `path`, from its parent upwards, without the store's root.
     fn folders_above<'a>(&self, path: &'a Path) -> Vec<&'a Path> {
         let above = path.ancestors().skip(1);
         above.take_while(|folder| *folder != self.root).collect()
@@ -230,13 +230,13 @@ impl Directory {
         let written = write(&mut file).and_then(|()| file.sync_data());
         let published = written.and_then(|()| self.publish(&staged, key));
         if published.is_err() {
-            // A file that stays is swept.
+            // Ignore errors: a later sweep deletes a leftover file.
             let _ = fs::remove_file(self.path_of(&staged));
         }
         published
     }
 
-    /// Syncs all folders up to the root, because another writer may have just created them.
+    /// Renames the staged file to `key`. Syncs all folders up to the root, because another writer may have just created them.
     fn publish(&self, staged: &Key, key: &Key) -> io::Result<()> {
         let path = self.path_of(key);
         fs::rename(self.path_of(staged), &path)?;
@@ -267,10 +267,10 @@ impl Directory {
                 }
                 Ok(())
             })?;
-            // The lowest folder comes next, so that the higher ones can be skipped.
+            // Visit the folders in key order, so that the later ones can be skipped once the listing is full.
             folders.sort_unstable_by(|a, b| b.cmp(a));
         }
-        // A file that has just been deleted keeps its place, because a shorter listing would mean the end.
+        // Still list a file that has just been deleted, because the caller would take a short page for the end of the listing.
         let listed = first.into_iter().map(|key| {
             let metadata = match fs::metadata(self.path_of(&key)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -287,7 +287,7 @@ impl Directory {
         listed.collect()
     }
 
-    /// A folder that does not exist is empty. Names that are not UTF-8 are not Corelog's.
+    /// Visits the entries of `folder`. A missing folder counts as empty. Skips names that are not UTF-8, which Corelog never writes.
     fn for_each_entry(
         &self,
         folder: &Key,

@@ -1,4 +1,4 @@
-//! Reads and writes a partition's objects by their types. Whatever is read is checked.
+//! Typed reads and writes of a partition's remote objects: manifests, pages and indexes. Each of those is validated when it is read.
 
 use bytes::Bytes;
 
@@ -67,7 +67,7 @@ impl Store {
         self.checked(&key, SegmentIndex::decode(&frame, segment))
     }
 
-    /// The encoded producer snapshot at the segment's end, whose checksum its decoder checks. Empty if there are no producers.
+    /// Reads the encoded producer snapshot as of the segment's end. Empty if there are no producers. The checksum is verified only on decoding.
     pub async fn read_producers(
         &self,
         location: Location,

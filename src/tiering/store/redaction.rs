@@ -12,7 +12,7 @@ use crate::format::Damage;
 const STATUS: &str = "status code: ";
 const ERROR_RESPONSE: &str = "returned error response";
 
-/// Shorter values would match ordinary words.
+/// Shorter secrets are not redacted, because they would match ordinary words.
 const SECRET_BYTES_MIN: usize = 6;
 
 /// What must exist for a request to succeed.
@@ -116,7 +116,7 @@ fn summarize(whole: &str, cause: &str, secrets: impl Iterator<Item = String>) ->
     text
 }
 
-/// The JSON parser quotes the text that it rejects, which may be a whole key file.
+/// Hides the quoted part of an error message. The JSON parser quotes the text that it rejects, which may be a whole key file.
 fn without_quotation(text: &str) -> String {
     let Some((before, rest)) = text.split_once('"') else {
         return text.to_owned();

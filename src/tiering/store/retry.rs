@@ -1,4 +1,4 @@
-//! Repeats a request to a bucket after failures that may pass.
+//! Retries a request to a bucket after transient failures.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -15,14 +15,14 @@ use super::uplink::{Slot, Uplink};
 use crate::error::Failure;
 use crate::key::Key;
 
-/// The retries of which the caller learns nothing.
+/// Every request gets up to this many retries, within `QUICK_RETRY_TIME_MAX`, before the caller learns of a failure.
 const QUICK_RETRIES_MAX: u32 = 3;
 const QUICK_RETRY_TIME_MAX: Duration = Duration::from_secs(5);
 
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
 
-/// A write up to this size needs no noticeable time on any link.
+/// A request body up to this size takes no noticeable time on any link, so it bypasses the uploads' congestion control (`Uplink`).
 const SMALL_BODY_BYTES_MAX: u64 = 16 * 1024;
 
 /// Lets requests continue after their quick retries, because their caller has work that a failure would waste.
@@ -98,13 +98,13 @@ pub(super) async fn perform(
             }
         }
         if !has_timed_out {
-            // The slot stays taken, so that no other upload is sent into the same failure.
+            // Keep the slot in the congestion window during the backoff, so that no other upload is sent into the same failure.
             sleep(backoff(failure_count)).await;
         }
     }
 }
 
-/// It is shortened by up to a fifth, so that requests do not retry together.
+/// Exponential backoff, shortened at random by up to a fifth, so that requests do not retry together.
 fn backoff(failure_count: u32) -> Duration {
     let factor = 2u32.saturating_pow(failure_count - 1);
     let wait = BACKOFF_MIN.saturating_mul(factor).min(BACKOFF_MAX);

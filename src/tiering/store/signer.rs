@@ -1,4 +1,4 @@
-//! Signs a request again after it has got `Content-MD5`, which the signatures of S3 and of Azure's account keys must cover.
+//! Signs a request again after `Content-MD5` was added, because S3's signatures and Azure's Shared Key signatures must cover that header.
 
 use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::azure::{AzureAuthorizer, AzureCredentialProvider};
@@ -12,12 +12,13 @@ const AUTHORIZATION: &str = "authorization";
 pub(super) enum Signer {
     S3(AwsCredentialProvider),
     Azure(AzureCredentialProvider),
-    /// Its tokens do not depend on the request.
+    /// Google uses bearer tokens, which do not depend on the request.
     Google,
 }
 
 impl Signer {
-    /// Takes the region or the account from the first signature. A request with a token or without credentials stays as it is.
+    /// Replaces the request's signature, from which it takes the region or the account.
+    /// A request with a bearer token or without credentials is unchanged.
     pub async fn sign_again(&self, request: &mut HttpRequest) -> object_store::Result<()> {
         let first = header(request.headers(), AUTHORIZATION)
             .unwrap_or_default()

@@ -18,7 +18,7 @@ use crate::key::Key;
 
 const SIZES: Sizes = Sizes {
     part_bytes: 16 * 1024,
-    // A simulated request runs only while it is awaited.
+    // One part at a time, because a simulated request runs only while it is awaited.
     upload_parts_max: 1,
     page_segments_max: 3,
     listing_objects_max: 16,
@@ -26,13 +26,13 @@ const SIZES: Sizes = Sizes {
 
 const UPLOAD_PART_COUNT: usize = 4;
 
-/// A late change lands within this many further calls.
+/// A delayed write or deletion (see `late_share`) takes effect within this many further calls.
 const LATE_CALLS_MAX: u64 = 60;
 
-/// A transfer on a narrow link learns its share of the link again after this time.
+/// How often a transfer recomputes its share of the bandwidth, if `link_bytes_per_second` is set.
 const LINK_STEP: Duration = Duration::from_millis(100);
 
-/// Each share is a probability for every call.
+/// The faults to inject. Each `_share` field is a probability per call.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct StoreFaults {
     /// The request and the response are each delayed by up to this time.
@@ -86,7 +86,7 @@ impl StorePermission {
     }
 }
 
-/// A clone is the same store.
+/// A shared handle to a simulated store. Clones refer to the same objects.
 #[derive(Clone)]
 pub struct SimulatedStore(Arc<Mutex<State>>);
 
@@ -95,9 +95,9 @@ struct State {
     faults: StoreFaults,
     objects: BTreeMap<Key, (Bytes, TimestampMs)>,
     call_count: u64,
-    /// Each transfer on the narrow link holds a clone.
+    /// Counts the transfers that share the link's bandwidth: each holds a clone.
     link_users: Arc<()>,
-    /// Each with the number of the call before which it lands.
+    /// The delayed requests, each with the number of the call before which it takes effect.
     late: Vec<(u64, Sent)>,
 }
 
@@ -107,7 +107,7 @@ struct Sent {
     at: TimestampMs,
 }
 
-/// A request on its way to the store. If it is dropped, it lands late.
+/// A request on its way to the store. If it is dropped, a write or deletion still takes effect some calls later.
 struct InFlightRequest(SimulatedStore, Option<Sent>);
 
 impl Drop for InFlightRequest {
@@ -122,7 +122,7 @@ impl Drop for InFlightRequest {
             | Request::Copy { .. }
             | Request::Delete
             | Request::DeleteWithoutAbort => {}
-            // No upload completes after a failed part.
+            // Reads change nothing, and a late part would not matter, because no upload completes after a failed part.
             Request::Part { .. }
             | Request::Get { .. }
             | Request::Size
@@ -158,7 +158,7 @@ impl SimulatedStore {
         self.lock().faults = faults;
     }
 
-    /// Applies all changes that would land late. Returns their number.
+    /// Applies all delayed writes and deletions now. Returns their number.
     pub fn land_late_changes(&self) -> usize {
         self.lock().land(u64::MAX)
     }
@@ -271,7 +271,7 @@ impl State {
         bits ^ (bits >> 31)
     }
 
-    /// From 0 to below 1.
+    /// A random number that is at least 0 and below 1.
     fn draw_share(&mut self) -> f64 {
         (self.draw() >> 11) as f64 / (1u64 << 53) as f64
     }
@@ -310,7 +310,7 @@ impl State {
         Ok(bytes.clone())
     }
 
-    /// The marker of an unfinished upload holds the parts so far.
+    /// Executes a request. The parts of an unfinished multipart upload accumulate in its marker object.
     fn apply(&mut self, Sent { key, request, at }: Sent) -> Result<Response, Failure> {
         let (written_key, bytes) = match request {
             Request::Get { range, .. } => {

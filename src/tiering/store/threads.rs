@@ -27,7 +27,7 @@ use super::uplink::Uplink;
 use crate::error::{Failure, OpenError};
 use crate::key::Key;
 
-/// The requests in flight for each thread, in the order of `Class`.
+/// The limit on requests in flight per thread, for each `Class` in order: downloads, uploads, metadata and cleanup.
 const IN_FLIGHT_MAX: [usize; 4] = [64, 32, 32, 16];
 
 /// The requests of one class that are queued or in flight. Further ones fail with [`Failure::Busy`].
@@ -36,13 +36,13 @@ const QUEUED_MAX: usize = 16 * 1024;
 /// A queued request checks this often whether the store hangs, and then fails with [`Failure::Busy`].
 const QUEUE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// For a directory's files, checksums and name resolution, of each thread.
+/// The size of each store thread's blocking pool, which does file I/O for a directory store, checksums and DNS lookups.
 const BLOCKING_THREADS_MAX: usize = 64;
 
-/// A busy shard on the same core gets three times the share of a store thread.
+/// The store threads' nice value. A busy shard on the same core gets three times as much CPU time as a store thread.
 const NICENESS: i32 = 5;
 
-/// A socket or file for each request in flight, and a few for each runtime.
+/// The file descriptors that the store needs: a socket or file for each request in flight, and a few for each Tokio runtime.
 pub(super) fn descriptor_count(thread_count: usize) -> u64 {
     (thread_count * (IN_FLIGHT_MAX.iter().sum::<usize>() + 4)) as u64
 }
@@ -79,7 +79,7 @@ struct Job {
     key: Key,
     request: Request,
     long_retries: Option<Arc<LongRetries>>,
-    /// Closes when the caller drops its future. `None` if the request continues then.
+    /// Closes when the caller drops its future, which cancels the request. `None` if the request must continue even then.
     caller: Option<oneshot::Receiver<Infallible>>,
     sender: AnswerSender<Result<Response, Failure>>,
 }
@@ -139,7 +139,8 @@ impl Threads {
         let thread = &self.threads[self.next.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
         let (client, queue) = (thread.client.clone(), queue.clone());
         let ((sender, response), (waiting, caller)) = (answer(), oneshot::channel());
-        // An upload that has begun must get its marker, and nothing waits for the abort of a dropped upload.
+        // These requests continue if the caller is dropped: a multipart upload that has begun must get the marker object that records its id,
+        // and no caller waits for the deletion that aborts a dropped upload.
         let outlives_caller = matches!(request, Request::Begin { .. } | Request::Delete);
         let job = Job {
             key,
@@ -201,7 +202,7 @@ impl Queue {
 }
 
 impl Job {
-    /// Returns when the request's resources are free, which may be after its answer.
+    /// Runs the request and sends the response. Returns when the request's resources are free, which may be later.
     async fn run(self, client: Client, queue: &Queue) {
         let Self {
             key,
@@ -240,8 +241,8 @@ async fn cancellation<T>(caller: &mut Option<oneshot::Receiver<Infallible>>) -> 
     Err(Failure::Other("the call was cancelled".into()))
 }
 
-/// A blocking call cannot be cancelled, so long retries wait for it instead. After a timeout it keeps its place, so a hung file system
-/// cannot collect threads and buffers.
+/// Runs a request on a directory store. A blocking call cannot be cancelled, so with `long_retries` this waits longer instead of retrying. A call
+/// that has timed out counts as in flight until it returns, so that threads and buffers cannot pile up on a hung file system.
 async fn perform_blocking(
     directory: Arc<Directory>,
     (key, request): (&Key, Request),

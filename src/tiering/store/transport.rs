@@ -1,4 +1,4 @@
-//! The HTTP layer below `object_store`. It adds what that crate lacks: progress, checksums, and the outcome of copies.
+//! The HTTP layer below `object_store`. It adds what that crate lacks: progress reports, checksums, and the outcome of server-side copies.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -27,7 +27,7 @@ impl HttpConnector for Connector {
     }
 }
 
-/// An extension of Azure's responses for a blob whose copy has not succeeded.
+/// Attached to an Azure response if the server-side copy of its blob is still pending or has failed.
 #[derive(Clone, Debug)]
 pub(super) enum IncompleteCopy {
     Pending { progress: String },
@@ -67,7 +67,7 @@ impl HttpService for Verifying {
             head.extensions.insert(copy);
         }
         if head.status.is_success() && (is_s3_copy || is_google_copy) {
-            // S3 sends the status before it copies.
+            // Check the body for an error, because S3 sends status 200 before it copies.
             let content = body.bytes().await?;
             let text = String::from_utf8_lossy(&content);
             if text.contains("<Error") || is_s3_copy && !text.contains("ETag>") {
@@ -109,7 +109,7 @@ impl HttpService for Tracking {
     }
 }
 
-/// The HTTP client drops a piece of a body when it has written the piece. `object_store` offers no other view of an upload.
+/// A piece of a request body that reports progress when the HTTP client has written and dropped it. `object_store` has no hook for upload progress.
 struct Piece(Bytes, Progress);
 
 impl AsRef<[u8]> for Piece {
@@ -124,7 +124,7 @@ impl Drop for Piece {
     }
 }
 
-/// Copies no bytes.
+/// The buffers of the request's body, without copying their bytes.
 pub(super) async fn buffers_of(request: &HttpRequest) -> Result<Vec<Bytes>, HttpError> {
     let (mut body, mut buffers) = (request.body().clone(), Vec::new());
     while let Some(frame) = body.frame().await {

@@ -40,7 +40,7 @@ pub(super) fn watch<T: Serialize + Display>(
             Err(error) => {
                 print_notice(&format!("{error}; trying again"));
                 cluster.wait().restart(target.timeout(), Duration::ZERO);
-                // If no broker answers, the next query reports that.
+                // Ignore the error: if no broker answers, the next query reports that.
                 let _ = cluster.reconnect();
             }
         }

@@ -8,7 +8,7 @@ use corelog_peer::LeaderReport;
 
 pub(super) struct LeaderNews {
     report: LeaderReport,
-    /// The oldest metadata version that the leader has reported and this node has not applied yet, and when it was reported.
+    /// The oldest image version (metadata log index) that the leader has reported and this node has not applied yet, and when it was reported.
     awaited: Option<(ImageVersion, Monotonic)>,
     current_at: Monotonic,
 }

@@ -14,7 +14,7 @@ const HIDDEN_TOPIC: &str = "(hidden)";
 
 #[derive(Clone)]
 pub struct Viewer {
-    /// `None`: the listener requires a login, and the request has none.
+    /// `None` if the listener requires a login and the request has none. Such a viewer has no rights.
     pub principal: Option<Principal>,
     pub host: IpAddr,
     pub config: Arc<AuthorizerConfig>,

@@ -255,7 +255,7 @@ fn object(line: &[u8]) -> Result<Map<String, Value>, String> {
 
 fn parse_json(line: &[u8]) -> Result<InputRecord, String> {
     let mut fields = object(line)?;
-    // A forgotten value must not become a tombstone.
+    // Require the field, so that a line that omits it by mistake does not become a tombstone.
     if !fields.contains_key("value") {
         return Err("\"value\" is missing; write null for a tombstone".to_owned());
     }

@@ -12,7 +12,7 @@ use corelog_base::config::decode_text;
 use corelog_base::model::NodeId;
 use corelog_client::metadata::TopicPartition;
 
-/// Enough for every partition of the largest cluster. A larger file is refused.
+/// The size limit of a plan file. It is enough for a plan with every partition of the largest cluster.
 const FILE_BYTES_MAX: u64 = 128 << 20;
 
 /// Each partition with its target replicas.

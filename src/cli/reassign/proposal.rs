@@ -18,7 +18,7 @@ use corelog_metadata::balance::Move;
 /// The copy rate per broker that the estimated duration assumes if there is no throttle.
 const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
 
-/// The text lists this many moves. JSON lists all.
+/// The text output lists at most this many moves. The JSON output lists all.
 pub(super) const MOVES_SHOWN_MAX: usize = 20;
 
 #[derive(Debug)]
@@ -50,7 +50,8 @@ pub(super) enum MoveState {
     Completed,
     Cancelled,
     Rejected,
-    /// Another operation cancelled the move, gave the partition another target, or deleted the topic.
+    /// Another operation cancelled the move, gave the partition another target, or deleted the topic. A move between log directories also gets
+    /// this state if it ends early because a directory is full or offline.
     Superseded,
 }
 

@@ -31,9 +31,9 @@ pub(super) struct SurveyedBroker {
     pub rack: Option<String>,
     /// True if the broker is not running, or if it runs but `is_faulty`.
     pub is_down: bool,
-    /// Its disk hangs or is offline, or it crashes after each start.
+    /// True if the broker's disk hangs or is offline, or if the broker crashes after each start.
     pub is_faulty: bool,
-    /// All its online directories are cordoned. False for a broker that is down, because only a running broker describes its configs.
+    /// True if all online log directories are cordoned. False for a broker that is down, because only a running broker describes its configs.
     pub is_draining: bool,
     /// The bytes that may still be copied to the broker within `--max-disk-usage`, summed over the log directories that accept new replicas.
     pub room_bytes: u64,

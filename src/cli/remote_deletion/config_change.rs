@@ -13,7 +13,7 @@ const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";
 const NAMES: [&str; 4] = [ENABLE, POLICY, RETENTION_MS, RETENTION_BYTES];
 
-/// A broker's default for a topic config has this prefix.
+/// The broker config that is the default of a topic config has this prefix, as in `log.retention.ms`.
 const BROKER_PREFIX: &str = "log.";
 
 /// The values of the configs in [`NAMES`], by topic config name.

@@ -40,7 +40,7 @@ pub(in crate::cli) struct ShowArguments {
     common: Common,
 }
 
-/// A response of the registry, and what `--json` prints. A look-up by id lacks some fields.
+/// A schema version, as the registry returns it and `--json` prints it. The response to a look-up by id lacks some fields.
 #[derive(Deserialize, Serialize)]
 pub(super) struct Version {
     subject: Option<String>,

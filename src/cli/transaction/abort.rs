@@ -23,8 +23,8 @@ struct Report<T> {
     transaction: T,
 }
 
-/// The transaction timeout in the InitProducerId request that fences the producer. No transaction follows, so it is a value that every
-/// `transaction.max.timeout.ms` allows.
+/// The transaction timeout in the InitProducerId request that fences the producer. No transaction follows, so the value only has to be within
+/// every possible `transaction.max.timeout.ms`.
 const FENCING_TIMEOUT_MS: i32 = 1;
 
 pub(super) fn run(arguments: &AbortArguments) -> Result<Outcome, CliError> {

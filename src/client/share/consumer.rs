@@ -1,8 +1,8 @@
 //! A share consumer that acknowledges the records of each fetch before the next fetch.
 //!
-//! It fetches from one leader at a time. Parallel fetches would acquire more records than the caller wants, and each release uses up one of a
-//! record's deliveries. Between fetches a share session holds no record, so the consumer can replace it at any time, and the broker ends it
-//! with the connection.
+//! It fetches from one leader at a time. Parallel fetches would acquire more records than the caller wants, and releasing the surplus would
+//! count against those records' delivery limit. Between fetches a share session holds no record, so the consumer can replace the session at
+//! any time. The broker ends a session when its connection closes.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -30,11 +30,11 @@ const OPENING_EPOCH: i32 = 0;
 
 pub struct ShareConsumer {
     member: ShareMember,
-    /// By the address of the leader. A request that fails does not put its session back.
+    /// The share sessions, by the leader's address. A failed request drops its session, so the next fetch opens a new one.
     sessions: BTreeMap<String, Session>,
-    /// Successful fetches. The count selects the next leader.
+    /// The number of successful fetches. It selects the next leader, round-robin.
     fetch_count: usize,
-    /// Fetches since the last record.
+    /// The number of consecutive fetches that returned no records.
     empty_count: usize,
     leader_count: usize,
 }
@@ -62,7 +62,7 @@ impl ShareConsumer {
         }
     }
 
-    /// The partitions may be assigned later.
+    /// Joins the share group. The coordinator may assign partitions only in a later heartbeat.
     pub fn join(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         self.member.keep_alive(cluster)
     }
@@ -80,8 +80,8 @@ impl ShareConsumer {
         self.empty_count >= self.leader_count
     }
 
-    /// Sends a heartbeat if one is due, and fetches from the next leader. The leader rounds `records_max` up to whole batches. Once the leaders
-    /// are drained, a round over all of them waits for `wait`. `None`: this leader had no records.
+    /// Sends a heartbeat if one is due, and fetches from the next leader. Returns `None` if that leader had no records. The leader rounds
+    /// `records_max` up to whole batches. A fetch long-polls only while `is_drained`, and then for `wait` divided by the number of leaders.
     pub fn fetch(
         &mut self,
         cluster: &mut Cluster,
@@ -167,7 +167,8 @@ impl ShareConsumer {
             .with_topics(topics.collect())
     }
 
-    /// Also returns the error of a partition. The records of other partitions are locked already, so that error must not discard them.
+    /// Sends the ShareFetch and returns the acquired records. A partition's error is returned beside them instead of failing the call, because
+    /// the records of the other partitions are already locked.
     fn acquire(
         &self,
         broker: &mut Connection,
@@ -206,8 +207,8 @@ impl ShareConsumer {
         Ok((acquired, failure))
     }
 
-    /// Returns once the leader has stored the acknowledgements. After an error the group may deliver the records again. A retry would not
-    /// help, because the locks end with the connection and with the leadership.
+    /// Acknowledges `delivery`, and returns once the leader has stored the acknowledgements. After an error the group may deliver the records
+    /// again. There is no retry, because the record locks are lost when the connection closes or the leader changes.
     pub fn acknowledge(
         &mut self,
         cluster: &mut Cluster,
@@ -242,7 +243,7 @@ impl ShareConsumer {
         if stored.is_ok() {
             self.sessions.insert(delivery.leader, session);
         } else {
-            // This releases the records that are still locked.
+            // Disconnecting makes the broker release the records that are still locked.
             cluster.disconnect(&delivery.leader);
         }
         stored

@@ -23,14 +23,14 @@ enum Acknowledgement {
     Release = 2,
 }
 
-/// Records that the member holds until it passes this to `ShareConsumer::acknowledge`. Records that were not accepted are then released.
+/// Records that the member has locked until it passes this to `ShareConsumer::acknowledge`, which releases those that were not accepted.
 #[must_use]
 pub struct Delivery {
     pub(super) leader: String,
     pub(super) partitions: Vec<Acquired>,
 }
 
-/// The records of one partition.
+/// The records that a fetch has acquired in one partition.
 pub(super) struct Acquired {
     topic_id: Uuid,
     /// Whole batches, which may also have records that this member has not acquired.
@@ -40,15 +40,16 @@ pub(super) struct Acquired {
 
 #[derive(Default)]
 struct Locks {
-    /// Ascending.
+    /// The ranges of locked offsets, in ascending order.
     offsets: Vec<Range<i64>>,
-    /// Ascending, and below `unread_from`.
+    /// The accepted offsets, in ascending order. All are below `unread_from`.
     accepted: Vec<i64>,
     unread_from: i64,
 }
 
 impl Delivery {
-    /// Accepts each record for which `take` continues. The record at which it breaks is not accepted, nor is any later one.
+    /// Passes the acquired records to `take`, and accepts each one for which it returns `Continue`. At the first `Break`, that record and all
+    /// later ones stay unaccepted.
     pub fn accept_while(
         &mut self,
         mut take: impl FnMut(&TopicPartition, &Record<'_>, TimestampType) -> ControlFlow<()>,
@@ -73,7 +74,7 @@ impl Delivery {
         Ok(())
     }
 
-    /// Undoes `accept_while`.
+    /// Undoes `accept_while`, so that acknowledging this delivery releases all its records.
     pub fn release_all(&mut self) {
         for Acquired { locks, .. } in &mut self.partitions {
             locks.accepted.clear();
@@ -107,7 +108,7 @@ impl Delivery {
 }
 
 impl Acquired {
-    /// `None` if the response has acquired nothing in this partition.
+    /// Returns `None` if the ShareFetch has acquired no records in this partition.
     pub(super) fn of(name: &TopicPartition, topic_id: Uuid, data: PartitionData) -> Option<Self> {
         let ranges = data.acquired_records.iter();
         let mut offsets: Vec<_> = ranges
@@ -133,7 +134,7 @@ impl Locks {
             .is_some_and(|range| range.contains(&offset))
     }
 
-    /// Covers every locked offset once, in ascending order.
+    /// Returns the acknowledgement batches, which cover every locked offset once, in ascending order.
     fn acknowledgements(&self) -> Vec<(Range<i64>, Acknowledgement)> {
         let mut runs = Vec::<(Range<i64>, _)>::new();
         let mut push = |offsets: Range<i64>, kind| match runs.last_mut() {

@@ -10,7 +10,7 @@ use crate::error::{ClientError, ErrorCode};
 use crate::groups::{Group, GroupMember, about, group_id, only_element};
 use crate::metadata::TopicPartition;
 
-/// Kafka's name for both the type and the protocol type.
+/// Kafka's name for both the group type and the protocol type of a share group.
 pub(super) const SHARE: &str = "share";
 
 #[derive(Clone, Debug, PartialEq, Eq)]

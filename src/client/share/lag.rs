@@ -1,4 +1,4 @@
-//! Combines the members of a share group with its start offsets, lag and totals.
+//! Combines the members of a share group with its start offsets, its lag, and its counts of redelivered and given-up records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::groups::GroupMember;
 use crate::lag::{Ends, GroupLag, MemberLag, PartitionLag};
 use crate::metadata::TopicPartition;
 
-/// A share group, as `corelog group describe --json` prints it. It has all fields of a consumer group, so that one script reads both.
+/// A share group, as `corelog group describe --json` prints it. It has all fields of a consumer group, so that one script can read both kinds.
 #[derive(Clone, Debug, Serialize)]
 pub struct ShareGroupLag {
     pub group: String,
@@ -23,14 +23,15 @@ pub struct ShareGroupLag {
     pub lag: i64,
     #[serde(flatten)]
     pub totals: Totals,
-    /// The lag of a partition counts for each member that reads it.
+    /// If several members share a partition, its whole lag counts for each of them.
     pub members: Vec<MemberLag>,
     pub partitions: Vec<SharePartitionLag>,
 }
 
 #[derive(Clone, Debug, Serialize)]
 pub struct SharePartitionLag {
-    /// `committed` is the start offset, `lag` counts the unfinished records, and `member_id` is `null`.
+    /// The fields that a consumer group also has. Here `committed` is the start offset, `lag` counts the unfinished records, and
+    /// `member_id` is `null`.
     #[serde(flatten)]
     pub offsets: PartitionLag,
     #[serde(flatten)]
@@ -40,7 +41,7 @@ pub struct SharePartitionLag {
 /// The per-partition values that only share groups have.
 #[derive(Clone, Debug, Serialize)]
 pub struct SharePartitionStats {
-    /// `null`: no member has fetched from the partition.
+    /// `null` if no member has fetched from the partition yet.
     pub start_offset: Option<i64>,
     #[serde(flatten)]
     pub totals: Totals,

@@ -23,10 +23,10 @@ pub(super) struct ShareMember {
     topics: Vec<String>,
     id: String,
     epoch: i32,
-    /// The coordinator's form of `assignment`.
+    /// The assignment as the coordinator sent it, with topic ids instead of names.
     assigned_ids: Vec<TopicPartitions>,
     assignment: Assignment,
-    /// Whether `assignment` has all topics of `assigned_ids`.
+    /// Whether every partition of `assigned_ids` has been resolved to a topic name and added to `assignment`.
     is_resolved: bool,
     heartbeat_at: Instant,
 }
@@ -36,7 +36,7 @@ impl ShareMember {
         Self {
             group: group.to_owned(),
             topics: topics.to_vec(),
-            // Kafka 4.1 parses the member id in this form.
+            // Use a UUID in URL-safe base64, because Kafka 4.1 parses the member id in that form.
             id: BASE64_URL_SAFE_NO_PAD.encode(Uuid::new_v4()),
             epoch: JOIN_EPOCH,
             assigned_ids: Vec::new(),
@@ -84,7 +84,7 @@ impl ShareMember {
         Ok(())
     }
 
-    /// Fails if a subscribed topic is deleted.
+    /// Rebuilds `assignment` by resolving the topic ids of `assigned_ids` to names. Fails if a subscribed topic has been deleted.
     fn resolve_topics(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         let mut known = BTreeMap::new();
         for name in &self.topics {
@@ -95,7 +95,7 @@ impl ShareMember {
         self.is_resolved = true;
         for assigned in &self.assigned_ids {
             for &index in &assigned.partitions {
-                // The broker that answers Metadata may learn of a partition later than the coordinator.
+                // The broker that answers Metadata may learn of a partition later than the coordinator. The next `keep_alive` then tries again.
                 match known.get(&assigned.topic_id) {
                     Some(topic) if (index as usize) < topic.partitions.len() => {
                         self.assignment
@@ -118,7 +118,7 @@ impl ShareMember {
         }
     }
 
-    /// Every heartbeat names the topics. The coordinator then repeats the assignment, so a lost response does no harm.
+    /// Sends a heartbeat. It always names the subscribed topics, which makes the coordinator repeat the assignment, so a lost response does no harm.
     fn heartbeat(
         &self,
         cluster: &mut Cluster,

@@ -27,7 +27,7 @@ use corelog_base::protocol::varint;
 /// The first version of DescribeShareGroupOffsets that has the lag.
 const LAG_FROM: i16 = 1;
 
-/// Counted since the start offset was last reset. `null` if the broker is not Corelog, or if there is no start offset.
+/// A share group's record counts since the start offset was last reset. They are `null` if the broker is not Corelog, or there is no start offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
     pub redeliveries: Option<i64>,
@@ -37,7 +37,7 @@ pub struct Totals {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ShareOffset {
-    /// All records before this offset are finished.
+    /// The share-partition start offset. All records before it are finished: they will not be delivered again.
     pub(super) start: Offset,
     /// The number of unfinished records. `None` if the partition is offline, or the broker is too old to report the number.
     pub(super) lag: Option<i64>,
@@ -67,14 +67,14 @@ impl ShareOffsets {
         }
     }
 
-    /// `None` without a partition, or if one term is unknown, because a partial sum would hide records.
+    /// Sums `term` over all partitions. Returns `None` if there are none or any term is unknown, because a partial sum would hide records.
     fn sum(&self, term: impl Fn(&ShareOffset) -> Option<i64>) -> Option<i64> {
         let terms = self.0.values().map(term);
         terms.reduce(|sum, term| Some(sum?.saturating_add(term?)))?
     }
 }
 
-/// A group that does not exist has no offsets.
+/// Reads the group's start offsets with DescribeShareGroupOffsets. The result is empty if the group does not exist.
 pub fn offsets(cluster: &mut Cluster, group: &str) -> Result<ShareOffsets, ClientError> {
     let all_topics = DescribeShareGroupOffsetsRequestGroup::default()
         .with_group_id(group_id(group))
@@ -126,7 +126,7 @@ fn read_offsets(
     Ok(ShareOffsets(offsets))
 }
 
-/// The unread part of a flexible response. The connection has checked its shape, so no read can fail.
+/// The unread bytes of a response in the flexible encoding. The connection has already validated the response's structure, so no read can fail.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -150,7 +150,7 @@ impl<'a> Fields<'a> {
         String::from_utf8_lossy(self.bytes(length)).into_owned()
     }
 
-    /// Reads the tagged fields, of which only the totals are known.
+    /// Reads the tagged fields that end a struct. Skips all but Corelog's `SHARE_TOTALS`.
     fn end_struct(&mut self) -> Totals {
         let mut totals = Totals::default();
         for _ in 0..self.varint() {
@@ -165,7 +165,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Creates the group if it does not exist. The group must have no members, and forgets which later records it has finished.
+/// Resets the group's start offsets, and creates the group if it does not exist. The group must have no members. It also forgets which records
+/// after the new start offsets it had finished.
 pub fn alter_offsets(
     cluster: &mut Cluster,
     group: &str,
@@ -209,7 +210,7 @@ pub fn alter_offsets(
 /// A topic, and whether its start offsets were deleted.
 pub type DeletedTopic = (String, Result<(), ClientError>);
 
-/// The group must have no members.
+/// Deletes the group's start offsets in `topics`. The group must have no members.
 pub fn delete_offsets(
     cluster: &mut Cluster,
     group: &str,

@@ -5,17 +5,17 @@ use super::id::{MemberEpoch, MemberId};
 use corelog_base::model::share_state::{ShareTotals, StateRequest, StateResponse};
 use corelog_base::model::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
-/// A request that changes the group is answered when the change is replicated.
+/// A request to a share group. One that changes the group is answered once the change is replicated.
 #[derive(Clone, Debug)]
 pub enum ShareRequest {
     Heartbeat(ShareHeartbeatRequest),
     Describe,
     Offsets,
-    /// Replaces the states of these partitions. The group must have no members, and is created if it does not exist.
+    /// Resets the start offsets of these partitions. The group must have no members, and is created if it does not exist.
     AlterOffsets(Vec<(TopicPartition, Offset)>),
-    /// The group must have no members.
+    /// Deletes the group's state for these topics. The group must have no members.
     DeleteOffsets(Vec<TopicId>),
-    /// From a partition's leader.
+    /// A partition leader's request to load, store or verify the group's state for that partition.
     State(StateRequest),
 }
 
@@ -23,19 +23,20 @@ pub enum ShareRequest {
 pub struct ShareHeartbeatRequest {
     pub member: MemberId,
     pub epoch: MemberEpoch,
-    /// `None` means unchanged, as for `topics`. A join has topics.
+    /// For `rack` and `topics`, `None` means unchanged. A heartbeat that joins the group always has `topics`.
     pub rack: Option<String>,
     pub topics: Option<TopicNames>,
     pub client_id: String,
-    /// As Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
 }
 
-/// The answer to the request of the same name.
+/// Each variant answers the `ShareRequest` variant of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareAnswer {
     Heartbeat(ConsumerHeartbeat),
-    /// A share group has no assignor, instance ids, regexes or classic members, and each member's target is its assignment.
+    /// Reuses the description of a consumer group. A share group has no assignor, instance ids, regexes or classic members, and each member's
+    /// target assignment equals its current one.
     Describe(DescribedConsumerGroup),
     /// Sorted by partition.
     Offsets(Vec<ShareOffset>),
@@ -49,7 +50,7 @@ pub enum ShareAnswer {
 pub struct ShareOffset {
     pub partition: TopicPartition,
     pub start: Offset,
-    /// The start offset plus the finished offsets above it.
+    /// The start offset plus the number of finished offsets above it. The lag is the distance from here to the end of the log.
     pub progress: Offset,
     pub leader_epoch: LeaderEpoch,
     pub totals: ShareTotals,

@@ -258,7 +258,7 @@ pub(super) fn announce(
     }
     for (node, changes) in changes {
         let broker = running_broker(cluster, node)?;
-        // The broker answers REPLICA_NOT_AVAILABLE, and remembers the directory.
+        // Ignore the per-partition errors: the broker answers REPLICA_NOT_AVAILABLE, but remembers the directory.
         cluster.move_to_directories(&broker, &changes)?;
     }
     Ok(())

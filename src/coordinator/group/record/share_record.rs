@@ -1,5 +1,5 @@
-//! The records of share groups. Kafka keeps their state in another topic, so the types are Corelog's own. Every key has the group id
-//! after its type. Values are flexible, in version 0.
+//! The `__consumer_offsets` records of share groups. Kafka keeps share state in another topic, so these record types are Corelog's own. Every
+//! key starts with the type and the group id. Values have version 0 and use the flexible encoding.
 //!
 //! ```text
 //! type   rest of the key            value
@@ -100,7 +100,7 @@ fn write_state(value: &mut FieldWriter, state: &PartitionState) {
     }
 }
 
-/// `None` if the record is of another type.
+/// Decodes a share group's record. Returns `None` if the key has any other record type.
 pub fn decode_share_entry(
     key: &[u8],
     value: Option<&[u8]>,

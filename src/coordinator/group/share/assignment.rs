@@ -10,7 +10,7 @@ use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 /// A share group's assignment. It is derived from the members and the topics, so it is not stored.
 #[derive(Debug)]
 pub struct Assignment {
-    /// The id and partition count of each subscribed topic, in this version of the metadata.
+    /// The id and partition count of each subscribed topic, as of `topics_version`. `None` if the topic does not exist.
     layout: Vec<(TopicName, Option<(TopicId, usize)>)>,
     topics_version: u64,
     partitions: BTreeMap<MemberId, Partitions>,
@@ -18,7 +18,8 @@ pub struct Assignment {
 }
 
 impl Assignment {
-    /// All partitions of a topic get the same number of members, and the members' counts differ by at most one.
+    /// Computes the assignment. Within a topic, all partitions get the same number of members, and the numbers of partitions per member differ by
+    /// at most one.
     pub fn new<'a>(
         members: impl Iterator<Item = (&'a MemberId, &'a TopicNames)>,
         topics: &dyn Topics,
@@ -61,7 +62,7 @@ impl Assignment {
         }
     }
 
-    /// Whether no subscribed topic has been created, deleted or extended since.
+    /// Whether the assignment is still valid: no subscribed topic has been created, deleted or given more partitions since it was computed.
     pub fn fits(&mut self, topics: &dyn Topics) -> bool {
         let fits = self.topics_version == topics.version()
             || self

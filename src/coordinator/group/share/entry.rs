@@ -1,4 +1,4 @@
-//! The state of a share group that is stored in the log.
+//! The state of a share group that is stored in `__consumer_offsets`.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::group::id::{MemberEpoch, MemberId};
 use corelog_base::model::share_state::{LoadId, ShareSnapshot};
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 
-/// One record. `None` is a tombstone.
+/// One record of a share group in `__consumer_offsets`. A value of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareEntry {
     Epoch(Option<MemberEpoch>),
@@ -25,13 +25,14 @@ pub struct ShareProfile {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
-    /// The only load of this state, by a partition leader, that may store updates. `None` after a reset.
+    /// The id under which a partition leader last loaded this state. Only updates with this id are stored, which fences earlier leaders. `None`
+    /// after an offset reset.
     pub load: Option<LoadId>,
-    /// The leader epoch of the partition leader that made `load`.
+    /// The leader epoch of the partition leader that last loaded this state.
     pub leader_epoch: LeaderEpoch,
-    /// The sequence number of the last update that `load` stored.
+    /// The sequence number of the last update that was stored under `load`.
     pub sequence: u64,
-    /// `None` until the first leader has chosen the start offset.
+    /// The start offset and the delivery states of the records after it. `None` until the first partition leader has chosen the start offset.
     pub snapshot: Option<ShareSnapshot>,
 }
 

@@ -14,7 +14,7 @@ use crate::group::share_messages::{ShareAnswer, ShareHeartbeatRequest};
 use crate::group::timers::TimerKey;
 use corelog_base::config::Assignor;
 
-/// After the log has refused the removal of a member.
+/// The delay before the removal of a member is retried, after its write to `__consumer_offsets` has failed.
 const REMOVAL_BACKOFF: Duration = Duration::from_secs(1);
 
 impl ShareGroup {
@@ -88,14 +88,14 @@ impl ShareGroup {
         vec![ShareEntry::Member(id, profile), self.next_epoch()]
     }
 
-    /// Whether the members may have an assignment that does not fit the topics.
+    /// Whether the assignment needs a new group epoch: the subscribed topics have changed, or it comes from an earlier coordinator.
     fn is_outdated<T>(&mut self, context: &CallContext<'_, T>) -> bool {
         self.is_inherited
             || (self.assignment.as_mut())
                 .is_some_and(|assignment| !assignment.fits(&*context.cluster().topics()))
     }
 
-    /// Gives the member the group epoch, and begins its next session.
+    /// Moves the member to the group epoch, restarts its session timeout, and builds its heartbeat response.
     pub(super) fn assign<T>(
         &mut self,
         context: &mut CallContext<'_, T>,
@@ -174,7 +174,7 @@ impl ShareGroup {
         }
     }
 
-    /// After a load, each member has a whole session to send a heartbeat.
+    /// Starts the members' session timers after the coordinator has loaded the group. Each member gets a full session timeout to send a heartbeat.
     pub fn resume<T>(&mut self, context: &mut CallContext<'_, T>) {
         self.is_inherited = !self.members.is_empty();
         let timeout = context.cluster().share_rules(&self.id).session_timeout;

@@ -1,11 +1,11 @@
 //! A share group (KIP-932): its members, and the stored state of each partition that it reads. The partitions' leaders deliver the records.
 //!
 //! Owns: the group epoch, the members with their sessions, the assignment, and which leader may store a partition's state.
-//! Must never know: records, locks or share sessions.
+//! Must never know: the topics' records, their acquisition locks, or share sessions.
 //! Runs on: the shard of its coordinator.
-//! After a crash: the records restore everything but the assignment, which the next epoch computes again.
+//! After a crash: the group's records in `__consumer_offsets` restore everything but the assignment, which is computed again for the next epoch.
 //!
-//! Every change takes effect when its write is committed, so nothing is ever rolled back.
+//! A change takes effect only when its write is committed (replicated), so nothing is ever rolled back.
 
 mod assignment;
 mod entry;
@@ -39,18 +39,18 @@ const MEMBER_BYTES: usize = 1024;
 #[derive(Debug)]
 pub struct ShareGroup {
     id: GroupId,
-    /// `None` until the group's record is committed.
+    /// The group epoch. `None` until the group's first epoch record is committed.
     epoch: Option<MemberEpoch>,
-    /// The group epoch in the newest write.
+    /// The group epoch in the newest write, which may still be in flight.
     written_epoch: MemberEpoch,
     members: BTreeMap<MemberId, Member>,
     members_bytes: usize,
-    /// Writes in flight that raise the epoch, and those of them that add a member.
+    /// The number of writes in flight that bump the group epoch. `joining_count` is the number of those that add a member.
     epoch_write_count: usize,
     joining_count: usize,
     /// The assignment for `epoch`. It is computed when a member first needs it.
     assignment: Option<Assignment>,
-    /// The members have their assignments from an earlier coordinator, which may have seen other topics.
+    /// True if the members got their assignments from an earlier coordinator, which may have seen other topic metadata. This forces an epoch bump.
     is_inherited: bool,
     states: PartitionStates,
     last_change: ChangeNumber,
@@ -59,14 +59,14 @@ pub struct ShareGroup {
 #[derive(Debug)]
 struct Member {
     profile: ShareProfile,
-    /// The highest epoch that the member has sent. It is fenced if it sends a lower one.
+    /// The epoch in the member's last accepted heartbeat. A heartbeat with a lower epoch is fenced, unless it rejoins or leaves.
     sent_epoch: MemberEpoch,
     /// The epoch in the last response to the member.
     epoch: MemberEpoch,
     session: Alarm,
 }
 
-/// A write in flight.
+/// A write to `__consumer_offsets` that is in flight.
 #[derive(Debug)]
 pub struct ShareChange {
     number: ChangeNumber,
@@ -78,7 +78,7 @@ pub struct ShareChange {
 /// The action to take once the write is committed.
 #[derive(Debug)]
 enum Then {
-    /// The member gets the new epoch and its assignment.
+    /// Answer this member's heartbeat with the new group epoch and its assignment.
     Assign(MemberId),
     Answer(ShareAnswer),
     Nothing,
@@ -105,7 +105,7 @@ impl ShareGroup {
         self.members.len()
     }
 
-    /// A member counts from the start of its join.
+    /// The group's state. A member whose join is still being written already makes the group `Stable`.
     pub fn state(&self) -> GroupState {
         if self.members.is_empty() && self.joining_count == 0 {
             GroupState::Empty
@@ -114,12 +114,12 @@ impl ShareGroup {
         }
     }
 
-    /// Whether the group has neither members nor the state of a partition.
+    /// Whether the group has no members and no stored state for any partition.
     pub fn is_unused(&self) -> bool {
         self.state() == GroupState::Empty && self.states.partitions().len() == 0
     }
 
-    /// Whether the log has no record of the group, and none is being written.
+    /// Whether `__consumer_offsets` has no record of the group, and none is being written.
     pub fn is_blank(&self) -> bool {
         self.is_unused() && self.epoch.is_none() && self.epoch_write_count == 0
     }
@@ -257,7 +257,7 @@ impl ShareGroup {
         }
     }
 
-    /// Applies a record of the log. The records may come in any order.
+    /// Applies a committed record of `__consumer_offsets`. Records with different keys may come in any order.
     pub fn apply(&mut self, entry: ShareEntry) {
         match entry {
             ShareEntry::Epoch(epoch) => {

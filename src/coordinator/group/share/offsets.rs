@@ -14,10 +14,11 @@ use corelog_base::model::share_state::{
 };
 use corelog_base::model::{LeaderEpoch, Offset, TopicId, TopicPartition};
 
-/// Partitions for which one share group has a state. At the limit a further partition delivers nothing, and its reset is refused.
+/// The most partitions for which one share group stores a state. Beyond that, a new partition delivers no records and its offset cannot be reset.
 const PARTITIONS_PER_GROUP_MAX: usize = 100_000;
 
-/// A snapshot with this many runs is stored even if the memory for groups is full, so that running consumers continue.
+/// A partition state with up to this many runs (ranges of offsets in the same delivery state) is stored even if the memory limit for groups is
+/// reached, so that running consumers can continue.
 const ALWAYS_STORED_RUN_COUNT: usize = 256;
 
 impl ShareGroup {
@@ -79,7 +80,7 @@ impl ShareGroup {
                     .name_of(partition.topic)
                     .is_none()
                 {
-                    // The topic is deleted, or this broker has not seen it yet.
+                    // Return a retriable error: the topic may be deleted, but it may also be too new for this broker's metadata.
                     return Err(GroupError::CoordinatorLoading);
                 }
                 self.check_room([partition].into_iter())?;

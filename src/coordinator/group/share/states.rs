@@ -7,10 +7,10 @@ use super::entry::PartitionState;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::share_state::StateRun;
 
-/// The memory of a state without runs.
+/// The estimated memory of one partition's state, not counting its `StateRun`s.
 pub const STATE_BYTES: usize = 256;
 
-/// Numbers the writes of one group.
+/// The sequence number of a write within one share group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChangeNumber(pub u64);
 
@@ -19,7 +19,7 @@ type Value = Option<Arc<PartitionState>>;
 #[derive(Debug, Default)]
 struct Versions {
     committed: Value,
-    /// In log order. The host limits the writes in flight.
+    /// The values of the writes in flight, in log order. Their number is bounded, like that of all group writes (see `pending_writes`).
     pending: Vec<(ChangeNumber, Value)>,
 }
 
@@ -30,7 +30,7 @@ pub struct PartitionStates {
 }
 
 impl PartitionStates {
-    /// The state after all writes in flight. A new write comes after those, so it is decided by this state.
+    /// The partition's state once all writes in flight are committed. A new write is ordered after those, so it must be validated against this state.
     pub fn latest(&self, id: TopicPartition) -> Option<&PartitionState> {
         let versions = self.by_partition.get(&id)?;
         versions
@@ -62,7 +62,7 @@ impl PartitionStates {
             .push((number, value));
     }
 
-    /// Call `commit` afterwards if the write is committed.
+    /// Removes a write from those in flight. If the write was committed, call `commit` afterwards.
     pub fn end_write(&mut self, id: TopicPartition, number: ChangeNumber) {
         self.update(id, |versions| {
             versions.pending.retain(|(pending, _)| *pending != number)

@@ -2,7 +2,7 @@
 
 use super::{Coordinator, TransactionState, bytes_of};
 
-/// Debug builds check the invariants of a coordinator with at most this many ids.
+/// Debug builds run the full check only while the coordinator has at most this many transactional ids.
 const CHECKED_IDS_MAX: usize = 32;
 
 impl<T> Coordinator<T> {

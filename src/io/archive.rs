@@ -7,14 +7,14 @@ use rkyv::ser::allocator::ArenaHandle;
 use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// Panics if the encoded value has 2 GiB or more.
+/// Encodes `value`. Panics if the result would be 2 GiB or larger.
 pub fn encode(
     value: &impl for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Error>>,
 ) -> AlignedVec {
     rkyv::to_bytes::<Error>(value).expect("archived values have a bounded size")
 }
 
-/// Validates `bytes` before reading them, so they may be unaligned and untrusted.
+/// Decodes a value. `bytes` may be unaligned and untrusted, because they are copied and validated first.
 pub fn decode<T>(bytes: &[u8]) -> Result<T, Error>
 where
     T: Archive,

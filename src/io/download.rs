@@ -22,7 +22,7 @@ enum Source {
 }
 
 impl Download {
-    /// `roots` are the entries of the trust store for `https:`; `None` means those of the system.
+    /// `roots` are the CA certificates to trust for an `https:` URL. `None` means the system's CA certificates.
     pub fn new(url: &str, roots: Option<Vec<CertificateDer<'static>>>) -> io::Result<Self> {
         let (scheme, rest) = url.split_once(':').unwrap_or_default();
         let roots = match scheme.to_ascii_lowercase().as_str() {

@@ -18,14 +18,14 @@ use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::planted::Planted;
 
-/// After this many failed deliveries a record is delivered with fewer others, so that a record that crashes its consumer does not use up
-/// their deliveries. Its last delivery is alone.
+/// After this many failed deliveries a record is suspect, and is delivered in ever smaller fetches. That keeps a record that crashes its consumer
+/// from using up the delivery attempts of other records. On its last attempt, a suspect record is alone in its fetch.
 const SUSPECT_DELIVERY_COUNT: u8 = 2;
 
-/// By this factor a suspect record's company shrinks with each delivery.
+/// With each further delivery of a suspect record, the limit on the records in its fetch shrinks by this factor.
 const SUSPECT_SHRINK_FACTOR: usize = 16;
 
-/// A share session. The ids are unique while the broker runs.
+/// Identifies the share session that holds a lock. The ids are unique while the broker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HolderId(pub u64);
 
@@ -59,14 +59,14 @@ pub struct Acquired {
     pub delivery_count: u8,
 }
 
-/// How many records one fetch has, in all its partitions, and how many it may have. A suspect record lowers the limit.
+/// The number of records that one fetch has acquired over all its partitions, and its limit. A record that is often redelivered lowers the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Demand {
     pub count: usize,
     pub count_max: usize,
 }
 
-/// Records by what has happened to them, for the metrics.
+/// Counts of records by outcome, for the metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     pub delivered: u64,
@@ -90,10 +90,10 @@ struct Slot {
     delivery_count: u8,
 }
 
-/// The invariants:
+/// The delivery states of the offsets from the start offset on, one slot per offset. The invariants:
 /// - The first slot is not finished.
-/// - There are at most `SHARE_WINDOW_OFFSETS_MAX` slots, and the counts are theirs.
-/// - No lock ends before `first_expiry`.
+/// - There are at most `SHARE_WINDOW_OFFSETS_MAX` slots, and `available_count` and `locked_count` match their states.
+/// - No lock expires before `first_expiry`.
 #[derive(Debug)]
 pub struct ShareWindow {
     start: Offset,
@@ -103,12 +103,12 @@ pub struct ShareWindow {
     first_expiry: Option<Monotonic>,
     totals: ShareTotals,
     tally: Tally,
-    /// Increases with each change that must be stored.
+    /// Increases with each change that must be stored at the group coordinator.
     version: u64,
 }
 
 impl ShareWindow {
-    /// Forgets the offsets from `log_end` on, whose records the log has lost.
+    /// Rebuilds the window from its stored state. Drops the offsets from `log_end` on, because the log has lost those records.
     pub fn restore(snapshot: &ShareSnapshot, log_end: Offset) -> Self {
         let start = snapshot.start.min(log_end);
         let slots = snapshot.runs.iter().flat_map(|run| {
@@ -186,7 +186,7 @@ impl ShareWindow {
         self.locked_count
     }
 
-    /// What has happened since the last call.
+    /// Returns the counts for the metrics since the last call, and resets them.
     pub fn take_tally(&mut self) -> Tally {
         std::mem::take(&mut self.tally)
     }
@@ -271,7 +271,7 @@ impl ShareWindow {
         }
     }
 
-    /// Finishes the available and new `offsets`, which have nothing to deliver. The window grows to `slot_count_max` at most.
+    /// Marks `offsets` as finished because they have no record to deliver. Locked offsets stay locked. The window grows to at most `slot_count_max`.
     pub fn skip(&mut self, offsets: Range<Offset>, slot_count_max: usize) {
         let indexes = self.indexes(&offsets);
         assert!(
@@ -302,7 +302,8 @@ impl ShareWindow {
         self.on_changed();
     }
 
-    /// Applies all of `ranges` or none. They ascend. As in Kafka, offsets below the start offset are ignored. A renewal gets `lock`.
+    /// Applies all acknowledgements in `ranges`, which must be in ascending order, or none of them. As in Kafka, offsets below the start offset
+    /// are ignored. `lock` names the acknowledging session, and becomes the new lock of a renewed record.
     pub fn acknowledge(
         &mut self,
         ranges: &[(Range<Offset>, Acknowledgement)],
@@ -381,13 +382,13 @@ impl ShareWindow {
         self.start.plus(self.slots.len() as i64)
     }
 
-    /// The part of `offsets` from the start offset on. It may reach beyond the slots.
+    /// Converts `offsets` to slot indexes, leaving out those below the start offset. The range may extend past the last slot.
     fn indexes(&self, offsets: &Range<Offset>) -> Range<usize> {
         let index = |offset: Offset| offset.max(self.start).since(self.start) as usize;
         index(offsets.start)..index(offsets.end)
     }
 
-    /// Returns the number of released records.
+    /// Releases the records for whose lock `is_over` returns true, and returns their number.
     fn release_if(&mut self, is_over: impl Fn(Lock) -> bool, delivery_count_max: u8) -> u64 {
         let mut count = 0;
         self.first_expiry = None;
@@ -480,7 +481,7 @@ impl ShareWindow {
     }
 }
 
-/// The most records in a fetch that has a record with `delivery_count` failed deliveries.
+/// The most records that a fetch may have if one of them has had `delivery_count` failed deliveries.
 fn company_max(delivery_count: u8, delivery_count_max: u8) -> usize {
     if delivery_count < SUSPECT_DELIVERY_COUNT {
         return usize::MAX;

@@ -26,7 +26,7 @@ pub enum Method {
 
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// No answer, or one that is not a registry's.
+    /// The server did not answer, or its response is not that of a schema registry.
     #[error("cannot use the schema registry at {url}: {reason}")]
     Unreachable { url: String, reason: String },
     #[error("{message} (error {error_code})")]
@@ -62,7 +62,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// It uses the trust store, the certificate and the login of `security`. A `url` without a scheme has TLS if `security` has.
+    /// Creates a client with the trust store, certificate and login of `security`. A `url` without a scheme gets `https://` if `security` uses TLS.
     pub fn new(url: &str, security: &Security, timeout: Duration) -> Self {
         let scheme = match (url.contains("://"), security.protocol().uses_tls()) {
             (true, _) => "",
@@ -83,7 +83,7 @@ impl Client {
         }
     }
 
-    /// `path` starts with a slash, and may have a query.
+    /// Sends a request, and returns the JSON of the response. `path` starts with a slash, and may have a query.
     pub fn call(
         &self,
         method: Method,
@@ -142,7 +142,7 @@ impl Client {
         }
     }
 
-    /// The schema with its references. `subject` chooses the context of an id.
+    /// Fetches a schema by id or GUID, with all its references. An id is looked up in the schema context of `subject`.
     pub fn schema(&self, name: SchemaName, subject: Option<&str>) -> Result<Schema, CallError> {
         let path = match (name, subject) {
             (SchemaName::Guid(_), _) => format!("/schemas/guids/{name}"),
@@ -157,7 +157,8 @@ impl Client {
         )
     }
 
-    /// Follows the references of a response that has `schema`, and optionally `schemaType`, `references` and `subject`.
+    /// Builds the schema in a registry's `response`, and fetches its references. The response must have the field `schema`, and may have
+    /// `schemaType`, `references` and `subject`.
     pub fn resolve(&self, response: &Value) -> Result<Schema, CallError> {
         self.resolve_in(DEFAULT_CONTEXT, response)
     }

@@ -39,9 +39,9 @@ pub(crate) enum Code {
     NotPermitted = 42205,
     Referenced = 42206,
     InvalidSubject = 42208,
-    /// The topic cannot be used until an operator acts.
+    /// `_schemas` cannot be used until an operator acts.
     Store = 50001,
-    /// The topic or the schema worker does not answer at the moment.
+    /// `_schemas` or the schema worker (the child process that parses schemas) is temporarily unavailable.
     Unavailable = 50002,
 }
 

@@ -15,7 +15,7 @@ pub enum MetricKind {
 /// The value of one metric.
 #[derive(Clone, Copy, Debug)]
 pub struct MetricValue {
-    /// Without the prefix `corelog_schema_registry_`.
+    /// The metric's name without the prefix `corelog_schema_registry_`.
     pub name: &'static str,
     pub help: &'static str,
     pub kind: MetricKind,
@@ -33,7 +33,7 @@ pub(crate) struct Metrics {
     pub is_backup_failing: AtomicBool,
 }
 
-/// The metric that a broker with a remote store has even without a registry.
+/// Gives access to the `backup_failing` metric, which a broker with a remote store exports even if it runs no registry.
 #[derive(Clone, Debug)]
 pub struct BackupMetrics(pub(crate) Arc<Metrics>);
 

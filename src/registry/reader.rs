@@ -1,4 +1,4 @@
-//! Answers questions about the state, as far as the ACLs let one client see it.
+//! Reads the registry's state on behalf of one client, and shows only what the ACLs let that client see.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ pub(crate) struct Located<'a> {
     pub stored: &'a Stored,
 }
 
-/// Its calls wait for neither the topic nor the schema worker.
+/// One client's view of the registry's in-memory state. Its methods wait neither for `_schemas` nor for the schema worker process.
 #[derive(Clone)]
 pub struct Reader {
     pub(crate) store: Arc<Store>,
@@ -86,7 +86,7 @@ impl Reader {
             .collect())
     }
 
-    /// Without `number`, the latest version.
+    /// Describes a version of `subject`, or its latest version if `number` is `None`.
     pub fn version(&self, subject: &str, number: Option<i32>) -> Result<Described, ApiError> {
         self.authorize(Operation::Describe, subject)?;
         let state = self.store.read()?;
@@ -100,7 +100,7 @@ impl Reader {
             .name
     }
 
-    /// The schema with its references. `subject` chooses the context of an id.
+    /// Looks up a schema by id or GUID, with all its references. An id is looked up in the schema context of `subject`.
     pub fn schema(&self, name: SchemaName, subject: Option<&str>) -> Result<Schema, ApiError> {
         let state = self.store.read()?;
         let located = self.locate(&state, name, subject.unwrap_or_default())?;
@@ -115,7 +115,7 @@ impl Reader {
         access::authorize(&self.viewer, operation, scope)
     }
 
-    /// The client must be able to describe one of the subjects that have the schema.
+    /// Finds a schema by id or GUID. The client needs the Describe permission on at least one subject that has the schema.
     pub(crate) fn locate<'a>(
         &self,
         state: &'a State,
@@ -159,8 +159,8 @@ impl Reader {
     }
 }
 
-/// A deserializer may not know its context. If `subject` names none, a context in which a subject of that name has the id is chosen, and the
-/// default context comes first.
+/// Chooses the schema context in which to look up `id`. A deserializer may not know its context. So if `subject` names none, this prefers the
+/// first context in which a subject of that name has the id, starting with the default context.
 fn context_of_id<'a>(
     state: &'a State,
     id: SchemaId,

@@ -1,4 +1,4 @@
-//! One node's registry: its store, and the threads that keep the store current and change it.
+//! One node's schema registry: its in-memory `Store`, and the threads that keep it current and commit changes.
 
 use std::io;
 use std::sync::atomic::AtomicBool;
@@ -22,14 +22,14 @@ use corelog_http::viewer::Viewer;
 use corelog_http::worker::Worker as Queue;
 use corelog_schema::Worker;
 
-/// How long a request may wait for the topic, and a change for its turn and its commit.
+/// How long a read may wait to catch up with `_schemas`, and how long a change may take from being queued to being committed.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// How long a look-up by id waits for the topic before it uses what the node has.
+/// How long a look-up by id waits to catch up with `_schemas`, before it answers from the node's current state.
 const LOOKUP_WAIT_MAX: Duration = Duration::from_secs(1);
 const OUTAGE_LOOKUP_WAIT_MAX: Duration = Duration::from_millis(200);
 
-/// In each of the two queues. A further request gets the status 429.
+/// The capacity of each of the queues `changes` and `slow_reads`. A further request gets the status 429.
 const QUEUED_REQUESTS_MAX: usize = 256;
 
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,10 +37,10 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Registry {
     store: Arc<Store>,
     follower: Follower,
-    /// Only the thread of `changes` locks it.
+    /// Only the thread of the `changes` queue takes this lock.
     writer: Arc<Mutex<Writer>>,
     changes: Queue,
-    /// For reads that need the schema worker, or that may be large.
+    /// The queue for reads that need the schema worker process, or whose response may be large.
     slow_reads: Queue,
     is_open: AtomicBool,
     pub(crate) metrics: Arc<Metrics>,
@@ -100,7 +100,7 @@ impl Registry {
         self.metrics.metric_values(&self.store)
     }
 
-    /// A reader that may lag behind the topic.
+    /// Returns a reader without catching up first, so it may lag behind `_schemas`.
     pub(crate) fn reader(&self, viewer: &Viewer) -> Reader {
         Reader {
             store: self.store.clone(),
@@ -124,14 +124,15 @@ impl Registry {
         }))
     }
 
-    /// Like `read`, with one attempt. It must not be called on an async thread.
+    /// Like `read`, but blocks and makes only one attempt. It must not be called on an async thread.
     pub fn read_blocking(&self, viewer: &Viewer) -> Result<Reader, ApiError> {
         self.check_open()?;
         self.follower.catch_up_blocking()?;
         Ok(self.reader(viewer))
     }
 
-    /// For a question about an id. Its schema never changes, so consumers keep their answers while the topic is unavailable.
+    /// Answers a question about a schema id. An id's schema never changes, so if `_schemas` is unavailable, this answers from the node's current
+    /// state where it can, and consumers keep working.
     pub(crate) async fn ask_by_id<T>(
         &self,
         viewer: &Viewer,
@@ -187,13 +188,13 @@ impl Registry {
         self.changes.run(job).await.ok_or_else(queue_is_full)
     }
 
-    /// Never returns.
+    /// Runs `Writer::maintain` every `MAINTENANCE_INTERVAL`, once the registry is open. Never returns.
     pub(crate) async fn maintain(self: Arc<Self>) {
         while self.check_open().is_err() {
             sleep(MAINTENANCE_INTERVAL / 20).await;
         }
         loop {
-            // With a full queue, the changes keep the store current.
+            // Ignore a full queue: the queued changes catch up with `_schemas` themselves.
             drop(self.with_writer(Writer::maintain).await);
             sleep(MAINTENANCE_INTERVAL).await;
         }

@@ -59,7 +59,7 @@ impl ClientLogin {
         }
     }
 
-    /// For OAUTHBEARER. Also returns the first message to send.
+    /// Starts an OAUTHBEARER login. Also returns the first message to send.
     pub fn with_token(token: &str) -> Result<(Self, Vec<u8>), ClientLoginError> {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(ClientLoginError::InvalidToken);

@@ -17,7 +17,8 @@ use corelog_io::{fs, tls};
 
 const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
-/// Only the Kafka classes in `BUILT_IN_CLASSES` are accepted, which Corelog implements. Another class could have other rules for who may log in.
+/// A configured Java class is accepted only if it is one of Kafka's `BUILT_IN_CLASSES` in this package, whose behavior Corelog implements. Another
+/// class could have other rules for who may log in.
 const KAFKA_PACKAGE: &str = "org.apache.kafka.common.security.";
 const BUILT_IN_CLASSES: [&str; 6] = [
     "plain.internals.PlainServerCallbackHandler",

@@ -5,7 +5,7 @@ use crate::Nodes;
 use corelog_base::model::NodeId;
 
 impl Partition {
-    /// Returns `self`, the state of the partition after a change from `before`. Panics if the change has broken an invariant.
+    /// Checks `self`, the partition's state after a change from `before`, and returns it. Panics if the change has broken an invariant.
     #[doc(hidden)]
     #[must_use]
     pub fn checked(self, before: &Self, nodes: &Nodes) -> Self {

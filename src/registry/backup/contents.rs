@@ -1,4 +1,4 @@
-//! A registry as a restore sees it: its state, and what its permanently deleted ids have meant.
+//! A registry as a restore sees it: its state, and the schemas that its permanently deleted ids once had.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::state::record::Record;
 #[derive(Default)]
 pub(super) struct Contents {
     state: State,
-    /// The last schema of each id in each context, even if a tombstone has followed.
+    /// The GUID of the last schema that each id in each context has had, even if that schema was then deleted permanently.
     meanings: BTreeMap<(String, SchemaId), Guid>,
 }
 
@@ -19,7 +19,7 @@ impl Contents {
         &self.state
     }
 
-    /// Skips an unreadable record, as the registry does.
+    /// Applies a record of `_schemas`. Skips an unreadable record, as the registry does.
     pub(super) fn apply(&mut self, record: &Record) {
         let Ok(Some(change)) = Change::parse(&record.key, record.value.as_deref()) else {
             return;
@@ -34,7 +34,7 @@ impl Contents {
         records.iter().for_each(|record| self.apply(record));
     }
 
-    /// The ids that both registries have used at some time, and whether their GUIDs are equal.
+    /// Each context and id that both registries have used at some time, and whether the id has the same GUID in both.
     pub(super) fn common_ids<'a>(
         &'a self,
         other: &'a Self,

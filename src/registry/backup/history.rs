@@ -1,4 +1,5 @@
-//! The pages of one log of `_schemas` in the store. A cluster begins a new history when the topic is created again or loses records.
+//! A history: the backup of one log of `_schemas` in the remote store, as pages (objects that each hold a range of offsets). A cluster begins a
+//! new history when the topic is created again or loses records.
 //!
 //! ```text
 //! <cluster id>/schemas/<number of the history>/<topic id>/<start offset>-<end offset>.<a or b>.schemas
@@ -15,7 +16,7 @@ use corelog_base::model::{Offset, TopicId};
 use corelog_metadata::ClusterId;
 use corelog_tiering::{Key, Store, StoreError};
 
-/// Each page is stored twice, because one damaged object would make the records of all topics undecodable.
+/// The name suffixes of a page's two copies. Each page is stored twice, because losing it would make the records of all topics undecodable.
 pub(super) const COPIES: [&str; 2] = ["a.schemas", "b.schemas"];
 
 pub(super) struct History {
@@ -23,7 +24,7 @@ pub(super) struct History {
     pub topic: TopicId,
     store: Store,
     folder: Key,
-    /// As of the listing.
+    /// The history's objects, as of the last listing of the remote store.
     objects: Vec<Object>,
 }
 
@@ -91,7 +92,7 @@ impl History {
         }
     }
 
-    /// The histories that have a page, the newest last.
+    /// Lists the cluster's histories that have at least one page, oldest first.
     pub(super) fn all(store: &Store, cluster: ClusterId) -> Result<Vec<Self>, StoreError> {
         let mut histories = BTreeMap::new();
         for (number, topic, object) in list(store, &folder_of(cluster))? {
@@ -162,7 +163,7 @@ impl History {
         self.pages().filter(|page| *page == offsets).count() == COPIES.len()
     }
 
-    /// Completes when both copies are durable.
+    /// Writes both copies of `page`, and returns once they are durable.
     pub(super) fn write(&self, page: &Page) -> Result<(), StoreError> {
         let bytes = Bytes::from(page.encode());
         let keys = COPIES.map(|copy| self.key(page.offsets(), copy));
@@ -172,7 +173,7 @@ impl History {
         block_on(try_zip(first, second)).map(drop)
     }
 
-    /// Deletes the smaller pages inside `intact`, both of whose copies the caller has just written or read.
+    /// Deletes the smaller pages whose offsets lie within the page `intact`. The caller must have just written or read both copies of that page.
     pub(super) fn delete_superseded(&self, intact: &Range<Offset>) -> Result<(), StoreError> {
         let mut superseded = self.objects.iter().filter(|Object { offsets, .. }| {
             offsets != intact && intact.start <= offsets.start && offsets.end <= intact.end

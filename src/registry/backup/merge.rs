@@ -1,5 +1,5 @@
-//! Plans the records that add one registry's schemas to another. They change nothing that the target has, and after any prefix of them a
-//! new plan has the rest.
+//! Plans the `_schemas` records that add the schemas of a source registry to a target registry. They change nothing that the target already has.
+//! If only a prefix of them gets written, planning again yields the rest.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,7 +11,7 @@ use crate::state::record::{IdValue, Key, Record, SchemaValue};
 use crate::state::subject::{self, DEFAULT_CONTEXT, GLOBAL, GLOBAL_CONTEXT};
 use crate::state::{State, Version};
 
-/// New ids begin this far above the source's. Producers may still hold ids that the source gave out after its last upload.
+/// After a merge, new ids begin this far above the source's highest id. Producers may still hold ids that the source issued after its last backup.
 const SKIPPED_ID_COUNT: i32 = 1000;
 
 const CONFLICTS_SHOWN_MAX: usize = 3;
@@ -31,7 +31,7 @@ impl fmt::Display for Conflicts {
     }
 }
 
-/// A topic's name in the store and in the target.
+/// A restored topic's name in the remote store (`from`) and in the target cluster (`to`).
 #[derive(Clone, Copy, Debug)]
 pub struct Renaming<'a> {
     pub from: &'a str,
@@ -40,12 +40,12 @@ pub struct Renaming<'a> {
 
 #[derive(Debug, Default)]
 pub(super) struct Merge {
-    /// The highest ids come first, so that no registration takes an id of a later record.
+    /// The records to append. Those that reserve ids come first, so that a concurrent registration cannot take an id that a later record uses.
     pub records: Vec<Record>,
     pub version_count: usize,
-    /// The subjects that get soft-deleted versions, because the target has other versions under the same numbers.
+    /// The subjects whose versions are added as soft-deleted, because the target has other schemas under the same version numbers.
     pub diverged_subjects: Vec<String>,
-    /// The added ids under which the target had other schemas, which it has deleted permanently.
+    /// The added ids that the target once used for other schemas, which it has since deleted permanently.
     pub reused_ids: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ fn highest_id(state: &State, context: &str) -> SchemaId {
     (state.context(context)).map_or(SchemaId(0), Context::highest_id)
 }
 
-/// The record that reserves the `count` ids above the context's highest one in `state`, but at most half of those that are left.
+/// Builds the record that reserves `count` ids above the context's highest id in `state`, but at most half of the remaining ids.
 pub(super) fn reservation(state: &State, context: &str, count: i32) -> Record {
     let highest = highest_id(state, context).0;
     let id = SchemaId(highest + count.min((i32::MAX - highest) / 2));
@@ -101,7 +101,8 @@ impl Merge {
         Ok(merge)
     }
 
-    /// Copies the key and value subjects of a topic to its new name. Clients find a topic's latest schema, context and ACLs by those names.
+    /// Plans copying the subjects `TOPIC-key` and `TOPIC-value` to the topic's new name. Clients find a topic's latest schema, context and ACLs
+    /// by those subject names.
     pub(super) fn of_renaming(state: &State, renaming: Renaming<'_>) -> Self {
         let mut merge = Self::default();
         for (context, _) in state.contexts() {
@@ -116,13 +117,13 @@ impl Merge {
         merge
     }
 
-    /// Returns the conflicts.
+    /// Compares the ids that both registries have used. Returns the conflicts, and fills `reused_ids`.
     fn compare_ids(&mut self, source: &Contents, target: &Contents) -> Vec<String> {
         let mut conflicts = Vec::new();
         let states = [source.state(), target.state()];
         for (context, id, has_same_guid) in source.common_ids(target) {
             let is_same = match states.map(|state| state.context(context)?.get(id)) {
-                // A GUID does not cover the format, and a record may bring any GUID.
+                // Equal GUIDs are not enough: a GUID does not cover the format, and a `_schemas` record may state any GUID.
                 [Some(stored), Some(own)] => {
                     has_same_guid && (stored.format, stored.text()) == (own.format, own.text())
                 }
@@ -145,7 +146,7 @@ impl Merge {
         conflicts
     }
 
-    /// A config or mode is added only if it applies to none of the target's subjects.
+    /// Adds a config or mode of the source, unless the target already has one for that scope, or has a subject to which it would apply.
     fn add_setting(&mut self, (source, from): (&State, &Key), (target, to): (&State, &Key)) {
         let (Key::Config { scope } | Key::Mode { scope }) = to else {
             unreachable!("a setting is a config or a mode");
@@ -166,7 +167,8 @@ impl Merge {
         }
     }
 
-    /// A subject that has diverged keeps its latest version. A soft-deleted version is enough for look-ups by id and GUID, and for references.
+    /// Adds the source subject's versions that the target lacks. If a version number has different ids in the two, the versions are added as
+    /// soft-deleted, so that the target's latest version stays the latest. That is enough for references and for look-ups by id and GUID.
     fn add_versions(&mut self, (source, from): (&State, &str), (target, to): (&State, &str)) {
         let own = |version: &Version| target.version(to, version.number);
         let has_diverged = (source.versions(from))
@@ -198,7 +200,8 @@ impl Merge {
     }
 }
 
-/// A reference names a subject and a version, so another schema in that place would change the meaning of the referrer's id.
+/// Finds the versions that a source schema references, but that have a different schema in the target. A reference names only a subject and a
+/// version, so the referring schema would change its meaning.
 fn reference_conflicts<'a>(source: &'a State, target: &'a State) -> impl Iterator<Item = String> {
     source.versions_under("").filter_map(|(subject, version)| {
         let number = version.number;

@@ -1,4 +1,4 @@
-//! One object of the backup: the records of a range of offsets.
+//! A page: one object of the backup, with the records of `_schemas` in a range of offsets.
 
 use std::ops::Range;
 
@@ -14,13 +14,13 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
-/// A page of this size gets no further records. Each change uploads the last page again.
+/// A page of this size gets no further records. The size is small because each change uploads the whole last page again.
 const FULL_BYTES: usize = 256 * 1024;
 
 const RECORD_HEAD_BYTES: usize = 16;
 const NULL_LENGTH: u32 = u32::MAX;
 
-/// The body of its [`ChecksumFrame`], little-endian:
+/// A page is stored as the body of a [`ChecksumFrame`], in little-endian:
 ///
 /// ```text
 /// | start offset i64 | end offset i64 | records ...
@@ -61,7 +61,7 @@ impl Page {
         self.records.push((offset, record));
     }
 
-    /// Compaction and transaction markers leave offsets without records.
+    /// Extends the page's offset range to `end` without adding records. Compaction and transaction markers leave such gaps.
     pub(super) fn extend_to(&mut self, end: Offset) {
         assert!(end >= self.offsets.end, "a page only grows");
         self.offsets.end = end;
@@ -81,7 +81,7 @@ impl Page {
         FRAME.wrap(&body)
     }
 
-    /// `offsets` are those in the object's key.
+    /// Decodes a page, and checks that it covers `offsets`, the range in the object's key.
     pub(super) fn decode(object: &[u8], offsets: &Range<Offset>) -> Result<Self, Damage> {
         let body = FRAME.unwrap(object)?;
         let mut body = &body[..];

@@ -20,17 +20,17 @@ use corelog_client::fetch::is_out_of_range;
 use corelog_metadata::ClusterId;
 use corelog_tiering::{Store, StoreError};
 
-/// A running cluster may replace its last page between the listing and the read.
+/// The most listings of one history. A running cluster may replace its last page between the listing and the read, which needs a new listing.
 const LISTINGS_MAX: usize = 20;
 
-/// An attempt to append ends when another change comes first, or when the leader changes.
+/// The most attempts to append the schemas. An attempt fails if another change is appended first, or if the leader of `_schemas` changes.
 const ATTEMPTS_MAX: usize = 100;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The most bytes of keys and values in one batch. A larger record has its own batch.
 const BATCH_BYTES_MAX: usize = 256 * 1024;
 
-/// The schemas that one cluster has left in a store.
+/// The schemas in one cluster's backup in the remote store.
 #[derive(Default)]
 pub struct StoredSchemas {
     contents: Contents,
@@ -41,7 +41,7 @@ pub struct RestoreTarget<'a> {
     pub client: &'a mut Cluster,
     pub cluster: ClusterId,
     pub store: &'a Store,
-    /// For `_schemas`, if it does not exist.
+    /// The replication factor with which `_schemas` is created if it does not exist.
     pub replication_factor: i16,
     /// The lowest `schema.registry.memory.bytes` that a broker sets.
     pub memory_bytes_max: Option<usize>,
@@ -54,7 +54,7 @@ pub struct RestoredSchemas {
 }
 
 impl StoredSchemas {
-    /// `None` if the cluster has no backup in the store.
+    /// Reads and merges all histories of the cluster's backup. Returns `None` if the remote store has no such backup.
     pub fn load(store: &Store, cluster: ClusterId) -> Result<Option<Self>, StoreError> {
         let mut histories = History::all(store, cluster)?;
         let Some(mut newest) = histories.pop() else {
@@ -119,7 +119,7 @@ impl StoredSchemas {
         Ok(stored)
     }
 
-    /// Each lost record may have had a new id, in any context.
+    /// Reserves `count` more ids in every context, because each of the `count` lost records may have had a new id in any context.
     fn reserve_lost_ids(&mut self, count: i32) {
         let state = self.contents.state();
         let contexts = state
@@ -143,8 +143,8 @@ impl StoredSchemas {
         &self.losses
     }
 
-    /// Completes when the schemas are committed in the target's topic, and are in the target's own backup. Conflicts are found before
-    /// anything is written.
+    /// Adds the schemas to the target cluster. Returns once they are committed in its `_schemas` and are in its own backup. Conflicts are found
+    /// before anything is written.
     pub fn restore(
         mut self,
         renaming: Renaming<'_>,
@@ -184,7 +184,7 @@ impl StoredSchemas {
             }
             thread::sleep(RETRY_PAUSE);
         }
-        // The brokers upload only once the topic exists, and the target may be lost before they do.
+        // Update the target's backup now: its brokers do that only once it has a tiered topic, and the cluster may be lost before then.
         let mut upload = Upload {
             store: target.store,
             client: target.client,
@@ -196,7 +196,7 @@ impl StoredSchemas {
         Ok(restored.expect("a plan was appended"))
     }
 
-    /// An estimate by the average version.
+    /// Estimates the target registry's memory after `merge`, from the average size of a stored version.
     fn size_bytes_after(&self, merge: &Merge, own: &Contents) -> usize {
         let state = self.contents.state();
         own.state().size_bytes() + state.size_bytes() / state.version_count() * merge.version_count
@@ -268,7 +268,8 @@ impl RestoreTarget<'_> {
         Ok(())
     }
 
-    /// Like a registry's change, a batch is appended only directly after the records that it was planned on.
+    /// Appends `records` to `_schemas` at offset `end`. Like a registry's own write, each batch is refused unless the log ends at the
+    /// expected offset.
     fn append(&mut self, mut end: Offset, mut records: &[Record]) -> Result<(), BackupError> {
         while !records.is_empty() {
             let mut size_bytes = 0;

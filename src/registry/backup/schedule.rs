@@ -1,4 +1,6 @@
-//! The broker's thread that decides when the backup is updated. It needs no registry on its node.
+//! The broker thread that decides when to back up `_schemas` to the remote store. It runs even if the node has no schema registry.
+//!
+//! A "commit" here is tiered storage's commit of segments to a remote log, which first waits for the backup to be current.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -17,31 +19,34 @@ use corelog_controller::ClusterWatch;
 use corelog_metadata::MetadataImage;
 use corelog_tiering::{SchemaWaiter, Store, StoreError};
 
-/// A further commit fails, and is retried.
+/// The most segment commits that can be queued to wait for the backup. A further one fails, and is retried.
 const WAITERS_MAX: usize = 16_384;
 
-/// How often the topic's leader looks for changes.
+/// How often the leader of `_schemas` checks for records to back up.
 const LEADER_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often the other brokers with a registry do, in case the leader cannot upload. Also the pause after a failure.
+/// How often the other brokers with a registry check too, in case the leader cannot upload. Also the pause after a failure.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long commits wait for a topic that cannot be read. It outlasts a failover. Waiting for ever would fill the disks.
+/// How long segment commits wait while `_schemas` is unreadable, before they continue without the backup. This outlasts a failover. Waiting
+/// forever would fill the disks.
 const UNREADABLE_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// While no commit waits, the pause after an unreadable topic doubles up to this. Each attempt may log a denial or a failed login.
+/// While `_schemas` is unreadable and no segment commit waits, the pause between attempts doubles up to this. The backoff is needed because each
+/// attempt may log an ACL denial or a failed login.
 const UNREADABLE_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The thread ends after this is dropped, and nothing waits for it.
+/// A handle to the backup thread. The thread exits after the handle is dropped, and is not joined.
 pub struct SchemaBackup {
     _alive: Arc<()>,
     metrics: BackupMetrics,
 }
 
 impl SchemaBackup {
-    /// From now on, this node commits segments to `store` only after their schemas. The thread inherits the caller's CPU affinity.
+    /// Starts the backup thread, which inherits the caller's CPU affinity. From now on, this node backs up the schemas before it commits segments
+    /// to `store`.
     pub fn start(
         config: &BrokerConfig,
         cluster: &ClusterWatch,
@@ -87,24 +92,24 @@ struct Schedule {
     store: Store,
     has_registry: bool,
     metrics: Arc<Metrics>,
-    /// The log that the store had at the last attempt, and its end. `None` after a failure.
+    /// The topic id, leader epoch and end offset of `_schemas` at the last backup. `None` after a failed attempt.
     stored: Option<((TopicId, LeaderEpoch), Offset)>,
     attempted_at: Instant,
     repaired_at: Option<Instant>,
-    /// As of the last step.
+    /// Whether this node was allowed to delete from the remote store at the last `repair_if_due`.
     may_delete: bool,
     warned_at: Option<Instant>,
     unreadable_since: Option<Instant>,
 }
 
-/// Other topics of this name cannot be a registry's.
+/// Whether `_schemas` exists and can belong to a registry, which it cannot if it is tiered or has several partitions.
 fn has_schemas(image: &MetadataImage) -> bool {
     (image.topic(TOPIC)).is_some_and(|topic| topic.partition_count() == 1 && !topic.is_tiered())
 }
 
 impl Schedule {
     fn run(mut self, queue: &Receiver<SchemaWaiter>, handle: &Weak<()>) {
-        // At most one for each partition that this node leads.
+        // The waiting segment commits: at most one for each partition that this node leads.
         let mut waiters = Vec::new();
         while handle.strong_count() > 0 {
             waiters.extend(queue.recv_timeout(LEADER_INTERVAL));
@@ -136,12 +141,12 @@ impl Schedule {
         }
         let is_healthy = self.warned_at.is_none();
         let leads = self.leads(image);
-        // Any broker repeats a failed attempt, so that its alert ends.
+        // After a failure, even a broker without a registry tries again, so that its `backup_failing` metric returns to 0.
         let is_standby = self.has_registry || !is_healthy;
         is_awaited || (leads && is_healthy) || (has_paused && is_standby)
     }
 
-    /// An unreadable topic is no error here: it sets `unreadable_since`.
+    /// Updates the backup if that is due. Only errors of the remote store are returned. If `_schemas` is unreadable, this sets `unreadable_since`.
     fn step(&mut self, image: &MetadataImage, is_awaited: bool) -> Result<(), StoreError> {
         let standing = check_standing(&self.store, image.cluster_id());
         if !has_schemas(image) || standing.is_err() {
@@ -179,7 +184,7 @@ impl Schedule {
     }
 
     fn repair_if_due(&mut self, image: &MetadataImage) {
-        // Superseded pages have stayed while the node could not delete.
+        // Repair at once when the node gains the right to delete, because superseded pages may have accumulated until then.
         let may_delete = self.store.standing().may_delete();
         if may_delete && !self.may_delete {
             self.repaired_at = None;
@@ -214,7 +219,7 @@ impl Schedule {
                 uploader: Uploader::Broker,
             };
             match work(&mut upload) {
-                // The link connects again after such an error.
+                // Pass Kafka client errors to `Link::ask`, so that it reconnects.
                 Err(BackupError::Client(error)) => Err(error),
                 outcome => Ok(outcome),
             }

@@ -1,5 +1,5 @@
-//! Brings the backup up to the end of the topic, and repairs it. Several processes may do so at once: a key names its records, and a page
-//! is deleted only in favour of one that contains it.
+//! Brings the backup up to the end of `_schemas`, and repairs it. Several processes can safely do so at once: an object's key determines which
+//! records it has, and a page is deleted only after a larger page that contains it is stored.
 
 use std::ops::Range;
 
@@ -14,9 +14,9 @@ use corelog_tiering::{Failure, Store, StoreError};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Uploader {
-    /// Changes the store only while the node's identity check allows it.
+    /// A broker, which writes and deletes only while its check of the remote store's identity allows that.
     Broker,
-    /// Writes where it also copies the topic, and deletes nothing.
+    /// `corelog topic restore`, which writes to the remote store to which it also copies the topic, and deletes nothing.
     RestoreTool,
 }
 
@@ -40,10 +40,10 @@ pub(super) fn check_standing(store: &Store, cluster: ClusterId) -> Result<(), St
 }
 
 impl Upload<'_> {
-    /// Completes when the store has every record that was committed before the call, and returns the offset after them.
+    /// Uploads every record of `_schemas` that was committed before the call, and returns the offset after them.
     pub(super) fn catch_up(&mut self) -> Result<Offset, BackupError> {
         let newest = History::all(self.store, self.cluster)?.pop();
-        // After the listing, so that no page of this log ends above it.
+        // Read the end offset after the listing, so that no listed page of the same log can end above it.
         let end = topic_reader::end(self.client)?;
         if let Some(history) = &newest
             && let Some(last) = self.last_page_if_continued(history, end)?
@@ -63,7 +63,8 @@ impl Upload<'_> {
         Ok(end)
     }
 
-    /// `None` if the topic, which ends at `end`, is not the log that `history` has.
+    /// Returns the last page of `history` if `_schemas`, which ends at `end`, continues that history. Returns `None` if the topic was created
+    /// again or has lost records.
     fn last_page_if_continued(
         &mut self,
         history: &History,
@@ -88,7 +89,7 @@ impl Upload<'_> {
         Ok(is_same.then_some(page))
     }
 
-    /// Adds the records from the end of `page`, which is stored or empty, up to `end`.
+    /// Uploads the records from the end of `page` up to `end`, filling `page` first. `page` must be empty or already in the remote store.
     fn append(
         &mut self,
         history: &History,
@@ -182,7 +183,7 @@ impl Upload<'_> {
         Ok(())
     }
 
-    /// The next repair deletes what this call leaves.
+    /// Deletes the pages that the page `intact` supersedes, if this uploader may delete. The next `repair` deletes any that remain.
     fn delete_superseded(&self, history: &History, intact: &Range<Offset>) {
         if self.uploader == Uploader::Broker
             && self.store.standing().may_delete()

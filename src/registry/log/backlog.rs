@@ -1,4 +1,4 @@
-//! Fetched records that wait to be applied. Several threads parse them, and the calling thread applies them in their order.
+//! Fetched records of `_schemas` that wait to be applied. Several threads parse them, and the calling thread applies them in offset order.
 
 use std::num::NonZero;
 use std::thread;
@@ -8,16 +8,16 @@ use crate::state::change::Change;
 use crate::state::record::Record;
 use corelog_base::model::Offset;
 
-/// The caller applies a backlog of this size before it adds more. A compressed fetch can hold any multiple of it.
+/// The caller must apply a backlog of this size before it adds more. This bounds the memory, because one compressed fetch can be far larger.
 const BACKLOG_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// The memory that a record and its parsed change use in addition to the key and the value.
 const RECORD_BYTES: usize = 256;
 
-/// Less than this is not worth the start of a thread.
+/// The fewest bytes of records for which starting another parser thread pays off.
 const BYTES_PER_THREAD_MIN: usize = 128 * 1024;
 
-/// With more, applying would be the slower part.
+/// The most parser threads. More would not help, because applying the records on one thread would be the bottleneck.
 const THREADS_MAX: usize = 4;
 
 type Parsed = Result<Option<Change>, serde_json::Error>;
@@ -48,7 +48,7 @@ impl Backlog {
         self.size_bytes >= BACKLOG_BYTES_MAX
     }
 
-    /// Empties the backlog. `on_unreadable` gets each record that is skipped for an error.
+    /// Parses all records and applies them to `state`, which empties the backlog. An unreadable record is skipped and reported to `on_unreadable`.
     pub(super) fn apply_to(
         &mut self,
         state: &mut State,
@@ -85,7 +85,7 @@ impl Backlog {
             for other in others {
                 changes.extend(match other {
                     Ok(thread) => thread.join().expect("parsing does not panic"),
-                    // The process is at its limit of threads.
+                    // The thread could not start because the process is at its thread limit, so parse its part here.
                     Err(part) => parse(part),
                 });
             }

@@ -1,4 +1,4 @@
-//! Commits a change without a leader: catch up, plan, and append only if the log still ends where the plan began.
+//! Commits a change to `_schemas` without a leader among the registries: catch up, plan the records, and append them only if the log has not grown.
 
 use serde_json::Value;
 
@@ -8,23 +8,23 @@ use crate::state::record::Record;
 use corelog_base::model::Offset;
 
 pub(crate) enum AppendError {
-    /// The log does not end at that offset. Nothing was written.
+    /// The log does not end at the expected offset. Nothing was written.
     Conflict,
-    /// The records may be committed now or later, but only at that offset.
+    /// The outcome is unknown. The records may be committed now or later, but only at the expected offset.
     Unknown(ApiError),
     /// Nothing was written, and trying again would not help.
     Refused(ApiError),
 }
 
-/// The topic as one node sees it. Errors with [`Code::Unavailable`] are retried.
+/// `_schemas` as one node sees it. `commit` retries errors with [`Code::Unavailable`].
 pub(crate) trait Log {
-    /// Completes when the store has every record that was committed before the call.
+    /// Returns once the node's in-memory `Store` has every record that was committed before the call.
     fn catch_up(&mut self) -> Result<(), ApiError>;
 
-    /// Completes when the records are committed, all together and starting at `offset`.
+    /// Appends the records atomically if the log ends at `offset`, and returns once they are committed.
     fn append(&mut self, offset: Offset, records: &[Record]) -> Result<(), AppendError>;
 
-    /// Whether these records are at a committed `offset`.
+    /// Whether the log has exactly these records from `offset` on. `offset` must already be committed.
     fn holds(&mut self, offset: Offset, records: &[Record]) -> Result<bool, ApiError>;
 
     /// Waits before the next attempt. Returns false if the request is out of time.
@@ -50,7 +50,8 @@ pub(crate) fn commit(
     }
 }
 
-/// `in_doubt` is a plan that was sent for an offset without a clear answer. It is sent again until some record is committed at that offset.
+/// Makes one attempt to commit the change. `in_doubt` is a plan whose append had an unknown outcome, with its offset. That plan is sent again
+/// until some record is committed at that offset.
 fn attempt(
     log: &mut impl Log,
     store: &Store,

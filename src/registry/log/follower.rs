@@ -1,4 +1,5 @@
-//! The thread that applies the topic to this node's store. One round trip to the leader serves all requests that were waiting when it began.
+//! The thread that applies `_schemas` to this node's in-memory `Store`. It works in rounds: one catch-up with the partition leader serves all
+//! requests that were waiting when the round began.
 
 use std::io;
 use std::num::NonZero;
@@ -22,7 +23,7 @@ use corelog_client::fetch::Fetched;
 use corelog_client::offsets::OffsetAt;
 use corelog_metadata::ImageVersion;
 
-/// Requests that wait for a round. A further one tries again later.
+/// The most requests that can wait for the next round. A further request fails with the status 429.
 const WAITERS_MAX: usize = 4096;
 
 const FETCH_BYTES: i32 = 1024 * 1024;
@@ -30,12 +31,13 @@ const FETCH_BYTES: i32 = 1024 * 1024;
 /// The pause after a failed round.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Loading stops at this multiple of the memory limit. The topic can exceed the limit itself through a mirror or a node with more memory.
+/// Loading stops at this multiple of `schema.registry.memory.bytes`. `_schemas` can exceed that limit if a mirror or a node with a higher limit
+/// writes to it.
 const LOAD_LIMIT_FACTOR: usize = 2;
 
 type Waiter = oneshot::Sender<Result<(), ApiError>>;
 
-/// The thread ends when the last clone is dropped.
+/// A handle to the thread that follows `_schemas`. The thread exits when the last clone is dropped.
 #[derive(Clone)]
 pub(crate) struct Follower(SyncSender<Waiter>);
 
@@ -60,12 +62,12 @@ impl Follower {
 
     fn enqueue(&self) -> oneshot::Receiver<Result<(), ApiError>> {
         let (waiter, outcome) = oneshot::channel();
-        // A waiter that does not fit is dropped, which its receiver sees.
+        // If the queue is full, the waiter is dropped, and its receiver gets an error.
         drop(self.0.try_send(waiter));
         outcome
     }
 
-    /// One attempt to make the store as new as the topic is now.
+    /// Makes one attempt to apply `_schemas` up to its current end.
     pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
         self.enqueue().await.map_err(|_| overloaded())?
     }
@@ -89,15 +91,15 @@ struct Replay {
     metrics: Arc<Metrics>,
     /// Empty between two fetches.
     backlog: Backlog,
-    /// The last image in which the topic's configs were right.
+    /// The version of the last metadata image in which `_schemas` passed `topic::check`.
     checked: Option<ImageVersion>,
-    /// The topic that the store was read from.
+    /// The id of the `_schemas` topic from which `store` was loaded.
     topic: Option<TopicId>,
     /// The leader epoch of the last applied batch.
     last_epoch: Option<LeaderEpoch>,
-    /// The link's count when that batch was last found in the leader's log.
+    /// The value of `link.connect_count` when the last applied batch was last verified to be in the leader's log.
     verified_connect_count: u64,
-    /// Set once this topic has exceeded the memory, so that it is not read again and again.
+    /// The error to return once the topic has exceeded the memory limit for loading, so that it is not read again and again.
     too_large: Option<ApiError>,
 }
 
@@ -163,7 +165,7 @@ impl Replay {
 
     fn start_over(&mut self, topic: Option<TopicId>) {
         let mut state = self.store.write();
-        // An empty store stays readable while there is no topic.
+        // Do not clear the state if the topic was and still is absent: that would make the empty store unreadable for a moment.
         if topic.is_some() || self.topic.is_some() {
             state.clear();
         }
@@ -176,7 +178,7 @@ impl Replay {
             .ok_or_else(|| unavailable("its leader gave no offset"))
     }
 
-    /// `None` if the log does not have that offset.
+    /// Fetches from `_schemas`. Returns `None` if `from` is out of range.
     fn fetch(&mut self, from: Offset, max_bytes: i32) -> Result<Option<Fetched>, ApiError> {
         match self
             .link
@@ -189,7 +191,8 @@ impl Replay {
         }
     }
 
-    /// After an unclean election, other records may have taken the offsets that the store has applied.
+    /// Whether the leader's log still has the last applied batch. After an unclean election, other records may have taken its offsets. The leader
+    /// is asked only once per connection.
     fn has_same_history(&mut self, position: Offset) -> Result<bool, ApiError> {
         let connect_count = self.link.connect_count;
         if self.last_epoch.is_some() && self.verified_connect_count != connect_count {
@@ -206,8 +209,8 @@ impl Replay {
         Ok(true)
     }
 
-    /// Applies the records up to `end`. A store that `continues` must see every record, because a removed one may have been a tombstone:
-    /// otherwise this returns false.
+    /// Applies the records from `position` up to `end`. `continues` means that the store already has the earlier records. In that case this returns
+    /// false if a record is missing, because it may have been a tombstone, and the caller must load the whole topic again.
     fn read(
         &mut self,
         mut position: Offset,
@@ -263,7 +266,7 @@ impl Replay {
     }
 }
 
-/// Whether compaction has removed nothing from it.
+/// Whether the fetched batches have a record at every offset, so that compaction has removed none.
 fn is_complete(fetched: &Fetched) -> bool {
     let mut expected = fetched.from;
     fetched.headers().all(|header| {

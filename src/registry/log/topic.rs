@@ -18,7 +18,7 @@ use corelog_metadata::{MetadataImage, Partition, Registration};
 
 pub(crate) const TOPIC: &str = REGISTRY_TOPIC;
 
-/// For one step of the client. A silent leader has been replaced by then.
+/// The timeout for each connection attempt and request of the Kafka client. An unresponsive leader has been replaced by then.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 const OPTIONS: ClientOptions = ClientOptions {
@@ -28,8 +28,8 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: TIMEOUT,
 };
 
-/// Every append is synced, because an id that a power failure erased would be given again. The retention limits protect the records if
-/// the cleanup policy is changed by mistake.
+/// The configs with which `_schemas` is created. Every append is synced, because a schema id lost in a power failure would be issued again. The
+/// unlimited retention protects the records if `cleanup.policy` is changed by mistake.
 const TOPIC_CONFIGS: [(&str, &str); 9] = [
     ("cleanup.policy", "compact"),
     ("compression.type", "producer"),
@@ -53,7 +53,7 @@ pub(crate) fn partition_in(image: &MetadataImage) -> Option<&Partition> {
     image.topic(TOPIC)?.partition(PartitionIndex(0))
 }
 
-/// Changes whenever the log may have been replaced or truncated. `None` if there is no topic.
+/// The topic id and leader epoch of `_schemas`, or `None` if it does not exist. They change whenever its log may have been replaced or truncated.
 pub(crate) fn epoch_in(image: &MetadataImage) -> Option<(TopicId, LeaderEpoch)> {
     Some((image.topic(TOPIC)?.id, partition_in(image)?.leader_epoch))
 }
@@ -73,7 +73,7 @@ pub(super) fn error_of(error: ClientError) -> ApiError {
     code.with(format!("The topic {TOPIC} is unavailable: {error}"))
 }
 
-/// Refuses a topic that would lose or reorder schemas.
+/// Fails if `_schemas` could reorder or lose schemas: it must have one partition and `cleanup.policy=compact`.
 pub(super) fn check(image: &MetadataImage, static_config: &BrokerConfig) -> Result<(), ApiError> {
     let Some(topic) = image.topic(TOPIC) else {
         return Ok(());
@@ -101,8 +101,8 @@ fn brokers(image: &MetadataImage) -> impl Iterator<Item = &Registration> {
     brokers.filter(|broker| !image.is_draining(broker.node))
 }
 
-/// The replicas to which the topic should grow. It follows `offsets.topic.replication.factor` as brokers join, like the offsets topic,
-/// unless an operator has lowered its replication factor.
+/// Returns the replicas of `_schemas` plus one more, if the topic should grow now. Like the offsets topic, it grows towards
+/// `offsets.topic.replication.factor` as brokers join, unless an operator has lowered its replication factor.
 pub(super) fn wanted_replicas(image: &MetadataImage, config: &BrokerConfig) -> Option<Vec<NodeId>> {
     let partition = partition_in(image)?;
     let serving: Vec<_> = brokers(image).filter(|broker| !broker.is_fenced).collect();
@@ -136,7 +136,7 @@ pub(crate) struct Link {
     cluster: ClusterWatch,
     client: Option<Cluster>,
     epoch: Option<(TopicId, LeaderEpoch)>,
-    /// How many clients it has made.
+    /// How many times this link has connected.
     pub(super) connect_count: u64,
 }
 
@@ -158,7 +158,7 @@ impl Link {
         Ok(view.image.clone())
     }
 
-    /// The outer error means that nothing was sent.
+    /// Runs `question` with the Kafka client, connecting first if necessary. The outer error means that no request was sent.
     pub(super) fn try_ask<T>(
         &mut self,
         question: impl FnOnce(&mut Cluster) -> Result<T, ClientError>,
@@ -221,14 +221,14 @@ impl Link {
         let mut client =
             Cluster::connect_secured(&addresses.collect::<Vec<_>>(), OPTIONS, security, wait)
                 .map_err(error_of)?;
-        // A mirror may write in transactions.
+        // Use read_committed, because a mirroring tool may write to `_schemas` in transactions.
         client.set_isolation(IsolationLevel::ReadCommitted);
         self.epoch = epoch_in(image);
         self.connect_count += 1;
         Ok(client)
     }
 
-    /// Asks the controller, because another node may have created the topic a moment ago.
+    /// Whether `_schemas` does not exist. Asks the controller with a validate-only CreateTopics, because another node may have just created it.
     pub(super) fn is_absent(&mut self) -> Result<bool, ApiError> {
         let topic = new_topic(1);
         let validated = self.try_ask(|client| client.validate_topic(&topic))?;

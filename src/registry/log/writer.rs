@@ -1,4 +1,4 @@
-//! Appends to the real topic.
+//! Appends the registry's changes to `_schemas` through a Kafka client.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -24,7 +24,8 @@ use corelog_metadata::ClusterLevel;
 /// A larger batch is compressed, so that it also fits a topic with the default `max.message.bytes`.
 const UNCOMPRESSED_BYTES_MAX: usize = 512 * 1024;
 
-/// The pause after a lost race is random, up to this time. After many attempts something else is wrong, and the pause is longer.
+/// After losing a race with another writer, the pause is random, up to this time. After `QUICK_ATTEMPTS_MAX` attempts, or another kind of
+/// failed append, the pause is the longer `PAUSE`.
 const RACE_PAUSE_MAX_US: u64 = 2000;
 const QUICK_ATTEMPTS_MAX: u32 = 200;
 const PAUSE: Duration = Duration::from_millis(50);
@@ -66,7 +67,8 @@ impl Writer {
         commit(self, store, plan)
     }
 
-    /// Follows the topic while no request does, writes the state's repairs, and adds replicas. It creates no topic.
+    /// Does the periodic work: catches up with `_schemas` even without requests, writes the records of `State::repairs`, and adds replicas as
+    /// brokers join. It never creates the topic.
     pub(crate) fn maintain(&mut self, store: &Store) {
         let Ok(image) = self.link.image() else {
             return;
@@ -80,7 +82,7 @@ impl Writer {
                 answer: Value::Null,
             })
         };
-        // The follower logs why the topic cannot be used.
+        // Ignore the error, because the `Follower` thread logs why the topic cannot be used.
         if self.commit(store, Instant::now(), nothing).is_err()
             || Instant::now() < self.next_growth_at
         {

@@ -1,4 +1,4 @@
-//! A request after its login, with its parameters.
+//! An authenticated REST request, with its parameters.
 
 use std::sync::Arc;
 
@@ -27,10 +27,10 @@ pub(super) struct Call {
     pub registry: Arc<Registry>,
     pub viewer: Viewer,
     pub query: Query,
-    /// From a path that starts with `/contexts/NAME`.
+    /// The schema context, if the path starts with `/contexts/NAME`.
     pub context: Option<String>,
     pub body: Bytes,
-    /// The request says that it comes from Confluent's JavaScript client.
+    /// True if the `Confluent-Client-Version` header names Confluent's JavaScript client.
     pub is_from_javascript: bool,
 }
 
@@ -43,7 +43,7 @@ impl Call {
         self.registry.read(&self.viewer).await
     }
 
-    /// Authorizes the operation and catches up. Also returns the subject that `name` stands for.
+    /// Authorizes `operation` on the subject `name`, and catches up with `_schemas`. Returns a reader and the subject, with an alias resolved.
     pub(super) async fn subject(
         &self,
         operation: Operation,
@@ -85,7 +85,7 @@ impl Query {
         self.all(name).next()
     }
 
-    /// Python sends `True`.
+    /// Whether the parameter is `true`. Case is ignored, because the Python client sends `True`.
     pub(super) fn flag(&self, name: &'static str) -> bool {
         self.get(name)
             .is_some_and(|value| value.eq_ignore_ascii_case("true"))
@@ -95,7 +95,7 @@ impl Query {
         self.flag("deletedOnly") || self.flag("deleted_only")
     }
 
-    /// Whether a listing includes an item that is soft-deleted, or one that is not.
+    /// Whether the parameters `deleted` and `deletedOnly` let a listing include an item. `is_deleted` says whether the item is soft-deleted.
     pub(super) fn lists(&self, is_deleted: bool) -> bool {
         if self.wants_only_deleted() {
             is_deleted
@@ -104,7 +104,7 @@ impl Query {
         }
     }
 
-    /// `None` if the parameter is absent or negative.
+    /// Parses an integer parameter. Returns `None` if it is absent or negative.
     fn count(&self, name: &'static str) -> Result<Option<usize>, ApiError> {
         let number = self
             .get(name)
@@ -121,7 +121,7 @@ impl Query {
         self.page_with(items, Ok)
     }
 
-    /// Like `page`, and only the selected items pass through `expand`.
+    /// Like `page`, but converts each selected item with `expand`. Items outside the page are not converted.
     pub(super) fn page_with<T, E: Serialize>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -147,7 +147,7 @@ impl Query {
     }
 }
 
-/// `None` is the latest version.
+/// Parses the version in a path. Returns `None` for `latest` and -1, which both mean the latest version.
 pub(super) fn version_number(text: &str) -> Result<Option<i32>, ApiError> {
     match text.trim().parse() {
         Ok(number @ 1..) => Ok(Some(number)),

@@ -19,10 +19,12 @@ use corelog_schema::Format;
 /// The largest body of a request that sets a config or a mode.
 const SETTING_BYTES_MAX: usize = 16 * 1024;
 
-/// Parsing takes time and memory, so this runs after the request has left its queue.
+/// Parses the schema in the request's body, and authorizes its references. Parsing takes time and memory, so call this from a queued job, not
+/// before queuing.
 pub(super) fn submission(call: &Call, subject: &str) -> Result<Submission, ApiError> {
     let mut submission = Submission::parse(subject, &call.body, call.query.flag("normalize"))?;
-    // With `deleted`, a consumer looks up the descriptor that it was served.
+    // The JavaScript client gives Protobuf map entries no message index. The exception is a request with `deleted`: that is a consumer looking up
+    // a descriptor that the registry has returned.
     if call.is_from_javascript && !call.query.flag("deleted") {
         submission.skip_map_entries();
     }
@@ -47,7 +49,7 @@ pub(super) async fn register(call: Call, name: &str) -> Answer {
 
 async fn registered(call: Call, reader: Reader, subject: String) -> Result<Value, ApiError> {
     let registry = call.registry.clone();
-    // Every producer registers its schema when it starts. Those requests change nothing, and must not wait for changes.
+    // Try the read queue first. Every producer registers its schema when it starts, which usually changes nothing and must not wait behind changes.
     let (first_call, first_subject) = (call.clone(), subject.clone());
     let existing = registry.read_slowly(move || {
         let plan = submission(&first_call, &first_subject)?.register(&reader.store)?;
@@ -114,7 +116,7 @@ pub(super) async fn set_config(call: &Call, scope: String) -> Answer {
     let (body, viewer) = (call.body.clone(), call.viewer.clone());
     let plan = move |store: &Store, scope: &str| {
         let fields = fields(&body)?;
-        // An alias sends other users' registrations to its target.
+        // An alias also needs the permission on its target, because it redirects other users' registrations to that subject.
         if let Some(target) = settings::alias_target(scope, &fields) {
             access::authorize(&viewer, Operation::AlterConfigs, &target)?;
         }
@@ -133,7 +135,7 @@ pub(super) async fn delete_config(call: &Call, scope: String) -> Answer {
 pub(super) async fn set_mode(call: &Call, scope: String) -> Answer {
     let (mode, force) = (Mode::parse(&fields(&call.body)?)?, call.query.flag("force"));
     if mode == Mode::Import {
-        // An importer chooses ids, which all subjects share.
+        // IMPORT mode also needs the permission on the cluster, because an importer chooses schema ids, which all subjects share.
         access::authorize(&call.viewer, Operation::AlterConfigs, GLOBAL)?;
     }
     change_setting(call, scope, move |store, scope| {

@@ -24,23 +24,23 @@ use corelog_http::host_check::HostCheck;
 use corelog_http::login::{CHALLENGE, LoginError, Logins};
 use corelog_http::viewer::Viewer;
 
-/// For the TLS handshake or the previous response, the pause and the next request's head together.
+/// The time limit between requests. It covers the TLS handshake or the previous response, the idle time, and the next request's headers.
 pub(super) const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 const BODY_TIME_MAX: Duration = Duration::from_secs(10);
 const HANDLING_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The largest schema has room for its JSON escapes.
+/// The size limit of a request body. It leaves room for the largest schema with its JSON escapes.
 const BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// All bodies of requests and responses together, and so also the largest response. Bodies up to `SMALL_BODY_BYTES` are not counted, so
-/// ordinary requests work while the budget is used up.
+/// The memory budget for all request and response bodies together, and so also the largest response. Bodies up to `SMALL_BODY_BYTES` are not
+/// counted, so ordinary requests work while the budget is used up.
 pub(super) const BUDGET_BYTES: usize = 64 * 1024 * 1024;
 const SMALL_BODY_BYTES: usize = 32 * 1024;
 
-/// The rest of a refused body is discarded for this long. Many clients read the response only after they have sent everything.
+/// How long the rest of a refused request's body is read and discarded. Many clients read the response only after they have sent everything.
 const DISCARD_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// An error message may quote the request.
+/// Error messages are truncated to this length, because they may quote the request.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024;
 
 pub(super) fn new_budget() -> Arc<Semaphore> {
@@ -50,14 +50,14 @@ pub(super) fn new_budget() -> Arc<Semaphore> {
 pub(super) struct Service {
     pub registry: Arc<Registry>,
     pub logins: Logins,
-    /// Only a loopback listener without a login has it.
+    /// The protection against DNS rebinding. `None` unless the listener is on loopback and requires no login.
     pub host_check: Option<HostCheck>,
     pub cluster: ClusterWatch,
     pub authorizer: Arc<AuthorizerConfig>,
     pub budget: Arc<Semaphore>,
 }
 
-/// A body that counts against the budget until it is dropped.
+/// A request or response body that counts against `BUDGET_BYTES` until it is dropped.
 #[derive(Default)]
 struct CountedBody {
     bytes: Vec<u8>,
@@ -114,7 +114,7 @@ pub(super) async fn respond(
             if error.is(Code::Denied) {
                 tracing::warn!(peer = %peer.address, reason = ?error.message, "a request to the schema registry was denied");
             }
-            // Reading would invite the body of a client that waits for 100 Continue.
+            // Discard the rest of the body, unless the client waits for 100 Continue: reading would tell it to send the body.
             if !parts.headers.contains_key(header::EXPECT) && !error.is(Code::SlowBody) {
                 let discard = async { while let Some(Ok(_)) = body.next().await {} };
                 let _timed_out = timeout(DISCARD_TIME_MAX, discard).await;
@@ -180,7 +180,7 @@ impl Service {
         };
         let dispatch = || routes::dispatch(call.clone(), parts.method.as_str(), parts.uri.path());
         let bytes = match dispatch().await {
-            // The node began to read the topic again after this request had caught up.
+            // Retry once: the node began to reload `_schemas` after this request had caught up.
             Err(error) if error == ApiError::loading() => dispatch().await?,
             answer => answer?,
         };
@@ -242,8 +242,8 @@ fn check_body_size(size_bytes: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// A web page can post a form or plain text to any address, but a browser asks the server before it sends JSON. Other clients may use any
-/// media type.
+/// Checks the Content-Type and Content-Length. Against cross-site requests, a POST with an Origin header must be JSON: a web page can post a
+/// form or plain text anywhere, but JSON needs a CORS preflight. Other clients may use any media type.
 fn check_head(parts: &Parts) -> Result<(), ApiError> {
     let text = |name| {
         parts

@@ -26,7 +26,7 @@ use exchange::Service;
 
 pub(crate) const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-/// By default the state may take this part of the process's memory.
+/// Without `schema.registry.memory.bytes`, the registry's state may use the process's memory divided by this number.
 const MEMORY_PART: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
@@ -54,8 +54,8 @@ pub struct RegistryServer {
 }
 
 impl RegistryServer {
-    /// `None` if the registry is off. The threads inherit the caller's CPU affinity, so call it from a thread that is pinned to no core.
-    /// Requests get the status 503 until [`Self::open`].
+    /// Starts the registry, or returns `None` if it is off. Requests get the status 503 until [`Self::open`] is called. The threads inherit the
+    /// caller's CPU affinity, so call this from a thread that is not pinned to a core.
     pub fn start(
         config: &BrokerConfig,
         cluster: &ClusterWatch,
@@ -158,7 +158,7 @@ impl RegistryServer {
         }))
     }
 
-    /// To be called once the node has caught up with the metadata log.
+    /// Starts serving requests. Call this once the node has caught up with the metadata log.
     pub fn open(&self) {
         self.registry.open();
         tracing::info!("schema registry on {}://{}/", self.scheme, self.address);
@@ -168,7 +168,7 @@ impl RegistryServer {
         self.registry.clone()
     }
 
-    /// The port is known here if 0 was asked for.
+    /// The bound address. It has the actual port even if port 0 was configured.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -32,7 +32,8 @@ struct Identified {
     definition: Definition,
 }
 
-/// The text for the parameter `format`, if that applies. `subject` is any subject in the context of `id`.
+/// Returns the schema's text in the form that the query parameter `format` asks for, or `None` if the parameter is absent or does not apply.
+/// `subject` is any subject in the context of `id`.
 pub(super) async fn reformatted(
     call: &Call,
     subject: String,
@@ -61,7 +62,7 @@ fn other_format(reader: &Reader, subject: &str, id: SchemaId) -> Result<String, 
         drop(state);
         return Ok(worker.serialized(&schema)?);
     }
-    // The answer shows the referenced schemas.
+    // Authorize each referenced subject, because the response includes their schemas.
     let authorize = |subject: &str| reader.authorize(Operation::Describe, subject);
     let references = stored.without_text().references;
     let schema = resolve_authorized(
@@ -302,7 +303,8 @@ pub(super) async fn look_up(call: Call, name: &str) -> Answer {
     show(&call, found.await?, Shape::Object).await
 }
 
-/// Without `version`, it checks what a registration would check. Any schema may be the first one of a subject.
+/// Checks a schema's compatibility with `version`, or without it with the versions that a registration would check. A subject without versions
+/// accepts any schema.
 pub(super) async fn compatibility(call: Call, name: &str, version: Option<&str>) -> Answer {
     let (reader, subject) = call.subject(Operation::Describe, name).await?;
     let only = match version.map(version_number).transpose()? {

@@ -11,7 +11,7 @@ use crate::state::subject::GLOBAL;
 use corelog_schema::Format;
 use corelog_schema::framing::SchemaName;
 
-/// The path is split before it is decoded, because a subject may contain `%2F`.
+/// Routes a request to its handler. The path is split into segments before it is percent-decoded, because a subject may contain `%2F`.
 pub(super) async fn dispatch(mut call: Call, method: &str, path: &str) -> Answer {
     let segments = path.split('/').filter(|segment| !segment.is_empty());
     let decoded: Result<Vec<_>, _> = segments

@@ -1,5 +1,5 @@
-//! The ACL rules. Kafka has no resource type for subjects, so the ACLs of topics apply: those for the subject's name, and for
-//! `TOPIC-key` and `TOPIC-value` also those for `TOPIC`. In a context, each name counts with and without that context.
+//! The registry's ACL rules. Kafka has no resource type for subjects, so topic ACLs apply: those for the subject's name, and for a subject
+//! `TOPIC-key` or `TOPIC-value` also those for `TOPIC`. For a subject in a schema context, each name is matched with and without the context prefix.
 
 use crate::error::{ApiError, Code};
 use crate::state::State;
@@ -8,7 +8,7 @@ use corelog_http::viewer::Viewer;
 use corelog_metadata::ResourceType;
 use corelog_metadata::authorizer::{Operation, Resource};
 
-/// `scope` is a subject, a context, or one of the two global scopes, which stand for the cluster.
+/// Whether the ACLs allow `operation` on `scope`: a subject, a context, or one of the two global scopes, for which the cluster's ACLs apply.
 pub(crate) fn may(viewer: &Viewer, operation: Operation, scope: &str) -> bool {
     if matches!(scope, GLOBAL | GLOBAL_CONTEXT) {
         return viewer.may(operation, Resource::Cluster);
@@ -29,7 +29,7 @@ pub(crate) fn may(viewer: &Viewer, operation: Operation, scope: &str) -> bool {
         .includes(operation)
 }
 
-/// The config and mode of a context apply to its subjects, so a change needs AlterConfigs on each of them too.
+/// If `scope` is a context, requires AlterConfigs on each of its subjects, because the context's config and mode apply to them.
 pub(crate) fn authorize_context(
     viewer: &Viewer,
     state: &State,

@@ -8,21 +8,22 @@ use super::settings::Config;
 use crate::state::State;
 use crate::state::definition::{Definition, SchemaId, essence, scalar_text};
 
-/// The property in which a version may repeat its number. It gives a schema that is registered again an id of its own.
+/// The metadata property that holds a version's own number. It makes a schema that is registered again distinct, so that it gets a new id.
 const VERSION_PROPERTY: &str = "confluent:version";
 
-/// The first of each is what clients assume without the field.
+/// The valid rule kinds, and below the modes of rules that run on records. The first entry of each is the default if a rule lacks the field.
 const KINDS: [&str; 2] = ["TRANSFORM", "CONDITION"];
 const RECORD_MODES: [&str; 3] = ["WRITEREAD", "WRITE", "READ"];
 
-/// The lists of a rule set, each with the modes of its rules.
+/// The lists of a rule set, each with the modes that its rules may have.
 const RULE_LISTS: [(&str, [&str; 3]); 3] = [
     ("domainRules", RECORD_MODES),
     ("encodingRules", RECORD_MODES),
     ("migrationRules", ["UPGRADE", "DOWNGRADE", "UPDOWN"]),
 ];
 
-/// Metadata and rules without what a client changes when it sends them back, and without the version number.
+/// A schema's metadata and rules, normalized for comparison. It omits `confluent:version`, and the differences that arise when a client sends
+/// them back, such as order and default values.
 #[derive(Default, PartialEq)]
 pub(super) struct Contract([Option<Value>; 2]);
 
@@ -55,7 +56,7 @@ impl Contract {
     }
 }
 
-/// Every list of strings is a set.
+/// Sorts and deduplicates every list of strings in `value`, because such lists are sets.
 fn sort_sets(value: &mut Value) {
     match value {
         Value::Array(items) if items.iter().all(Value::is_string) => {
@@ -80,7 +81,7 @@ fn rules(rule_set: &mut Option<Value>) -> impl Iterator<Item = &mut Value> {
     lists.filter_map(|(_, list)| list.as_array_mut()).flatten()
 }
 
-/// Clients read properties and parameters as maps of strings.
+/// Converts numbers and booleans in metadata properties and rule parameters to strings, because clients read both as maps of strings.
 fn stringify(definition: &mut Definition) {
     let parameters = rules(&mut definition.rule_set).filter_map(|rule| rule.get_mut("params"));
     let maps = parameters.chain(member(&mut definition.metadata, "properties"));
@@ -120,7 +121,8 @@ pub(super) fn set_version_property(definition: &mut Definition, number: i32) {
     ));
 }
 
-/// Inherits the metadata and rules that `definition` lacks. The config's defaults go below them, and its overrides on top.
+/// Fills in the metadata and rules that `definition` lacks from `inherited`. Then merges in the config's defaults, which have the lowest
+/// precedence, and its overrides, which have the highest.
 pub(super) fn complete(definition: &mut Definition, inherited: Definition, config: &Config) {
     for (own, inherited, [below, above]) in [
         (
@@ -145,7 +147,7 @@ pub(super) fn complete(definition: &mut Definition, inherited: Definition, confi
     repair(definition);
 }
 
-/// Whether a stored schema has the config's defaults and overrides already. Only the latest version needs the default metadata.
+/// Whether a stored schema already has the config's default and override metadata and rules. Only the latest version needs `defaultMetadata`.
 pub(super) fn follows(mut stored: Definition, config: &Config, is_latest: bool) -> bool {
     if !is_latest {
         let layers = [
@@ -169,7 +171,7 @@ pub(super) fn has_overrides(mut stored: Definition, config: &Config) -> bool {
     follows(stored, config, false)
 }
 
-/// Objects are merged by key, and lists of rules by the rules' names.
+/// Merges two JSON values, where `above` wins. Objects are merged by key, and lists of rules by the rules' names.
 fn merged(below: Value, above: Value) -> Value {
     match (below, above) {
         (Value::Object(mut members), Value::Object(others)) => {
@@ -191,7 +193,7 @@ fn merged(below: Value, above: Value) -> Value {
     }
 }
 
-/// Refuses what clients could not read or would never run.
+/// Rejects metadata and rules that clients could not read or would never run.
 pub(super) fn check(definition: &Definition) -> Result<(), String> {
     definition.metadata.iter().try_for_each(check_metadata)?;
     definition.rule_set.iter().try_for_each(check_rule_set)

@@ -8,7 +8,7 @@ use crate::error::{ApiError, Code};
 use crate::state::record::{Key, Record, SchemaValue};
 use crate::state::{State, Version, subject};
 
-/// Without `number`, the latest version.
+/// Plans the deletion of a version, or of the latest version if `number` is `None`.
 pub(crate) fn delete_version(
     state: &State,
     subject: &str,
@@ -84,7 +84,7 @@ pub(crate) fn delete_subject(
         ]
         .concat()
     } else {
-        // This record replaces an earlier one in compaction, so it covers the soft-deleted versions too.
+        // Name the highest version, even a soft-deleted one: compaction replaces an earlier DELETE_SUBJECT record with this one.
         let record = key.with_value(&json!({"subject": subject, "version": highest}));
         [vec![record], setting_tombstones(state, subject)].concat()
     };
@@ -95,7 +95,7 @@ pub(crate) fn delete_subject(
     })
 }
 
-/// A deletion never follows an alias, because its caller may not know of the alias. It deletes only the name's own versions.
+/// Fails if `subject` is an alias without versions of its own. A deletion never follows an alias, because its caller may not know of the alias.
 fn check_not_alias(state: &State, subject: &str) -> Result<(), ApiError> {
     if state.versions(subject).next().is_some() || follow_alias(state, subject) == subject {
         return Ok(());
@@ -103,7 +103,8 @@ fn check_not_alias(state: &State, subject: &str) -> Result<(), ApiError> {
     Err(Code::NoSubject.with(format!("Subject '{subject}' is an alias and has no versions. To remove the alias, delete its config.")))
 }
 
-/// A soft-deleted schema still resolves by id, so it needs its references until it is deleted permanently. `versions` are in order.
+/// Fails if another schema references one of `versions`, which must be in ascending order. A soft-deleted referrer blocks only a permanent
+/// deletion: it can still be looked up by id, so it needs its references.
 fn check_unreferenced(
     state: &State,
     subject: &str,
@@ -142,7 +143,7 @@ fn tombstones(state: &State, subject: &str, versions: &[Version]) -> Vec<Record>
         .collect()
 }
 
-/// As in Confluent's registry, a subject's config and mode end with its last version.
+/// The tombstones for a subject's config and mode. As in Confluent's registry, they are deleted with the subject's last live version.
 fn setting_tombstones(state: &State, subject: &str) -> Vec<Record> {
     let scope = || subject.to_owned();
     let keys = [Key::Config { scope: scope() }, Key::Mode { scope: scope() }];

@@ -1,4 +1,4 @@
-//! A request's schema as it would be stored, and which flaws it may have.
+//! A draft: a request's schema in the form in which it would be stored. This file also decides which flaws (validation errors) are tolerated.
 
 use std::sync::RwLockReadGuard;
 
@@ -13,14 +13,14 @@ use crate::state::definition::Definition;
 use crate::state::{State, subject};
 use corelog_schema::{Format, Identity, Normalization, Printed, Schema, SchemaError};
 
-/// The input of the last call to the worker, and its result.
+/// Caches the last `identify` call to the schema worker process: its input and its result.
 pub(super) type LastIdentity = Option<(Schema, Normalization, Identity)>;
 
 pub(super) struct Draft {
     pub definition: Definition,
     pub printed: Schema,
     identity: Identity,
-    /// Why the schema is refused unless it is stored already.
+    /// A validation error, for which the schema is refused unless the registry already has it.
     pub flaw: Option<String>,
     pub config: Config,
     pub normalize: bool,
@@ -46,7 +46,7 @@ impl Draft {
         )?;
         drop(state);
         if !request.has_text() {
-            // The stored text stays as it is, and so do its message indexes.
+            // The request has only metadata or rules. Reuse the stored text verbatim, so that its Protobuf message indexes stay the same.
             let identity = verbatim(&printed, None);
             return Ok(Self {
                 definition,
@@ -84,7 +84,7 @@ impl Draft {
                     "; the config validateNewSchemas=false permits this",
                 )
             }
-            // Another registry may have parsed and stored this text.
+            // Treat the parse error as a flaw instead of failing, because another registry may have accepted and stored this text.
             Err(SchemaError::Invalid(reason)) if request.is_servable() => (
                 verbatim(&printed, Some(reason)),
                 is_import && !validates,
@@ -92,7 +92,7 @@ impl Draft {
             ),
             Err(error) => return Err(error.into()),
         };
-        // Only for Avro does Confluent's registry refuse in a new version what it has accepted in an old one.
+        // A new version may keep a flaw that the latest version has. The exception is Avro with validation on, where Confluent's registry refuses it.
         let may_inherit = definition.format != Format::Avro || !validates;
         let flaw = match &identity.printed.flaw {
             Some(_) if is_any_flaw_allowed => None,
@@ -115,7 +115,8 @@ impl Draft {
         })
     }
 
-    /// Fails if the schema has a flaw and is new. A schema that another registry has accepted stays usable.
+    /// Finds the stored schemas that match this draft. Fails if the draft has a flaw and nothing matches, so a flawed schema that another registry
+    /// has stored stays usable.
     pub(super) fn search<'s>(
         &self,
         request: &Request,
@@ -143,7 +144,7 @@ fn verbatim(schema: &Schema, flaw: Option<String>) -> Identity {
     Printed { text, flaw }.into()
 }
 
-/// Fills in the latest schema if the request has none, and the numbers of references to version -1.
+/// Returns the request's definition with the subject's latest schema if it has no text, and with references to version -1 resolved to the latest.
 fn with_latest_versions(request: &Request, state: &State) -> Result<Definition, ApiError> {
     let mut definition = request.given.clone();
     if !request.has_text() {

@@ -1,4 +1,5 @@
-//! Finds the stored schemas that equal a given one, however their texts were printed.
+//! Finds the stored schemas that equal a given one, however their texts are formatted. To compare a text that another registry may have stored,
+//! the schema worker process reprints it: it parses the text and prints it in Corelog's form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -14,10 +15,10 @@ use crate::state::definition::{Guid, SchemaId, sketch};
 use crate::state::{State, subject};
 use corelog_schema::{Format, Identity, Normalization, Reference, Schema, SchemaError};
 
-/// How many stored texts one request may have printed again. Later requests continue with the others, because the results are kept.
+/// The most stored schemas that one request may reprint. The results are cached, so later requests continue with the remaining ones.
 const REPRINTS_MAX: usize = 200;
 
-/// Never 0, which stands for a text that has not been printed.
+/// Hashes a printed text. The hash is never 0, which marks a stored schema that has not been reprinted yet.
 fn print_hash(text: &str) -> u32 {
     FxBuildHasher.hash_one(text) as u32 | 1
 }
@@ -26,9 +27,9 @@ fn as_set(references: &[Reference]) -> BTreeSet<&Reference> {
     references.iter().collect()
 }
 
-/// The schemas in the context of `subject` that have the content of `printed`. Metadata and rules are not compared.
+/// A search for the schemas in the context of `subject` that have the same content as `printed`. Metadata and rules are not compared.
 ///
-/// The only candidates are `asked`, the schemas with the same sketch, and the subject's own versions.
+/// The only candidates are the id `asked`, the schemas with the same sketch (a hash of the text's words), and the subject's own versions.
 pub(super) struct Search<'a> {
     pub subject: &'a str,
     /// The id that the request names.
@@ -37,19 +38,19 @@ pub(super) struct Search<'a> {
     pub identity: &'a Identity,
     pub references: &'a [Reference],
     pub normalize: bool,
-    /// The client numbers messages as a descriptor does.
+    /// True if the client counts map entry messages in its Protobuf message indexes, as a descriptor does.
     pub counts_map_entries: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Matches {
-    /// They have the same printed text and references, so any subject can share their ids.
+    /// The schemas with the same printed text and references. Any subject can reuse their ids.
     pub equal: Vec<SchemaId>,
-    /// They give every record the same meaning. This includes `equal`.
+    /// The schemas that decode every record in the same way as the request's schema. This includes `equal`.
     pub equivalent: Vec<SchemaId>,
-    /// Their descriptor has the request's message indexes, but their text does not.
+    /// The Protobuf schemas with the same content whose descriptor has the request's message indexes, although their text does not.
     pub substitutes: Vec<SchemaId>,
-    /// They have other message indexes.
+    /// The Protobuf schemas with the same content, but other message indexes.
     pub renumbered: Vec<SchemaId>,
 }
 
@@ -69,11 +70,12 @@ enum Verdict {
     Different,
 }
 
-/// For the candidates that have been printed again.
+/// The verdicts on the candidates that have been reprinted.
 type Verdicts = BTreeMap<(SchemaId, Guid), Verdict>;
 
 impl Search<'_> {
-    /// Also returns the state for which the ids hold. The state can change during a reprint, so the search ends with a pass that needs none.
+    /// Runs the search, and returns the matches with a lock on the state for which they hold. A reprint releases the lock and the state may change,
+    /// so the search repeats until a pass reprints nothing.
     pub(super) fn run<'s>(
         &self,
         store: &'s Store,
@@ -96,7 +98,8 @@ impl Search<'_> {
         }
     }
 
-    /// If a live version is equal, only later versions matter, and only if one of them has other metadata or rules.
+    /// Drops the candidates in `unsure` that are not worth a reprint. If a live version is equal, only the id `asked` and later versions matter, and
+    /// later versions only if one of them has other metadata or rules.
     fn keep_relevant(&self, state: &State, matches: &Matches, unsure: &mut Vec<SchemaId>) {
         let newest_first = || {
             state
@@ -114,7 +117,7 @@ impl Search<'_> {
         unsure.retain(|&id| Some(id) == self.asked || (has_changed && is_later(id)));
     }
 
-    /// Also returns the candidates that must be printed again.
+    /// Sorts the candidates into `Matches`. Also returns those that cannot be judged without a reprint.
     fn classify(&self, state: &State, verdicts: &Verdicts) -> (Matches, Vec<SchemaId>) {
         let (mut matches, mut unsure) = (Matches::default(), Vec::new());
         let Some(context) = state.context(subject::context_of(self.subject)) else {
@@ -185,7 +188,7 @@ impl Search<'_> {
         let (guid, references) = (stored.guid, stored.without_text().references);
         let verdict = verdicts.entry((id, guid)).or_insert(Verdict::Different);
         let candidate = if as_set(&references) == as_set(self.references) {
-            // Normalization may have sorted the stored references into an order that does not parse.
+            // Reuse the request's references, because normalization may have sorted the stored ones into an order that does not parse.
             Ok(Schema {
                 text: stored.text().to_owned(),
                 ..self.printed.clone()
@@ -194,7 +197,7 @@ impl Search<'_> {
             resolve_stored(&state, subject::context_of(self.subject), stored)
         };
         drop(state);
-        // A mirror may still bring the missing reference, so no hash is kept.
+        // A reference is missing. Do not cache a hash, because a mirroring tool may still add that reference.
         let Ok(candidate) = candidate else {
             return Ok(());
         };

@@ -21,14 +21,14 @@ use crate::state::record::Record;
 use crate::state::subject;
 use corelog_schema::{Format, Reference, Schema, Source, Worker};
 
-/// The records that carry out a request, and the answer that is true once they are in the topic.
+/// The `_schemas` records that carry out a request, and the response to send once they are committed.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub records: Vec<Record>,
     pub answer: Value,
 }
 
-/// One node's copy of the state. The lock is never held during a call to `worker`.
+/// One node's in-memory copy of the registry's state. The lock is never held during a call to `worker`, the child process that parses schemas.
 pub(crate) struct Store {
     state: RwLock<State>,
     pub worker: Worker,
@@ -44,7 +44,7 @@ impl Store {
         }
     }
 
-    /// Fails while the state is incomplete.
+    /// Locks the state for reading. Fails while `_schemas` is still being loaded.
     pub(crate) fn read(&self) -> Result<RwLockReadGuard<'_, State>, ApiError> {
         let state = self.read_partial();
         if state.position.is_none() {
@@ -61,7 +61,7 @@ impl Store {
         self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For a change that makes the state larger.
+    /// Fails if adding `record` would take the state over `schema.registry.memory.bytes`.
     fn check_room(&self, state: &State, record: &Record) -> Result<(), ApiError> {
         let added_bytes = record.value.as_ref().map_or(0, Vec::len);
         if state.size_bytes() + added_bytes <= self.memory_bytes_max {
@@ -99,7 +99,7 @@ fn resolve(
     resolve_authorized(state, context, format, text, references, |_| Ok(()))
 }
 
-/// `authorize` is called with the subject of each direct and indirect reference.
+/// Builds a schema with the texts of all its references. Calls `authorize` with the subject of each direct and indirect reference.
 pub(crate) fn resolve_authorized(
     state: &State,
     context: &str,
@@ -131,7 +131,7 @@ pub(crate) fn resolve_authorized(
     })
 }
 
-/// A reference is in the context of the schema that has it, unless it names another.
+/// Pairs `text` with its references, and qualifies their subjects. A reference is in the referring schema's `context` unless it names another.
 fn source(context: &str, text: &str, references: &[Reference]) -> Source {
     let qualify = |reference: &Reference| Reference {
         subject: subject::qualified(context, &reference.subject),

@@ -19,21 +19,21 @@ use crate::state::{State, Version, subject};
 use corelog_schema::SchemaError;
 use corelog_schema::framing::SchemaName;
 
-/// A transitive check stops at the version that reaches this number of messages.
+/// A transitive compatibility check skips the remaining versions once it has this many error messages.
 const MESSAGES_MAX: usize = 100;
 
 const OTHER_INDEXES: &str = ". The subject has it with other message indexes, because a map precedes a nested message. \
     Register the producer's form too: run it once with auto.register.schemas=true. Or declare nested messages before maps.";
 
-/// A request's schema. It remembers the results of the worker, so that planning again after a lost race is quick.
+/// A request's schema. It caches the results of the schema worker process, so that planning again is quick if another change is committed first.
 pub(crate) struct Submission {
     request: Request,
     last_identity: LastIdentity,
-    /// The schemas that it is compatible with, each with the level and whether the policy was lenient.
+    /// The compatibility checks that have passed: the stored schema's GUID, the compatibility level, and whether the policy was lenient.
     compatible: BTreeSet<(Guid, &'static str, bool)>,
 }
 
-/// For a schema that only another registry can parse.
+/// Converts the error of a compatibility check. If a schema cannot be parsed, such as one that another registry stored, it suggests the level NONE.
 fn with_remedy(error: SchemaError) -> ApiError {
     match error {
         SchemaError::Invalid(reason) => invalid(format!(
@@ -56,7 +56,7 @@ impl Submission {
         })
     }
 
-    /// For a client that gives no index to the entry messages of its descriptor.
+    /// Notes that the client does not count map entry messages in its Protobuf message indexes. This matters only if it has sent a descriptor.
     pub(crate) fn skip_map_entries(&mut self) {
         self.request.skips_map_entries = self.request.is_descriptor();
     }
@@ -70,7 +70,7 @@ impl Submission {
         Draft::new(&self.request, store, &mut self.last_identity)
     }
 
-    /// The request's metadata and rules, as a new version would have them. It inherits from `origin`, or else from the latest version.
+    /// Returns the draft with the metadata and rules that a new version would have. It inherits them from `origin`, or else from the latest version.
     fn completed(&self, state: &State, draft: &Draft, origin: Option<Version>) -> Definition {
         let parent = match origin {
             Some(origin) => state.schema(&self.request.subject, origin.id).ok(),
@@ -87,8 +87,8 @@ impl Submission {
         completed
     }
 
-    /// The best of the allowed versions that have one of `ids` and the request's metadata and rules. A text without any matches all,
-    /// because serializers send none.
+    /// Finds an allowed version that has one of `ids` and the request's metadata and rules, preferring live and newer versions. A schema that is
+    /// sent without metadata and rules matches any, because serializers send none.
     fn version_among(
         &self,
         state: &State,
@@ -102,7 +102,7 @@ impl Submission {
         let completed = (!matches_all).then(|| Contract::of(&self.completed(state, draft, None)));
         let is_requested = |stored: Contract, version: Version| {
             let is_given = has_text && stored == given;
-            // A renewed version has not inherited from the latest one.
+            // Also match a renewed version (see `renewal`), which inherited from the version that it repeats instead of from the latest one.
             let is_renewed = || {
                 has_text
                     && !annotations::follows(draft.definition.clone(), &draft.config, true)
@@ -130,7 +130,7 @@ impl Submission {
         })
     }
 
-    /// An equal version wins over a later equivalent one, unless that has other metadata or rules.
+    /// Finds the best version in `matches.equivalent`. An equal version wins over a later equivalent one, unless their metadata or rules differ.
     fn equivalent_version(
         &self,
         state: &State,
@@ -176,7 +176,8 @@ impl Submission {
         })
     }
 
-    /// Checks it against one version, or without `only` against those that the subject's level names.
+    /// Checks the schema's compatibility with the version `only`, or else with the versions that the subject's compatibility level requires.
+    /// Returns the incompatibilities.
     pub(crate) fn check(
         &mut self,
         store: &Store,
@@ -240,7 +241,8 @@ impl Submission {
         Ok(messages)
     }
 
-    /// Newest first. With `compatibilityGroup`, only the versions that have the same value of that metadata property.
+    /// The versions that a new version must be compatible with, newest first. With `compatibilityGroup`, only the versions that have the draft's
+    /// value of that metadata property count.
     fn predecessors(&self, state: &State, draft: &Draft) -> Vec<Version> {
         let group = draft
             .config
@@ -267,8 +269,8 @@ impl Submission {
             .collect()
     }
 
-    /// The plan has no records if the subject has the schema already. All of it follows from one state, so that a request cannot conflict
-    /// with an identical one that is committed meanwhile.
+    /// Plans a registration. The plan has no records if the subject already has the schema. The whole plan is based on one view of the state, so a
+    /// request cannot conflict with an identical one that is committed meanwhile.
     pub(crate) fn register(&mut self, store: &Store) -> Result<Plan, ApiError> {
         let mut draft = self.draft(store)?;
         let (state, matches) = draft.search(&self.request, store)?;
@@ -309,7 +311,7 @@ impl Submission {
             Ok(stored) => (stored.definition(), stored.guid),
             Err(_) => {
                 let mut definition = draft.definition.clone();
-                // An imported text stays as it is, so that its GUID does too.
+                // Store an imported text as it was sent, so that its GUID does not change.
                 if is_import && !draft.normalize && self.request.is_servable() {
                     definition.text.clone_from(&self.request.given.text);
                 }
@@ -366,7 +368,8 @@ impl Submission {
         Ok(self.plan(records, described))
     }
 
-    /// The newest version that the request repeats. It may lack the request's message indexes, or the config's metadata and rules.
+    /// The newest live version with the request's schema, which a registration would renew. It may lack the request's Protobuf message indexes, or
+    /// the config's metadata and rules.
     fn repeated(&self, state: &State, draft: &Draft, matches: &Matches) -> Option<Version> {
         if self.request.placement != Placement::Any
             || annotations::version_property(&draft.definition).is_some()
@@ -378,10 +381,10 @@ impl Submission {
         })
     }
 
-    /// The answer has the whole schema, because a Java serializer runs the rules that it finds there.
+    /// Builds the plan with its response. The response has the whole version, because a Java serializer runs the rules that it finds there.
     fn plan(&self, records: Vec<Record>, mut described: Described) -> Plan {
         annotations::repair(&mut described.definition);
-        // The Python client caches the answer for its deserializers, which cannot parse text.
+        // Echo a Protobuf descriptor: the Python client caches the response for its deserializers, which cannot parse `.proto` text.
         if self.request.is_descriptor() {
             described
                 .definition
@@ -394,7 +397,7 @@ impl Submission {
         }
     }
 
-    /// The live version that the request asks for, if it exists.
+    /// The live version that already satisfies the registration, if there is one.
     fn registered(
         &self,
         state: &State,
@@ -414,7 +417,7 @@ impl Submission {
             annotations::follows(stored.clone(), &draft.config, version == latest)
                 || (annotations::has_overrides(stored, &draft.config) && is_pinned(version))
         };
-        // An earlier version must not hide the rules of a later one that needs renewal.
+        // Do not return an earlier version if a later one has the same schema with other metadata or rules. That later version must be renewed.
         let is_outdated = |found: Version| {
             let contract = |id| Contract::of_stored(state, &self.request.subject, id);
             found != latest
@@ -478,7 +481,7 @@ impl Submission {
         })
     }
 
-    /// The id and the version number of a new version. `known` is the id of an equal schema.
+    /// Chooses the id and the version number of a new version, outside IMPORT mode. `known` is the id of an equal schema, which is reused.
     fn place(
         &self,
         state: &State,

@@ -1,4 +1,5 @@
-//! The properties that must be preserved when a registration adds a schema that its subject already has.
+//! Renewal: a registration adds a schema that its subject already has as a new version, to update its Protobuf message indexes, metadata or rules.
+//! This file keeps a renewal from changing which version is the latest, and from repeating migration rules.
 
 use serde_json::Value;
 
@@ -10,7 +11,8 @@ use crate::error::ApiError;
 use crate::state::definition::{Definition, SchemaId};
 use crate::state::{State, Version};
 
-/// Consumers run the migration rules of all versions between two, so the order of such a subject's versions must not change.
+/// Whether any version of the subject has migration rules. Consumers run those of every version between the writer's and the reader's, so the
+/// order of such a subject's versions must not change.
 pub(super) fn migrates(state: &State, subject: &str) -> bool {
     state.versions(subject).any(|version| {
         let stored = state.schema(subject, version.id);
@@ -18,8 +20,8 @@ pub(super) fn migrates(state: &State, subject: &str) -> bool {
     })
 }
 
-/// Gives a serializer's request the latest rules without the migration rules, which consumers would run twice. A request with metadata
-/// or rules stays as it is, because it must match its version the next time.
+/// Gives a request that has only a schema the latest version's rules, but not its migration rules, which consumers would run twice. A request
+/// with its own metadata or rules stays as it is, so that it matches the new version when it is sent again.
 pub(super) fn inherit_no_migration(state: &State, subject: &str, request: &mut Definition) {
     if request.rule_set.is_some() || Contract::of(request) != Contract::default() {
         return;
@@ -31,8 +33,8 @@ pub(super) fn inherit_no_migration(state: &State, subject: &str, request: &mut D
     }
 }
 
-/// The schemas that must follow the renewal of `origin`, oldest first. They keep the latest version of the subject, of the renewed
-/// schema, and of each metadata property. `/metadata` and compatibility groups depend on the last.
+/// The ids to add again as new versions after the renewal of `origin`, oldest first. That preserves which schema is the latest: in the subject,
+/// among the matches of the renewed schema, and for each metadata property value. `/metadata` and compatibility groups rely on the last of these.
 pub(super) fn ids_to_repeat(
     state: &State,
     subject: &str,

@@ -30,12 +30,12 @@ struct Body<'a> {
 
 pub(super) struct Request {
     pub subject: String,
-    /// An empty text stands for the subject's latest schema.
+    /// The schema as it was sent. An empty text stands for the subject's latest schema.
     pub given: Definition,
     pub id: Option<SchemaId>,
     pub placement: Placement,
     pub normalize: bool,
-    /// The client gives no index to the entry messages of its descriptor.
+    /// True if the client has sent a Protobuf descriptor, and does not count its map entry messages in message indexes.
     pub skips_map_entries: bool,
 }
 
@@ -69,7 +69,7 @@ fn annotation(name: &str, raw: Option<&RawValue>) -> Result<Option<Value>, ApiEr
             "{name} is over the limit of {ANNOTATION_BYTES_MAX} bytes"
         )));
     }
-    // Parsed inside a list, because the record adds a level of nesting too and must stay readable.
+    // Parse the value inside a list to test its depth: the `_schemas` record also adds one level of nesting, and must stay parsable.
     match serde_json::from_str::<[Checked; 1]>(&format!("[{text}]")) {
         Ok([Checked(value)]) if value.is_object() => Ok(Some(value)),
         Ok(_) => Err(invalid(format!("{name} is not an object"))),
@@ -137,7 +137,7 @@ impl Request {
         self.given.format == Format::Protobuf && self.has_text() && !self.is_servable()
     }
 
-    /// False for JSON with comments, and for a descriptor.
+    /// Whether the text can be stored and returned to clients as it is. False for JSON with comments, and for a Protobuf descriptor.
     pub(super) fn is_servable(&self) -> bool {
         match self.given.format {
             Format::Protobuf => self.given.text.contains(['{', '"', ';']),

@@ -11,7 +11,7 @@ use corelog_schema::{Direction, Policy};
 
 const LEVEL: &str = "compatibilityLevel";
 
-/// The other fields of a config, each with the check of its value.
+/// A config field other than `compatibilityLevel`: its name, and the function that validates its value.
 type Field = (&'static str, fn(&Value) -> bool);
 const FIELDS: [Field; 11] = [
     ("alias", Value::is_string),
@@ -32,13 +32,13 @@ const FIELDS: [Field; 11] = [
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Level {
     pub name: &'static str,
-    /// `None` checks nothing.
+    /// `None` for the level NONE, which checks nothing.
     pub direction: Option<Direction>,
     pub is_transitive: bool,
 }
 
 impl Level {
-    /// The first one is the default.
+    /// All compatibility levels. The first one is the default.
     const ALL: [Self; 7] = [
         Self::new("BACKWARD", Some(Direction::Backward), false),
         Self::new("BACKWARD_TRANSITIVE", Some(Direction::Backward), true),
@@ -65,7 +65,7 @@ impl Level {
     }
 }
 
-/// From the widest scope to `scope` itself.
+/// The scopes whose config and mode apply to `scope`, from the widest to `scope` itself.
 fn scopes(scope: &str) -> [String; 4] {
     let context = subject::qualified(subject::context_of(scope), "");
     [
@@ -139,13 +139,13 @@ impl Config {
     }
 }
 
-/// The subject that `subject` stands for. An alias of an alias is not followed.
+/// Resolves `subject` if it is an alias, and otherwise returns it unchanged. An alias of an alias is not followed.
 pub(crate) fn follow_alias(state: &State, subject: &str) -> String {
     let own = state.setting(&config_key(subject)).unwrap_or_default();
     alias_target(subject, &own).unwrap_or_else(|| subject.to_owned())
 }
 
-/// `fields` are the config of `subject`, or a request to change it.
+/// Returns the subject that the `alias` field names, if any. `fields` are the config of `subject`, or a request to change it.
 pub(crate) fn alias_target(subject: &str, fields: &Map<String, Value>) -> Option<String> {
     let alias = fields
         .get("alias")?
@@ -158,7 +158,7 @@ pub(crate) fn alias_target(subject: &str, fields: &Map<String, Value>) -> Option
 pub(crate) enum Mode {
     ReadWrite,
     ReadOnly,
-    /// Also overrides the modes of narrower scopes.
+    /// Read-only, even where a narrower scope has its own mode.
     ReadOnlyOverride,
     Import,
 }
@@ -180,7 +180,7 @@ impl Mode {
         }
     }
 
-    /// From a request or a record.
+    /// Parses the `mode` field of a request body or of a MODE record.
     pub(crate) fn parse(fields: &Map<String, Value>) -> Result<Self, ApiError> {
         let name = fields
             .get("mode")
@@ -196,7 +196,7 @@ impl Mode {
         })
     }
 
-    /// A mode that only another registry knows permits no changes.
+    /// The mode that is set on exactly this scope. An unknown mode, which another registry may have written, counts as READONLY.
     fn stored(state: &State, scope: &str) -> Option<Self> {
         Some(Self::parse(&state.setting(&mode_key(scope))?).unwrap_or(Self::ReadOnly))
     }
@@ -241,7 +241,7 @@ pub(super) fn check_writable(state: &State, scope: &str) -> Result<Mode, ApiErro
     }
 }
 
-/// Fields that the request lacks keep their values.
+/// Plans a change of a config. Fields that the request lacks keep their values.
 pub(crate) fn set_config(
     store: &Store,
     scope: &str,
@@ -337,7 +337,7 @@ fn put(
         fields.insert("subject".into(), scope.into());
     }
     let record = key.with_value(&fields);
-    // A full registry must still be able to leave a read-only mode.
+    // Global settings and changes of an existing mode skip the memory limit, so that a full registry can still leave a read-only mode.
     if scope != GLOBAL && !(matches!(key, Key::Mode { .. }) && state.setting(&key).is_some()) {
         store.check_room(state, &record)?;
     }

@@ -17,7 +17,7 @@ pub(super) enum Effect {
         is_deleted: bool,
         schema: Stored,
     },
-    /// A schema of which only the id can be read.
+    /// A SCHEMA record of which only the id can be parsed.
     Unreadable {
         context: String,
         id: SchemaId,
@@ -43,7 +43,7 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// `None` for a key type that the registry skips.
+    /// Parses a record. `spelling` is the bytes of its key. Returns `None` for a key type that the registry skips.
     pub(crate) fn parse(
         spelling: &[u8],
         value: Option<&[u8]>,
@@ -55,7 +55,7 @@ impl Change {
         Ok(Some(Self { key, effect }))
     }
 
-    /// The context, id and GUID of the schema that it stores.
+    /// The context, id and GUID of the schema that this change stores, if it stores one.
     pub(crate) fn schema(&self) -> Option<(&str, SchemaId, Guid)> {
         let Effect::Version { id, schema, .. } = &self.effect else {
             return None;

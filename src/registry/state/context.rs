@@ -13,12 +13,12 @@ use corelog_schema::Format;
 #[derive(Debug, Default)]
 pub(crate) struct Context {
     schemas: FxHashMap<SchemaId, Stored>,
-    /// The versions that use a schema, apart from the one in [`Stored`].
+    /// The id, subject and version of each use of a schema, except for the one use that [`Stored`] holds itself.
     further_uses: BTreeSet<(SchemaId, Arc<str>, i32)>,
     by_guid_prefix: BTreeSet<(u32, SchemaId)>,
     by_sketch: BTreeSet<(u32, SchemaId)>,
     highest_id: SchemaId,
-    /// The id in the context's NOOP record.
+    /// The highest id as saved in `_schemas`, in the context's NOOP record.
     saved_highest_id: SchemaId,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct Stored {
     sketch: u32,
     pub(super) subject: Arc<str>,
     pub(super) version: i32,
-    /// Hashes of its [content](corelog_schema::Identity::content), without and with normalization. 0 until it has been printed.
+    /// Hashes of the schema's [content](corelog_schema::Identity::content), without and with normalization. 0 until a search has computed them.
     pub print_hashes: [AtomicU32; 2],
 }
 
@@ -140,7 +140,7 @@ impl Context {
         self.highest_id
     }
 
-    /// Whether the highest id would be forgotten if no record of its schema were left.
+    /// Whether the highest id is not in the NOOP record yet, so that it would be forgotten if compaction removed its schema.
     pub(crate) fn is_highest_id_unsaved(&self) -> bool {
         self.highest_id > self.saved_highest_id
     }
@@ -154,7 +154,7 @@ impl Context {
         self.saved_highest_id = id;
     }
 
-    /// Adds the use that `new` names, and makes `new` the schema of `id`. Returns the schema that the id had before.
+    /// Makes `new` the schema of `id`, and records that the subject and version in `new` use it. Returns the schema that the id had before.
     pub(super) fn insert(&mut self, id: SchemaId, new: Stored) -> Option<Stored> {
         self.reserve(id);
         let replaced = self.take(id);
@@ -168,13 +168,13 @@ impl Context {
         replaced
     }
 
-    /// For an id that has its schema already.
+    /// Records that another version uses `id`, which must already have a schema.
     pub(super) fn add_use(&mut self, id: SchemaId, subject: Arc<str>, version: i32) {
         assert!(self.schemas.contains_key(&id));
         self.further_uses.insert((id, subject, version));
     }
 
-    /// Returns the schema if this was its last use.
+    /// Records that a version no longer uses `id`. If that was the last use, removes the schema and returns it.
     pub(super) fn remove_use(
         &mut self,
         id: SchemaId,
@@ -202,7 +202,7 @@ impl Context {
         Some(stored)
     }
 
-    /// Keeps only the highest id.
+    /// Removes all schemas, but keeps the highest id.
     pub(super) fn clear(&mut self) {
         self.highest_id = mem::take(self).highest_id;
     }

@@ -53,7 +53,7 @@ impl Definition {
     }
 }
 
-/// Java reads a number or a boolean as its text where it expects a string.
+/// Returns a string, number or boolean as text. Java clients convert in the same way where they expect a string.
 pub(crate) fn scalar_text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
@@ -114,7 +114,7 @@ pub(crate) fn sketch(format: Format, text: &str) -> u32 {
     FxBuildHasher.hash_one(&words) as u32
 }
 
-/// A table, because a load looks at every byte of every schema.
+/// Whether a byte can be part of a word. This is a table for speed, because loading `_schemas` checks every byte of every schema.
 static IS_LETTER: [bool; 256] = {
     let (mut table, mut byte) = ([false; 256], 0_u8);
     while byte.is_ascii() {

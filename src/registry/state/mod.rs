@@ -28,23 +28,24 @@ const REFERENCE_BYTES: usize = 128;
 const SETTING_BYTES: usize = 128;
 const CONTEXT_BYTES: usize = 1536;
 
-/// Further leftovers get their tombstones with a later batch.
+/// The most deleted keys for which one batch adds missing tombstones (see `Spellings`). The other keys get theirs in later batches.
 const LEFTOVERS_PER_BATCH_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     pub number: i32,
     pub id: SchemaId,
-    /// Soft-deleted.
+    /// Whether the version is soft-deleted.
     pub is_deleted: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    /// Each id here has a schema in its subject's context, which lists this use.
+    /// Maps a subject and version number to the schema id and whether the version is soft-deleted. The subject's `Context` has that schema, and
+    /// lists this version among its uses.
     versions: BTreeMap<(Arc<str>, i32), (SchemaId, bool)>,
     contexts: BTreeMap<Arc<str>, Context>,
-    /// The subject and version that a schema refers to, and that schema's context and id.
+    /// One entry for each reference: the referenced subject and version, and then the context and id of the referring schema.
     referrers: BTreeSet<(String, i32, String, SchemaId)>,
     /// The JSON objects of the CONFIG and MODE keys.
     settings: BTreeMap<Key, Box<str>>,
@@ -81,7 +82,7 @@ impl State {
             .ok_or_else(ApiError::no_schema)
     }
 
-    /// In ascending order, including the soft-deleted ones.
+    /// The subject's versions in ascending order, including the soft-deleted ones.
     pub(crate) fn versions<'a>(
         &'a self,
         subject: &str,
@@ -132,7 +133,7 @@ impl State {
         })
     }
 
-    /// Without `number`, the latest version.
+    /// Finds a version of `subject`, or its latest version if `number` is `None`.
     pub(crate) fn find(
         &self,
         subject: &str,
@@ -148,7 +149,7 @@ impl State {
             .ok_or_else(|| ApiError::no_version(number))
     }
 
-    /// Each version whose schema refers to this one, with its subject.
+    /// The subjects and versions whose schemas reference version `number` of `subject`.
     pub(crate) fn referrers(&self, subject: &str, number: i32) -> Vec<(&str, Version)> {
         let first = (
             subject.to_owned(),
@@ -177,7 +178,7 @@ impl State {
         self.spellings.tombstones(key)
     }
 
-    /// The record that keeps the context's highest id when compaction removes that id's schema.
+    /// The NOOP record that preserves the context's highest id even if compaction removes that id's schema. `None` if the id is already saved.
     pub(crate) fn highest_id_record(&self, name: &str) -> Option<Record> {
         let context = self
             .context(name)
@@ -190,7 +191,8 @@ impl State {
         }))
     }
 
-    /// The records without which compaction would change the state. Only records of other registries make them necessary.
+    /// The records to append so that compaction cannot change the state: missing tombstones and highest ids. Only the writes of other registries make
+    /// them necessary.
     pub(crate) fn repairs(&self) -> Vec<Record> {
         let unused = self
             .contexts()
@@ -207,7 +209,7 @@ impl State {
         self.contexts.values_mut().for_each(Context::clear);
     }
 
-    /// `spelling`: the key of the change's record. An unreadable schema changes nothing, except that its id is never given out.
+    /// Applies a change. `spelling` is the bytes of its record's key. An unreadable schema changes nothing, except that its id is never issued again.
     pub(crate) fn apply(
         &mut self,
         spelling: &[u8],
@@ -246,7 +248,7 @@ impl State {
         Ok(())
     }
 
-    /// Returns whether the state had a value for the key.
+    /// Applies a tombstone. Returns whether the state had a value for the key.
     fn remove(&mut self, key: &Key) -> bool {
         match key {
             Key::Schema { subject, version } => self.remove_version(subject, *version),

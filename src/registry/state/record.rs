@@ -65,7 +65,7 @@ impl Key {
         }))
     }
 
-    /// Compaction compares bytes, so the order of the fields is part of the format.
+    /// Serializes the key. Compaction compares keys byte by byte, so the order of the fields is part of the format.
     pub(crate) fn spelling(&self) -> Vec<u8> {
         let plain = |keytype: &str, scope: &str| {
             let subject = json!(Some(scope).filter(|scope| *scope != GLOBAL));
@@ -100,7 +100,7 @@ impl Key {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SchemaValue {
-    /// The key decides the subject and the version.
+    /// `subject` and `version` are written, but ignored when reading, because the record's key decides them.
     #[serde(skip_deserializing)]
     subject: String,
     #[serde(skip_deserializing)]
@@ -145,7 +145,7 @@ impl SchemaValue {
         Key::Schema { subject, version }.with_value(&value)
     }
 
-    /// A stored GUID wins, because records may carry it.
+    /// Returns the definition and its GUID. A stored GUID (`md5`) wins over a computed one, because produced records may already refer to it.
     pub(crate) fn into_definition(self) -> (Definition, Guid) {
         let definition = Definition {
             format: self.schema_type.unwrap_or_default(),

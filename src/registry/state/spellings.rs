@@ -1,5 +1,6 @@
-//! Other registries have spelled keys with another order of fields, or with more fields. Compaction treats each spelling as its own key, so a
-//! deletion needs a tombstone for each one. Otherwise the deleted value returns once the tombstone has expired.
+//! Tracks the spellings (the exact bytes) of the keys in `_schemas`. Other registries may write a key with another order of fields, or with more
+//! fields. Compaction treats each spelling as its own key, so a deletion needs a tombstone for each one. Otherwise the deleted value returns once
+//! the tombstone has expired.
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
@@ -13,7 +14,7 @@ const ENTRY_BYTES: usize = 56;
 
 #[derive(Debug, Default)]
 pub(super) struct Spellings {
-    /// The unusual spellings that have a value in the topic, by the hash of their key.
+    /// The spellings that differ from Corelog's own and have a value in the topic, each with the hash of its parsed key.
     unusual: BTreeSet<(u64, Box<[u8]>)>,
     /// Keys that were deleted, but may still have a value under some spelling.
     leftovers: BTreeSet<Key>,
@@ -51,7 +52,7 @@ impl Spellings {
         }
     }
 
-    /// For a key that was deleted without a tombstone.
+    /// Notes that a CLEAR_SUBJECT record has deleted `key`, which therefore still needs its tombstones.
     pub(super) fn on_forgotten(&mut self, key: Key) {
         self.leftovers.insert(key);
     }
@@ -60,7 +61,7 @@ impl Spellings {
         self.leftovers.iter()
     }
 
-    /// The usual spelling comes last, so these records leave no leftover.
+    /// The tombstones for all spellings of `key`. Corelog's own spelling comes last, so that applying them removes the key from `leftovers`.
     pub(super) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let spellings = self
             .unusual_of(key)

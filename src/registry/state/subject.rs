@@ -1,4 +1,4 @@
-//! Subject names. `:.context:name` is a subject in a context with its own ids, and any other name is in the default context.
+//! Subject names. `:.context:name` is a subject in a context, which is a namespace with its own schema ids. Any other name is in the default context.
 
 use crate::error::{ApiError, Code};
 
@@ -7,12 +7,12 @@ pub(crate) const DEFAULT_CONTEXT: &str = ".";
 /// The scope of the global config and mode. No subject has this name.
 pub(crate) const GLOBAL: &str = "";
 
-/// The scope of a config and a mode that apply where not even [`GLOBAL`] has one.
+/// The scope of the fallback config and mode, which apply only where not even [`GLOBAL`] sets a value.
 pub(crate) const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 
 const SUBJECT_BYTES_MAX: usize = 1024;
 
-/// The context, and the name in it. `:.context` and `:.context:` have an empty name and stand for the whole context.
+/// Splits a subject into its context and its name. `:.context` and `:.context:` have an empty name and stand for the whole context.
 pub(crate) fn split(subject: &str) -> (&str, &str) {
     match subject
         .strip_prefix(':')
@@ -27,7 +27,7 @@ pub(crate) fn context_of(subject: &str) -> &str {
     split(subject).0
 }
 
-/// The one spelling of `subject`, which is in `context` unless it names its own.
+/// Returns the canonical form of `subject`. The subject is placed in `context` unless it names its own context.
 pub(crate) fn qualified(context: &str, subject: &str) -> String {
     let (context, name) = if subject.starts_with(":.") {
         split(subject)
@@ -50,7 +50,7 @@ pub(crate) fn is_within(subject: &str, scope: &str) -> bool {
     }
 }
 
-/// For a subject or a context that is about to be stored.
+/// Validates the name of a subject or a context that is about to be stored.
 pub(crate) fn check_scope(scope: &str) -> Result<(), ApiError> {
     let reason = if scope.len() > SUBJECT_BYTES_MAX {
         format!("has more than {SUBJECT_BYTES_MAX} bytes")

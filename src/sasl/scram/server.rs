@@ -86,7 +86,7 @@ impl Challenged {
             .ok_or(Malformed("no valid proof"))?;
         let mut fields = signed.split(',');
         let binding = fields.next().and_then(|field| field.strip_prefix("c="));
-        // Always accept `biws` (the header `n,,`). Kafka does not check this field, so clients may send that although their header had an authzid.
+        // Always accept `biws` (the header `n,,`). Kafka does not check this field, so a client may send `biws` even if its header had an authzid.
         if binding != Some(&self.channel_binding) && binding != Some(NO_CHANNEL_BINDING) {
             return Err(Malformed("the channel binding differs from the header"));
         }

@@ -11,7 +11,7 @@ use crate::findings::{Checked, Findings, NEW_SCHEMA};
 struct Resolution<'a> {
     reader: &'a AvroSchema,
     writer: &'a AvroSchema,
-    /// Pairs of named types. Each is compared once, which also ends recursion.
+    /// The pairs of reader's and writer's named types that have been compared. Comparing each pair only once also ends the check of recursive types.
     compared: HashSet<(&'a Name, &'a Name)>,
     findings: &'a mut Findings,
 }
@@ -36,7 +36,8 @@ pub(crate) fn check(reader: &AvroSchema, writer: &AvroSchema, findings: &mut Fin
 }
 
 impl<'a> Resolution<'a> {
-    /// `is_in_record`: the path already starts with the name of a record.
+    /// Checks that the type `reader` can read the type `writer`. `is_in_record` says that the path in the findings already starts with
+    /// a record's name.
     fn types(
         &mut self,
         reader: &'a Type,
@@ -133,7 +134,8 @@ impl<'a> Resolution<'a> {
         }
     }
 
-    /// The encoding does not depend on the precision, so it may grow in a check of either direction.
+    /// Reports decimals with different scales. The encoding does not depend on the precision, so a lower precision in the reader is reported only
+    /// if the reader is the new schema. A new schema may therefore raise the precision at any compatibility level.
     fn decimals(&mut self, reader: &Type, writer: &Type) {
         if let (Type::Decimal(reader), Type::Decimal(writer)) = (reader, writer)
             && (reader.scale != writer.scale

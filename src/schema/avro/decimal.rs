@@ -3,7 +3,7 @@
 /// The conversions take quadratic time, so a decimal type with more digits is treated as plain bytes.
 pub(super) const PRECISION_MAX: usize = 1_000;
 
-/// `None` if the value is far too long for any precision.
+/// Formats a decimal as text. Returns `None` if it has more than `PRECISION_MAX` bytes, which no supported precision needs.
 pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
     if bytes.len() > PRECISION_MAX {
         return None;
@@ -29,7 +29,8 @@ pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
     Some(reversed.into_iter().rev().collect())
 }
 
-/// `None` unless `text` is a plain decimal number that fits without rounding. `size_bytes` is the size of a fixed type.
+/// Encodes `text` as a decimal. Returns `None` unless it is a plain decimal number that fits without rounding. `size_bytes` is the size of the
+/// underlying type if that is `fixed`.
 pub(super) fn from_text(
     text: &str,
     precision: usize,

@@ -18,7 +18,7 @@ struct Decoding<'a> {
 }
 
 pub(crate) fn decode(schema: &AvroSchema, body: &[u8]) -> Result<String, SchemaError> {
-    // Confluent's serializers write a record that is only bytes without its length.
+    // If the whole schema is `bytes`, Confluent's serializers write the bytes without a length prefix.
     if matches!(schema.root, Type::Bytes) {
         return Ok(quoted_bytes(body));
     }
@@ -136,7 +136,7 @@ impl<'a> Decoding<'a> {
         Ok(())
     }
 
-    /// The items of an array or a map.
+    /// Decodes the blocks of an array or a map, and calls `item` for each item.
     fn blocks(
         &mut self,
         mut item: impl FnMut(&mut Self) -> Result<(), SchemaError>,
@@ -149,7 +149,7 @@ impl<'a> Decoding<'a> {
             if count < 0 {
                 let _block_bytes = self.long()?;
             }
-            // Each item adds at least a digit and a comma.
+            // Reject an excessive count before the loop: each item adds at least two bytes of JSON, a digit and a comma.
             let count = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
             limits::RECORD_JSON_BYTES.check(count.saturating_mul(2))?;
             for _ in 0..count {
@@ -216,7 +216,7 @@ fn float_text<T: Debug + Copy + Into<f64>>(number: T) -> String {
     }
 }
 
-/// One character for each byte, as in Avro's JSON encoding.
+/// Formats bytes as a JSON string with one character for each byte, as in Avro's JSON encoding.
 fn quoted_bytes(bytes: &[u8]) -> String {
     let mut text = String::from('"');
     for &byte in bytes {

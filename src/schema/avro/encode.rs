@@ -1,4 +1,4 @@
-//! Turns JSON into Avro's binary encoding. A default is valid if it can be encoded.
+//! Turns JSON into Avro's binary encoding. It also validates the default values of fields, by trying to encode them.
 
 use apache_avro::Schema as Type;
 use apache_avro::schema::RecordSchema;
@@ -17,12 +17,12 @@ struct Encoding<'a> {
 #[derive(Clone, Copy)]
 struct Position {
     depth: usize,
-    /// In a default, a decimal is written as its bytes, and a record may have unknown fields.
+    /// True inside a field's default value. There, a decimal is given as its bytes, and a record may have unknown fields.
     is_in_default: bool,
 }
 
 enum Failure {
-    /// `path` starts with the innermost field.
+    /// The JSON does not match the schema. `path` starts with the innermost field.
     Mismatch {
         path: Vec<String>,
         reason: String,
@@ -31,7 +31,7 @@ enum Failure {
 }
 
 pub(crate) fn encode(schema: &AvroSchema, json: &Json) -> Result<Vec<u8>, SchemaError> {
-    // Confluent's serializers write a record that is only bytes without its length.
+    // If the whole schema is `bytes`, Confluent's serializers write the bytes without a length prefix.
     if let (Type::Bytes, Some(bytes)) = (&schema.root, json.as_str().and_then(latin1)) {
         return Ok(bytes);
     }
@@ -125,7 +125,7 @@ impl<'a> Encoding<'a> {
         }
     }
 
-    /// `None` if `json` is no value of this type.
+    /// Encodes a value that has no nested values. Returns `None` if `json` is not a value of the type `body`.
     fn scalar(&mut self, body: &Type, json: &Json, at: Position) -> Option<()> {
         match (body, json) {
             (Type::Null, Json::Null) => {}
@@ -151,7 +151,7 @@ impl<'a> Encoding<'a> {
                     decimal::from_text(text, of.precision.get(), of.scale, fixed_size(body))?;
                 self.binary(body, &bytes)?;
             }
-            // Avro's Java library accepts any string as such a default, so many schemas have one of the wrong size.
+            // Do not check the size of a fixed or decimal default. Avro's Java library accepts any string, so many schemas have the wrong size.
             (Type::Fixed(_) | Type::Decimal(_), Json::String(text))
                 if at.is_in_default && at.depth == 0 =>
             {
@@ -205,12 +205,13 @@ impl<'a> Encoding<'a> {
         Ok(())
     }
 
-    /// Accepts a plain value, and Avro's own form `{"type name": value}`. It prefers the form that the decoder prints.
+    /// Encodes a union from a plain value, or from Avro's own form `{"type name": value}`. If both readings fit, the form that the
+    /// decoder prints wins.
     fn union(&mut self, branches: &[Type], json: &Json, at: Position) -> Result<(), Failure> {
         let mut attempts: Vec<(usize, &Json)> =
             (0..branches.len()).map(|index| (index, json)).collect();
         if !at.is_in_default {
-            // The branch that keeps the most digits comes first.
+            // Try `double` and then `float` last, so that a number goes to the branch that keeps the most digits.
             attempts.sort_by_key(|(index, _)| match branches[*index] {
                 Type::Double => 1,
                 Type::Float => 2,
@@ -349,7 +350,7 @@ fn float_text(json: &Json, at: Position) -> Option<&str> {
     }
 }
 
-/// One byte for each character, as in Avro's JSON encoding.
+/// Converts each character to one byte, as in Avro's JSON encoding. Returns `None` for a character above U+00FF.
 fn latin1(text: &str) -> Option<Vec<u8>> {
     text.chars()
         .map(|letter| u8::try_from(letter).ok())

@@ -1,4 +1,5 @@
-//! Writes out each referenced type at its first use, as in the schema of a generated class. Input and output are in the stored spelling.
+//! Inlines each referenced Avro type at its first use, as in the schema of a generated class. Input and output are in the form that
+//! the registry stores.
 
 use std::collections::{HashMap, HashSet};
 use std::mem;
@@ -10,7 +11,7 @@ use crate::limits;
 
 #[derive(Default)]
 struct Definitions {
-    /// By full name. They have no `namespace`, and use other named types only by their full names.
+    /// The named types that are not inlined yet, by full name. They have no `namespace` field, and refer to other named types only by full name.
     unused: HashMap<String, Object>,
     written: HashSet<String>,
 }
@@ -34,7 +35,7 @@ impl Definitions {
             return;
         }
         let full_name = defined_name(of, enclosing);
-        // A record's fields can use its name.
+        // Register the name before visiting the fields, because a record's fields can refer to the record itself.
         self.unused
             .extend(full_name.clone().map(|name| (name, Object::new())));
         let namespace = full_name.as_deref().map_or(enclosing, |name| split(name).0);

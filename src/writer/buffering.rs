@@ -98,9 +98,14 @@ impl Buffering {
                 }
                 break;
             }
+            let now = self.context.clock().monotonic();
             for (partition, end) in &ends {
+                let start_bytes = partition.replica().log().marks().buffered_bytes();
                 partition.replica_mut().log_mut().on_buffered(*end);
-                self.flush.on_buffered(partition);
+                partition
+                    .newest_page()
+                    .on_buffered(start_bytes..end.bytes, now);
+                self.flush.on_buffered(partition, now);
             }
             self.buffer.advance();
             for (partition, _) in &ends {

@@ -7,6 +7,7 @@
 
 pub mod checkpoints;
 mod invariants;
+pub mod newest_page;
 pub mod places;
 pub mod preparation;
 mod unsynced_names;
@@ -30,6 +31,7 @@ use corelog_io::event::Event;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_storage::journal::ring::BlockSequence;
 use corelog_storage::log::LogId;
+use newest_page::NewestPage;
 use places::Places;
 use preparation::Preparation;
 use unsynced_names::UnsyncedNames;
@@ -67,6 +69,7 @@ pub struct OpenPartition {
     last_entry: Cell<Option<(BlockSequence, Offset)>>,
     /// The newest block of the ack buffer (a page-cache file of acknowledged, unwritten bytes) that holds bytes of this partition.
     last_buffer_block: Cell<Option<BlockSequence>>,
+    newest_page: NewestPage,
     flush: Cell<Option<Flush>>,
     held_bytes: Cell<usize>,
     cached_backlog_bytes: Cell<usize>,
@@ -121,6 +124,7 @@ impl OpenPartition {
             shortage: RefCell::default(),
             last_entry: Cell::default(),
             last_buffer_block: Cell::default(),
+            newest_page: NewestPage::default(),
             flush: Cell::default(),
             held_bytes: Cell::new(0),
             cached_backlog_bytes: Cell::new(0),
@@ -342,11 +346,15 @@ impl OpenPartition {
     /// Records that the partition's bytes in the ack buffer are being flushed to disk. If such a flush is already in progress, extends it to the
     /// new end position and keeps its earlier deadline.
     pub fn begin_flush(&self, flush: Flush) {
-        let late_at = self
-            .flush
-            .get()
-            .map_or(flush.late_at, |earlier| earlier.late_at);
-        self.flush.set(Some(Flush { late_at, ..flush }));
+        let earlier = self.flush.get().unwrap_or(flush);
+        self.flush.set(Some(Flush {
+            end_bytes: flush.end_bytes.max(earlier.end_bytes),
+            late_at: earlier.late_at,
+        }));
+    }
+
+    pub fn newest_page(&self) -> &NewestPage {
+        &self.newest_page
     }
 
     pub fn flush(&self) -> Option<Flush> {

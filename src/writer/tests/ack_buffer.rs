@@ -63,6 +63,37 @@ fn busy_partitions_write_each_byte_once() {
     });
 }
 
+/// Produces `count` batches in each tick for 5 s, then nothing for 1 s. Asserts that each batch is synced within `flush.ms`, and returns how
+/// many bytes were written more than once or as padding.
+async fn rewritten_bytes(test: &TestWriter, count: usize, value_bytes: usize) -> u64 {
+    let partition = test.open("t", &[("segment.bytes", "100000000")]);
+    let mut ends = Vec::new();
+    for tick in 0..62_usize {
+        executor::sleep(Duration::from_millis(60)).await;
+        if let Some(second_ago) = tick.checked_sub(10) {
+            assert!(synced(&partition) >= ends[second_ago], "tick {tick}");
+        }
+        for _ in 0..if tick < 50 { count } else { 0 } {
+            test.produce(&partition, value_bytes).await.unwrap();
+        }
+        ends.push(Offset((count * (tick + 1).min(50)) as i64));
+        executor::sleep(Duration::from_millis(40)).await;
+        test.writer.tick();
+    }
+    let segment_bytes = written_bytes(test) - test.metrics.counter(Counter::JournalWriteBytes);
+    segment_bytes - partition.replica().log().size_bytes()
+}
+
+#[test]
+fn a_busy_partition_is_synced_within_flush_ms_without_padding_its_last_page() {
+    for (count, value_bytes) in [(100, 1_000), (7, 16_000)] {
+        TestWriter::run_buffered(async move |test| {
+            let bytes = rewritten_bytes(&test, count, value_bytes).await;
+            assert!(bytes < PAGE_BYTES as u64, "{bytes} bytes");
+        });
+    }
+}
+
 #[test]
 fn a_large_batch_goes_to_its_segment_and_only_its_last_page_to_the_buffer() {
     TestWriter::run_buffered(async |test| {

@@ -303,8 +303,9 @@ impl<'a> Verifier<'a> {
     fn may_await_seal(&self, base_offset: Offset) -> bool {
         match self.point {
             Some(point) => point.segment <= base_offset,
-            // Before the first checkpoint, only a seal writes index files, and the time index is the last of them.
-            None => !self.path(base_offset, SegmentFileKind::TimeIndex).exists(),
+            // Before the first checkpoint, only a seal writes index files, and it fills the time index last.
+            None => corelog_io::fs::metadata(self.path(base_offset, SegmentFileKind::TimeIndex))
+                .map_or(true, |file| file.size_bytes() == 0),
         }
     }
 

@@ -266,8 +266,11 @@ fn count_seconds(
     thread::spawn(move || {
         let mut seconds = Vec::new();
         let (mut last_s, mut last) = (0.0, 0);
-        while begin.elapsed() + SECOND <= length && !watch.is_over() {
+        while begin.elapsed() + SECOND <= length {
             sleep(SECOND);
+            if watch.is_over() {
+                break;
+            }
             let (at_s, acked) = (begin.elapsed().as_secs_f64(), watch.acked.load(Relaxed));
             seconds.push(CommitsSecond {
                 at_s: last_s,

@@ -18,6 +18,7 @@ use crate::queue::WriteQueue;
 use crate::schedule::Schedule;
 use crate::syncer::{Syncer, flush_interval};
 use corelog_io::clock::Monotonic;
+use corelog_io::reached::Reached;
 
 /// How long before `flush.ms` expires the flush starts. It is two 100 ms ticks: one starts the write, and the next one the sync. A topic
 /// whose `flush.ms` is this short or shorter does not use the ack buffer.
@@ -75,6 +76,7 @@ impl BufferFlush {
             if let Some((start_bytes, next_due)) = self.deferrable_bytes(&partition, now) {
                 self.flush_below(&partition, start_bytes);
                 self.due.set(&partition, next_due);
+                Reached::LastPageDeferred.count();
             } else {
                 self.flush(&partition);
             }
@@ -89,7 +91,7 @@ impl BufferFlush {
     ) -> Option<(u64, Monotonic)> {
         let (arrival, wait) = (partition.newest_page().arrival()?, flush_wait(partition)?);
         let next_due = self.due_at(arrival.at, wait);
-        (syncs_segment(partition) && next_due >= now + (wait - wait / EARLIER_FLUSH_DIVISOR))
+        (next_due >= now + (wait - wait / EARLIER_FLUSH_DIVISOR))
             .then_some((arrival.start_bytes, next_due))
     }
 

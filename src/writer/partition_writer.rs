@@ -125,8 +125,9 @@ impl PartitionWriter {
 
     /// Applies a new topic config. A shorter `flush.ms`, or turning `write.caching` off, also applies to bytes that are already acknowledged.
     pub fn set_config(&self, config: TopicConfig) {
-        if config.flush_ms < self.config().flush_ms {
-            // Flush the ack buffer now. This also clears the old `flush.ms` deadline, which later batches would otherwise inherit.
+        if config.flush_ms != self.config().flush_ms {
+            // Flush the ack buffer now, so that no batch waits longer than either value allows. This also clears the old deadline, which later
+            // batches would otherwise inherit.
             self.writer.buffer_flush.flush(&self.partition);
         }
         self.partition.set_config(config);

@@ -119,6 +119,7 @@ impl Counts {
             ("wrap of a journal ring", reached(Reached::RingWrapped)),
             ("bypass of the journal", reached(Reached::JournalBypassed)),
             ("replay of the journal", reached(Reached::JournalReplayed)),
+            ("flush of whole pages", reached(Reached::LastPageDeferred)),
             ("cached write", reached(Reached::WriteCached)),
             (
                 "wait of background work",

@@ -58,12 +58,14 @@ pub enum Reached {
     StaleDiskFound,
     /// A broker started without one of its log directories.
     StartedWithOfflineDisk,
+    /// A flush of the ack buffer left a partition's partial last page to the next flush.
+    LastPageDeferred,
 }
 
 impl Reached {
     /// The paths that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.
     #[doc(hidden)]
-    pub const LATER: [Self; 7] = [
+    pub const LATER: [Self; 8] = [
         Self::ReplicaMoved,
         Self::MoveRestarted,
         Self::MoveFailed,
@@ -71,6 +73,7 @@ impl Reached {
         Self::SurplusCopyFound,
         Self::StaleDiskFound,
         Self::StartedWithOfflineDisk,
+        Self::LastPageDeferred,
     ];
 
     pub const ALL: [Self; 22] = [

@@ -81,12 +81,12 @@ async fn rewritten_bytes(test: &TestWriter, count: usize, value_bytes: usize) ->
         test.writer.tick();
     }
     let segment_bytes = written_bytes(test) - test.metrics.counter(Counter::JournalWriteBytes);
-    segment_bytes - partition.replica().log().size_bytes()
+    segment_bytes - partition.replica().log().marks().in_segment().position.0
 }
 
 #[test]
 fn a_busy_partition_is_synced_within_flush_ms_without_padding_its_last_page() {
-    for (count, value_bytes) in [(100, 1_000), (7, 16_000)] {
+    for (count, value_bytes) in [(10, 1_000), (100, 1_000), (7, 16_000)] {
         TestWriter::run_buffered(async move |test| {
             let bytes = rewritten_bytes(&test, count, value_bytes).await;
             assert!(bytes < PAGE_BYTES as u64, "{bytes} bytes");
@@ -168,6 +168,21 @@ fn a_shorter_flush_ms_applies_to_earlier_and_later_batches() {
             assert_eq!(synced(&partition), Offset(end));
             test.produce(&partition, 100).await.unwrap();
         }
+    });
+}
+
+#[test]
+fn a_longer_flush_ms_does_not_postpone_earlier_batches() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[]);
+        test.produce(&partition, 300_000).await.unwrap();
+        test.tick_for(700).await;
+        test.produce(&partition, 5_000).await.unwrap();
+        partition
+            .writer
+            .set_config(test.topic_config(&[("flush.ms", "3600000")]));
+        test.tick_for(1_000).await;
+        assert_eq!(synced(&partition), Offset(2));
     });
 }
 

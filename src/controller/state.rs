@@ -507,7 +507,8 @@ impl Controller {
             .unwrap_or_default();
         self.heartbeat.sent_ns = now.as_ns();
         if let Stage::Member(it) = &mut self.stage {
-            // Skip the check for a hung disk during startup, because log recovery keeps the disk busy with operations that the check does not see.
+            // Skip the check for a hung disk during startup. The check does not count log recovery's I/O as progress, so a disk that is
+            // only busy with recovery could look hung.
             if !self.is_starting {
                 let (contacts, actions) = (&mut self.contacts, &mut self.actions);
                 self.disk.check(&self.me, it, contacts, now, actions);

@@ -501,7 +501,7 @@ impl MetadataImage {
 
     /// Updates the partitions after `broker` was fenced or unfenced: removes a fenced broker from their ISRs, and elects leaders where needed and
     /// possible. The image derives these changes itself, so one small record is enough for any number of partitions. A failover is therefore a
-    /// single log entry, and a broker can start even on a full disk.
+    /// single log entry, and a broker's start needs almost no space in the metadata log, which matters on a full disk.
     fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
         let unchanged = self.topics.clone();
         let keeps_single_replicas = self.nodes.keeps_single_replicas(broker);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! connection's core                             owner's core
-//! SessionChanges::watch(key)  --WatchChanges->  the replica keeps the watch; the session's read follows
+//! SessionChanges::watch(key)  --WatchChanges->  the replica stores the watch, before it serves the fetch's read
 //! SessionChanges::take        <---(shared)---   the first change reports the key, and ends the watch
 //! ```
 //!

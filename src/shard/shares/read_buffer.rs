@@ -1,5 +1,5 @@
-//! The batches that a share partition has read and not yet delivered. One read thus serves several fetches, and a download from the remote
-//! store continues where it stopped.
+//! The batches that a share partition has read and not yet delivered. One read thus serves several fetches, and the next read starts where
+//! the previous one ended, so it can reuse an open download from the remote store.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -80,7 +80,7 @@ pub struct SharePartition {
     polls: RefCell<Vec<DataWaiter>>,
     /// Why the state is no longer used, and since when.
     end: RefCell<Option<(ShareError, Monotonic)>>,
-    /// Wakes the persister.
+    /// Wakes the task that writes this share partition's state to disk.
     due: Signal,
     /// One fetch at a time reads and acquires.
     fetches: FifoLock,

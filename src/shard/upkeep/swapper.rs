@@ -190,7 +190,8 @@ impl Swapper {
                         tracing::warn!(%error, "cannot replace old segments with compacted ones yet");
                         has_warned = true;
                     }
-                    // Reject the batches that wait to be appended. They may be waiting for the directory lock, and the shortage may last long.
+                    // Reject the batches that wait to be appended. They may need the lock on the partition's directory, which this swap
+                    // holds for as long as the shortage lasts.
                     let why = PartitionError::Shortage(Arc::new(error.into()));
                     self.replies.refuse_parked(partition, &why);
                     self.context.metrics().count(Counter::ShortageRetries, 1);

@@ -366,8 +366,8 @@ impl RunReport {
         Some(per_replica / self.compressed_share()).filter(|factor| *factor >= 1.0)
     }
 
-    /// Like `written_per_byte`, for a plan with batches of `batch_bytes`. None if the run's batches were compressed or larger: the factor would
-    /// then be too low.
+    /// Like `written_per_byte`, for a plan with batches of `batch_bytes`. None if the run does not represent that plan: its batches were
+    /// compressed, or they were larger, and larger batches have less write overhead.
     ///
     /// If batches go through the journal (the write-ahead log), some reach their segments only after the run, so an upper bound for those is added.
     pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {

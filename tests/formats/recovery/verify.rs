@@ -365,7 +365,7 @@ fn a_crash_before_a_rolled_segment_is_sealed_is_not_damage() {
             .map(|kind| file(&writer, rolled, kind))
             .map(|path| (fs::read(&path).unwrap(), path));
         while writer.segments.len() == rolled + 1 {
-            writer.append_some(random);
+            writer.append(random);
         }
         writer.write_all();
         let log = file(&writer, rolled, SegmentFileKind::Log);

@@ -129,7 +129,7 @@ impl Writer {
         }
     }
 
-    fn append(&mut self, random: &mut StdRng) {
+    pub fn append(&mut self, random: &mut StdRng) {
         let base_offset = self.log_end_offset();
         let mut builder = BatchBuilder::new()
             .base_offset(base_offset)

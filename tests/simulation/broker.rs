@@ -219,6 +219,13 @@ impl Broker {
             .then(|| format!("the coordinators use {used_bytes} of {budget_bytes}"))
     }
 
+    pub fn has_offline_directory(&self) -> bool {
+        let shards = self.metrics.shards();
+        shards
+            .iter()
+            .any(|shard| shard.gauge(Gauge::LogDirectoriesOffline) > 0)
+    }
+
     /// The number of log truncations in the latest incarnation.
     pub fn truncation_count(&self) -> u64 {
         self.total(Counter::LogTruncations)

@@ -51,6 +51,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
         671_231_169,
         "an incomplete time index stayed after its write and its removal had failed",
     ),
+    (
+        71_000_329,
+        "the scenario expected a clean stop after a fault of the last start had taken the directory offline",
+    ),
 ];
 
 /// Like `ONCE_FAILED`, for `--cluster`.

@@ -52,6 +52,8 @@ struct Scenario {
     /// The disk has failed in this incarnation. The only guarantee left is that acknowledged records are present after the next start.
     is_disk_broken: bool,
     is_disk_full: bool,
+    /// The disk had faults during the latest start.
+    was_start_disturbed: bool,
     /// Syncs may have stalled, or waited for descriptors, in this incarnation.
     is_disk_slow: bool,
     /// The time since which the broker may have synced nothing. The broker stops writing to a failed log directory.
@@ -108,6 +110,7 @@ pub fn run(
         settings,
         ending: None,
         is_disk_broken: false,
+        was_start_disturbed: false,
         is_disk_full: false,
         is_disk_slow: false,
         unsynced_since: None,
@@ -185,12 +188,18 @@ impl Scenario {
                 self.start_without_one_disk();
             }
         }
-        // The last incarnation runs without faults.
-        if self.has_failed() || !self.start_and_inspect() {
-            return;
+        // The last incarnation runs without faults. A fault of its start can still take a directory offline, and then another one follows.
+        loop {
+            if self.has_failed() || !self.start_and_inspect() {
+                return;
+            }
+            self.load.open();
+            self.run_for(Duration::from_secs(3));
+            if !(self.was_start_disturbed && self.broker.has_offline_directory()) {
+                break;
+            }
+            self.end_incarnation();
         }
-        self.load.open();
-        self.run_for(Duration::from_secs(3));
         self.load.end();
         let load = self.load.clone();
         let outcome = self
@@ -246,6 +255,7 @@ impl Scenario {
             self.counts.starts += 1;
             self.counts.truncations += self.broker.truncation_count();
             let is_disturbed = self.rng.random_bool(0.15);
+            self.was_start_disturbed = is_disturbed;
             if is_disturbed {
                 self.world
                     .set_disk_faults(self.node, faults::of_start(&mut self.rng));

@@ -47,7 +47,8 @@ def destroy_sector(cluster, topics, victim, filling, name="0.ring"):
     start = (starts[values_of(victim)[0]] - 30) // len(filling) * len(filling)
     damaged = whole[:start] + filling + whole[start + len(filling) :]
     path.write_bytes(damaged)
-    return {value for value, at in starts.items() if damaged[at : at + BATCH_BYTES] == whole[at : at + BATCH_BYTES]}
+    # A later entry may repeat the batches in the last sector of the lost one.
+    return {value for value, at in starts.items() if whole[at : at + BATCH_BYTES] in damaged}
 
 
 def read(cluster, topic):

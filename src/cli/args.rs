@@ -155,7 +155,7 @@ pub(super) enum LogCommand {
     },
     /// Check every CRC, the order of offsets and leader epochs, both indexes, the state files and the journal.
     ///
-    /// After a crash, this may report an incomplete batch or an unfinished segment roll. The broker repairs both at its next start.
+    /// After a power loss, this may report writes that were not synced. The broker repairs such a log at its next start.
     Verify {
         /// A segment file, a partition's directory, or a log directory; may be several.
         #[arg(value_name = "DIR|FILE", required = true)]

@@ -252,6 +252,11 @@ impl<'a> Verifier<'a> {
         self.is_cleaned = None;
         let mut end = (FilePosition::ZERO, base_offset);
         while let Some((position, found)) = walk.read_next()? {
+            // A crash may interrupt the last write after the recovery point. Recovery truncates that batch, and it is no damage.
+            let is_tail = next_segment.is_none() && self.point.is_none_or(|it| it.offset <= end.1);
+            if is_tail && walk.is_interrupted(position, found)? {
+                continue;
+            }
             let fault: Fault = match found {
                 Found::Batch { header, crc } => {
                     self.batch(&path, position, &header, crc);

@@ -1,8 +1,8 @@
-use std::io::{BufReader, Read};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use corelog_base::model::FilePosition;
-use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
+use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::CRC_COVERS_FROM;
 
@@ -64,6 +64,28 @@ impl SegmentWalk {
         file.needs_journal(end - self.batch.len() as u64..end)
     }
 
+    /// Whether `found`, the last item of the walk, is a batch whose write was interrupted. The broker writes whole pages into preallocated space, so
+    /// such a batch has only zeros from the start of its last page on. The walk still finds any data beyond the zeros that follow a batch.
+    pub(crate) fn is_interrupted(
+        &mut self,
+        position: FilePosition,
+        found: Found,
+    ) -> Result<bool, FileError> {
+        let page_end = (position.0 + self.batch.len() as u64).next_multiple_of(PAGE_BYTES as u64);
+        let written_bytes = page_end.saturating_sub(position.0 + PAGE_BYTES as u64);
+        let (written, last_page) = self.batch.split_at(written_bytes as usize);
+        let looks_unwritten =
+            || page_end <= self.size_bytes && !is_zero(written) && is_zero(last_page);
+        match found {
+            Found::Batch { crc: Some(_), .. } if looks_unwritten() => {
+                let next = self.source.fill_buf();
+                Ok(is_zero(next.map_err(FileError::of("read", &self.path))?))
+            }
+            Found::NoBatch(BadBatch::Header(_)) if looks_unwritten() => self.is_zero_to_the_end(),
+            _ => Ok(false),
+        }
+    }
+
     /// Returns the next item and its position. Returns `None` at the end of the file, or after bytes that are not a batch.
     pub fn read_next(&mut self) -> Result<Option<(FilePosition, Found)>, FileError> {
         let position = self.position;
@@ -82,7 +104,7 @@ impl SegmentWalk {
     }
 
     fn judge(&mut self, left_bytes: u64) -> Result<Found, FileError> {
-        if self.batch.iter().all(|&byte| byte == 0) && self.is_zero_to_the_end()? {
+        if is_zero(&self.batch) && self.is_zero_to_the_end()? {
             return Ok(Found::ReservedSpace);
         }
         let header = match RecordBatchHeader::parse(&self.batch) {
@@ -123,9 +145,13 @@ impl SegmentWalk {
             if read == 0 {
                 return Ok(true);
             }
-            if block[..read].iter().any(|&byte| byte != 0) {
+            if !is_zero(&block[..read]) {
                 return Ok(false);
             }
         }
     }
+}
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes.iter().all(|&byte| byte == 0)
 }

@@ -390,6 +390,55 @@ fn a_crash_before_a_rolled_segment_is_sealed_is_not_damage() {
 }
 
 #[test]
+fn a_write_that_a_crash_interrupted_is_not_damage() {
+    const PAGE_BYTES: usize = 4096;
+    // The written pages end inside the header of the last batch, or inside its records.
+    for written_bytes in [14, 30, 1_000] {
+        let writer = stopped_partition(7);
+        let log = file(&writer, writer.segments.len() - 1, SegmentFileKind::Log);
+        let batch = |delta, value_bytes| {
+            BatchBuilder::new()
+                .base_offset(Offset(writer.log_end_offset().0 + delta))
+                .leader_epoch(writer.epochs.latest().unwrap().epoch)
+                .record(TimestampMs(1_000), None, Some(&vec![7; value_bytes]))
+                .build()
+        };
+        let start = writer.active().bytes.len();
+        let page_end = start.next_multiple_of(PAGE_BYTES) + PAGE_BYTES;
+        let complete = (0..)
+            .map(|value_bytes| batch(0, value_bytes))
+            .find(|it| start + it.len() + written_bytes >= page_end)
+            .unwrap();
+        edit(&log, |bytes| {
+            bytes.extend([complete, batch(1, 2 * PAGE_BYTES)].concat());
+            bytes.truncate(page_end);
+            bytes.resize(page_end + 8 * PAGE_BYTES, 0);
+        });
+        let output = corelog_log("verify", writer.dir(), &["--json", "--records"]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+        let report: Value = serde_json::from_str(text(&output)).unwrap();
+        assert_eq!(report["batches"], writer.batches.len() + 1);
+
+        edit(&log, |bytes| bytes[page_end + 6 * PAGE_BYTES] = 1);
+        let output = corelog_log("verify", writer.dir(), &[]);
+        assert_eq!(output.status.code(), FOUND_FAULT, "data follows the zeros");
+    }
+}
+
+#[test]
+fn zeros_below_the_recovery_point_are_damage() {
+    let writer = stopped_partition(7);
+    let log = file(&writer, writer.segments.len() - 1, SegmentFileKind::Log);
+    let page_start = (writer.active().bytes.len() - 1) / 4096 * 4096;
+    edit(&log, |bytes| {
+        bytes.truncate(page_start);
+        bytes.resize(page_start + 4 * 4096, 0);
+    });
+    let output = corelog_log("verify", writer.dir(), &[]);
+    assert_eq!(output.status.code(), FOUND_FAULT, "{}", text(&output));
+}
+
+#[test]
 fn faults_of_state_files_are_found() {
     for (name, problem) in [
         (CHECKPOINT_FILE, "the checkpoint is damaged"),

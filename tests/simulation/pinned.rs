@@ -61,6 +61,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
 pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
     (2, "a disk that was swapped registered as merely killed"),
     (5, "the same as 2"),
+    (
+        120,
+        "a failover step began while the slow creation of the previous one still blocked a shard",
+    ),
     (222, "the checker let no node end for a failed snapshot"),
     (
         576_881_089,

@@ -176,6 +176,10 @@ impl Scenario {
 
     /// Runs `step` with three random brokers of a healthy cluster, if the cluster has three brokers and can lose one voter.
     fn with_three_brokers(&mut self, step: fn(&mut Stage, [usize; 3]) -> Option<()>) -> Option<()> {
+        // A shard that is still creating an earlier topic on a slow disk may not receive the step's topic in time.
+        if let Some(stalled) = self.may_stall_until.checked_sub(self.stage.world.now()) {
+            self.stage.run_for(stalled.as_millis() as u64)?;
+        }
         let voter_count = self.settle()?.image.nodes().voters().count();
         let mut brokers: Vec<_> = (self.stage.first_broker..self.stage.machines.len()).collect();
         brokers.shuffle(&mut self.stage.rng);

@@ -166,6 +166,9 @@ def main(folder, tools):
     hosts = write("hosts", "")
     only_hosts = ("--conf-file=/dev/null", "--no-resolv", "--no-hosts", f"--addn-hosts={hosts}", "--local=/#/")
     dns = start("dnsmasq", "--no-daemon", *only_hosts)
+    # SIGHUP would kill dnsmasq before it has set up its signal handlers, which it does before it logs anything.
+    while not (folder / "dnsmasq.log").stat().st_size:
+        time.sleep(0.1)
     (folder / "started").touch()
     while True:
         with contextlib.suppress(OSError):

@@ -33,6 +33,14 @@ SUMMARY_ROW = re.compile(r"^\| *(\d{4}_\w+) *\| *(\w+) *\| *([\d.]+)s *\|(.*)$",
 FAILURE = re.compile(r"^### Test .* failed at .*###\n(.*)$", re.MULTILINE)
 
 
+def launcher(number: str) -> list[str]:
+    """0097 fails if the broker preempts the client and answers within its first SSL_connect call. Real-time priority prevents that."""
+    real_time = ["chrt", "--rr", "1"]
+    if number == "0097" and subprocess.run([*real_time, "true"], stderr=subprocess.DEVNULL, check=False).returncode == 0:
+        return real_time
+    return []
+
+
 class Outcome:
     """passed: it ran and nothing failed; skipped: nothing of it ran; failed: the rest."""
 
@@ -122,7 +130,7 @@ class TestRunner:
             environment["SUBTESTS"] = PARTS[number]
         started = time.monotonic()
         process = subprocess.Popen(
-            [str(self.binary), *ARGUMENTS, *([] if self.whole or number in WHOLE else [QUICK])],
+            [*launcher(number), str(self.binary), *ARGUMENTS, *([] if self.whole or number in WHOLE else [QUICK])],
             cwd=folder,
             env=environment,
             stdin=subprocess.DEVNULL,

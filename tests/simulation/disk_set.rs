@@ -69,7 +69,14 @@ impl DiskSet {
         if may_change && rng.random_bool(0.5) {
             self.listed.shuffle(rng);
         }
-        if may_change && self.listed_count >= 2 && rng.random_bool(0.2) {
+        // `replace-dir` vouches for one path. If that disk is mounted elsewhere, the broker keeps the missing directory offline.
+        let is_replacing = world.with_files(self.host, |files| {
+            let mut markers = MOUNT_POINTS
+                .iter()
+                .map(|path| Path::new(path).join(REPLACED_FILE));
+            markers.any(|marker| files.size_bytes(&marker).is_some())
+        });
+        if may_change && self.listed_count >= 2 && rng.random_bool(0.2) && !is_replacing {
             let paths = [0, self.listed_count - 1].map(|at| Path::new(MOUNT_POINTS[at]));
             let [one, other] = paths.map(|path| world.disk_at(self.host, path));
             one.mount(Some(paths[1]));

@@ -91,6 +91,10 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
 
 /// The same of `--disks`.
 pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
+    (
+        44,
+        "the scenario swapped the mount of a disk that replace-dir had just marked",
+    ),
     (1023, "a refused start named no offline directory"),
     (1032, "a new replica was renamed as a surplus copy"),
     (9020, "a leader waited for a replica that had lost its log"),

@@ -103,6 +103,14 @@ class Rig:
     def log(self, broker: int) -> pathlib.Path:
         return self.folder / f"node-{broker}/broker.log"
 
+    def properties(self, broker: int) -> pathlib.Path:
+        return self.folder / f"node-{broker}/server.properties"
+
+    def configure(self, broker: int, config: str, mount: Sequence[object] = ()) -> None:
+        """The broker's next starts use this config file, and a mount that only this broker sees."""
+        self.properties(broker).write_text(config)
+        self._write_launcher(broker, mount)
+
     def _boot_id(self, broker: int) -> pathlib.Path:
         return self.folder / f"node-{broker}/boot_id"
 
@@ -128,9 +136,9 @@ class Rig:
             before_exit(broker)
         self._await_exit(brokers, -signal.SIGKILL)
 
-    def stop(self, broker: int) -> None:
-        self.signal([broker], signal.SIGTERM)
-        self._await_exit([broker], 0)
+    def stop(self, *brokers: int) -> None:
+        self.signal(brokers, signal.SIGTERM)
+        self._await_exit(brokers, 0)
 
     def _await_exit(self, brokers: Iterable[int], code: int) -> None:
         deadline_s = time.monotonic() + RECOVERY_BOUND_S
@@ -220,19 +228,20 @@ class Rig:
     @contextlib.contextmanager
     def restarted_with(self, broker: int, edit: Callable[[str], str] = str, mount: Sequence[object] = ()) -> Iterator[None]:
         """Within the context, the broker runs with an edited config file, and with a mount that only this broker sees."""
-        properties = self.folder / f"node-{broker}/server.properties"
-        original = properties.read_text()
+        original = self.properties(broker).read_text()
 
         def restart(text: str, mount: Sequence[object]) -> None:
             self.stop(broker)
-            properties.write_text(text)
-            self._write_launcher(broker, mount)
+            self.configure(broker, text, mount)
             self.start(broker)
             self.require(f"broker {broker} is ready", lambda: self.is_ready(broker))
 
         restart(edit(original), mount)
         yield
         restart(original, ())
+
+    def is_healthy(self, *avoiding: int) -> bool:
+        return self.try_command("cluster", "health", avoiding=avoiding).returncode == 0
 
     def await_health(self) -> None:
         for broker in BROKERS:

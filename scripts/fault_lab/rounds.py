@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from harness.replicated import Replicated
 
-from . import checker, requests, share_member
+from . import checker, health, requests, share_member
 from .administrator import INTERNAL_TOPICS, Administrator
 from .audit import Audit
 from .clients import Clients
@@ -92,7 +92,12 @@ class Round:
         else:
             placements = self.placements(self.topics, *unhealthy)
             healthy = [key for key, placement in placements.items() if len(set(placement.replicas) - set(unhealthy)) >= healthy_min]
-            self._demand(healthy, False, PROGRESS_BOUND_S)
+            self.expect_writes(healthy)
+        if self.rig.is_healthy(*unhealthy):
+            health.check_leaders(self.rig, self.history)
+
+    def expect_writes(self, partitions: list[Partition]) -> None:
+        self._demand(partitions, False, PROGRESS_BOUND_S)
 
     def _demand(self, partitions: list[Partition], of_coordinators: bool, bound_s: float) -> list[str]:
         demand = Demand(time.monotonic(), time.monotonic() + bound_s, partitions, of_coordinators)
@@ -110,6 +115,7 @@ class Round:
 
     def recover(self) -> None:
         self.rig.await_health()
+        self.rig.require("every leader can be read", lambda: health.check_leaders(self.rig, self.history))
         if self.history.power_cut_s is None:
             self.require_progress()
 

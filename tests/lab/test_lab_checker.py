@@ -1,7 +1,7 @@
 """The fault lab's checker accepts a correct history, and finds one planted anomaly of each kind."""
 
 import pytest
-from fault_lab import checker
+from fault_lab import checker, health
 from fault_lab.history import (
     Ack,
     Assignment,
@@ -100,12 +100,18 @@ class Run:
         for broker in brokers:
             self.replicas[partition, broker] = self.replicas[partition, broker]._replace(**fields)
 
-    def verdict(self):
+    def history(self):
         history = History(TOPICS)
         history.power_cut_s, history.audited_s = self.power_cut_s, 1000
         for event in [*self.events, *self.replicas.values()]:
             history.add(event)
-        return checker.check(history)
+        return history
+
+    def verdict(self):
+        return checker.check(self.history())
+
+    def vanished(self, partition, asked_s=1000):
+        return [send.id for send in health.vanished(checker.Checker(self.history()), self.replicas[partition, 1], asked_s)]
 
     def kinds(self):
         return {anomaly.kind for anomaly in self.verdict().anomalies}
@@ -341,3 +347,26 @@ def test_a_power_cut_of_all_brokers_may_take_a_transaction_only_whole():
     assert run.kinds() == set()
     run.store("one", SYNCED, 0)
     assert run.kinds() == {"split-transaction"}
+
+
+def test_a_healthy_cluster_must_have_the_records_that_were_acknowledged_before_the_health_check():
+    run = Run()
+    assert [run.vanished(partition) for partition in (PLAIN, COMPACTED, EXPIRING)] == [[], [], []]
+    run.remove("b")
+    assert (run.vanished(PLAIN), run.vanished(PLAIN, asked_s=5)) == (["b"], [])
+
+
+@pytest.mark.parametrize(("partition", "first"), [(PLAIN, "a"), (COMPACTED, "overwritten")])
+def test_an_empty_leader_in_a_healthy_cluster_has_lost_its_records(partition, first):
+    run = Run()
+    run.change(partition, last_stable_offset=0, high_watermark=0, records=[])
+    assert run.vanished(partition)[0] == first
+
+
+def test_records_below_the_log_start_have_vanished_unless_they_were_deleted():
+    run = Run()
+    run.remove("a")
+    run.change(PLAIN, start_offset=1)
+    assert run.vanished(PLAIN) == ["a"]
+    run.add(Deletion(PLAIN, 1))
+    assert run.vanished(PLAIN) == []

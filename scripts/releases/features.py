@@ -100,13 +100,14 @@ def create_topics(cluster: LocalCluster) -> None:
 
 
 def write_journaled_record(cluster: LocalCluster, node: int) -> None:
-    """For the next 10 s, the record is only in the node's journal."""
+    """For the next 10 s, the record is only in the node's journal or ack buffer."""
     assert produce(as_super_user(cluster), JOURNALED, f"on node {node}", node - 1) is None
 
 
 def expect_only_in_journal(binary: str, folder: pathlib.Path, node: int) -> None:
     """The node is not running. `folder` is the cluster's."""
-    command = [binary, "log", "dump", "--json", str(folder / f"node-{node}/data/{JOURNALED}-{node - 1}")]
+    (replica,) = folder.glob(f"node-{node}/*/{JOURNALED}-{node - 1}")
+    command = [binary, "log", "dump", "--json", str(replica)]
     lines = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
     batches = [line for line in map(json.loads, lines) if "base_offset" in line]
     assert [batch.get("only_in_journal") for batch in batches] == [True], f"node {node} has the record in a segment, or lacks it: {lines}"

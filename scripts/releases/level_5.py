@@ -75,7 +75,7 @@ def extend_tiered_topic(cluster: LocalCluster, round_number: int) -> None:
     assert producer.flush(WAIT_S) == 0
 
     def is_evicted(node: int) -> bool:
-        segments = cluster.path(node, f"data/{TIERED}-0").glob("*.log")
+        segments = cluster.path(node, "").glob(f"*/{TIERED}-0/*.log")
         return min((int(segment.stem) for segment in segments), default=0) > len(values) - 2 * SEGMENT_RECORDS
 
     until("every replica has evicted its older segments", lambda: all(map(is_evicted, NODES)))

@@ -1,7 +1,8 @@
 """What the data directories in tests/releases hold: `write` stores it through a released broker, `check` reads it back.
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
-The archives of 5df8be1c and later also hold the state of scripts/releases/features.py, and from 9d6cf59b on that of level_5.py.
+The archives of 5df8be1c and later also hold the state of scripts/releases/features.py, from 9d6cf59b on that of level_5.py, and from
+42f3c76b on that of level_6.py.
 """
 
 import collections
@@ -12,10 +13,10 @@ import releases
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from harness.local_cluster import WAIT_S
-from releases import features, level_5
+from releases import features, level_5, level_6
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3}
+NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3}
 
 # The archives get older, and nothing in them may expire.
 SETTINGS = ["offsets.retention.minutes=2147483647", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=100"]
@@ -49,7 +50,10 @@ def records(topic, partition):
 
 def broker_configs(release, folder):
     of_features = [*features.CONFIGS, "log.journal.bytes=16777216"] if releases.has_features(release) else []
-    return [*SETTINGS, *of_features, *(level_5.configs(folder) if releases.has_level_5(release) else [])]
+    of_level_5 = level_5.configs(folder) if releases.has_level_5(release) else []
+    # The smallest ack buffers, so that they wrap around.
+    of_level_6 = [*level_6.configs(folder), "log.ack.buffer.bytes=262144"] if releases.has_level_6(release) else []
+    return [*SETTINGS, *of_features, *of_level_5, *of_level_6]
 
 
 def archive(release, stop):
@@ -58,6 +62,15 @@ def archive(release, stop):
 
 def unpack(release, stop, folder):
     subprocess.run(["tar", "--extract", "--no-same-owner", "--file", archive(release, stop)], cwd=folder, check=True)
+
+
+def expect_unwritten_records(binary, release, folder):
+    """The nodes were killed, so their newest records are in no segment."""
+    for node in features.NODES:
+        if releases.has_features(release):
+            features.expect_only_in_journal(binary, folder, node)
+        if releases.has_level_6(release):
+            level_6.expect_only_in_ack_buffers(folder, node)
 
 
 def results(futures):

@@ -3,11 +3,11 @@
 import pytest
 import release_data
 import releases
-from releases import features, level_5
+from releases import features, level_5, level_6
 
 STOPS = ["stopped", "killed"]
 CASES = [
-    pytest.param(release, stop, marks=[pytest.mark.long] if (release, stop) == ("9d6cf59b", "stopped") else [])
+    pytest.param(release, stop, marks=[pytest.mark.long] if releases.has_level_5(release) and stop == "stopped" else [])
     for release in releases.RELEASES
     for stop in STOPS
 ]
@@ -21,15 +21,22 @@ def test_every_release_has_stored_data():
 def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary, folder):
     node_count, has_features = release_data.NODE_COUNTS[release], releases.has_features(release)
     release_data.unpack(release, stop, folder)
-    if has_features and stop == "killed":
-        for node in features.NODES:
-            features.expect_only_in_journal(binary, folder, node)
+    if stop == "killed":
+        release_data.expect_unwritten_records(binary, release, folder)
     cluster = start_cluster(node_count, release_data.broker_configs(release, folder), sasl=has_features, folder=folder)
     other_topics = [*features.TOPICS, "__transaction_state"] if has_features else []
     other_topics += level_5.TOPICS if releases.has_level_5(release) else []
+    other_topics += level_6.TOPICS if releases.has_level_6(release) else []
     release_data.check(cluster.bootstrap, node_count, other_topics)
+    if releases.has_level_6(release):
+        level_6.take_over_store(cluster)
     if releases.has_level_5(release):
         level_5.check(cluster, member=None)
+    if releases.has_level_6(release):
+        for node in features.NODES:
+            level_6.check_buffered_records(cluster, node)
+        level_6.finish_move(cluster)
+        level_6.check_share_group(cluster)
     if has_features:
         for node in features.NODES:
             features.check_journaled_record(cluster, node)

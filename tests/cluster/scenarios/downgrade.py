@@ -10,7 +10,7 @@ import releases
 from harness.cluster import corelog, has, tool
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
 from harness.replicated import Replicated
-from releases import level_5
+from releases import level_5, level_6
 
 from .journal import checksums, expect_served, kill
 
@@ -107,9 +107,27 @@ def a_cluster_at_level_5_rolls_back_to_9d6cf59b_also_after_a_kill(binary: str, f
         level_5.check(cluster, member=None)
 
 
+def a_cluster_at_level_6_rolls_back_to_42f3c76b_also_after_a_kill(binary: str, folder: pathlib.Path) -> None:
+    old = releases.build("42f3c76b")
+    with LocalCluster(binary, folder, 3, ["cluster.level.pin=6", *level_6.configs(folder)]) as cluster:
+        cluster.await_whole()
+        level_6.write(cluster)
+        for node in cluster.clients:
+            level_6.write_buffered_records(cluster, node)
+            if node != 3:
+                kill(cluster, node)
+                level_6.expect_only_in_ack_buffers(folder, node)
+            cluster.script("restart", node, "--binary", old)
+            run(old, "cluster", "health", "--wait", "-b", cluster.bootstrap)
+            level_6.check_buffered_records(cluster, node)
+            level_6.check_share_group(cluster, round_number=node)
+        level_6.finish_move(cluster)
+
+
 CHECKS = [
     e9d3564_refuses_a_journal_with_records_and_starts_after_a_clean_stop,
     a_pinned_cluster_rolls_back_until_the_operator_raises_its_level,
     the_level_waits_for_a_controller_of_e9d3564,
     a_cluster_at_level_5_rolls_back_to_9d6cf59b_also_after_a_kill,
+    a_cluster_at_level_6_rolls_back_to_42f3c76b_also_after_a_kill,
 ]

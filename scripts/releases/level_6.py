@@ -50,7 +50,7 @@ def write(cluster: LocalCluster) -> None:
 
 
 def take_over_store(cluster: LocalCluster) -> None:
-    """An unpacked archive has other addresses and directories, so the brokers take it for a copy of the cluster. Follows health's remedy."""
+    """An unpacked archive has other addresses and directories, so the brokers take it for a copy of the cluster. Runs the remedy."""
 
     def remedy() -> str | None:
         command = [cluster.binary, "cluster", "health", "--json", "-b", cluster.bootstrap]

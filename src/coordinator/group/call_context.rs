@@ -22,6 +22,8 @@ pub struct CallContext<'a, T> {
     pub timers: &'a mut Timers,
     pub writes: &'a mut PendingWrites<T>,
     pub effects: &'a mut Effects<T>,
+    /// What is left of the memory for groups. It limits state that `Group::growth` cannot foresee.
+    pub room_bytes: usize,
     /// The number of writes to `__consumer_offsets` that this call has started.
     pub written: usize,
     /// Whether one of those writes contains the metadata record of a classic group.

@@ -350,6 +350,7 @@ impl<T> Coordinator<T> {
         effects: &mut Effects<T>,
         change: impl FnOnce(&mut Group<T>, &mut CallContext<'_, T>),
     ) {
+        let room_bytes = self.bytes_max.saturating_sub(self.bytes());
         let Some(group) = self.groups.get_mut(id) else {
             return;
         };
@@ -364,6 +365,7 @@ impl<T> Coordinator<T> {
             timers: &mut self.timers,
             writes: &mut self.writes,
             effects,
+            room_bytes,
             written: 0,
             is_logged: false,
         };

@@ -13,6 +13,7 @@ GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 OPENING_EPOCH, CLOSING_EPOCH = 0, -1
 RECORD_LIMIT = 1
 GROUP_RESOURCE, DYNAMIC_GROUP_CONFIG = 32, 8
+FROM_EARLIEST = {"share.auto.offset.reset": "earliest"}
 FETCH_LIMITS = {"MaxWaitMs": 50, "MinBytes": 1, "MaxBytes": 1 << 20, "MaxRecords": 500, "BatchSize": 500}
 
 
@@ -30,18 +31,25 @@ def acquired(response):
     return {offset: run["DeliveryCount"] for run in runs for offset in range(run["FirstOffset"], run["LastOffset"] + 1)}
 
 
+def acquired_by_partition(response):
+    """Maps each partition that has delivered records to their offsets."""
+    parts = [part for topic in response["Responses"] for part in topic["Partitions"]]
+    return {part["PartitionIndex"]: sorted(acquired(part)) for part in parts if acquired(part)}
+
+
 def deliveries(offsets, count=1):
     return dict.fromkeys(offsets, count)
 
 
 class Queue:
-    """A topic, and the share group of the same name, which starts at the earliest offset. `wire` must reach both of their brokers."""
+    """A topic, and the share group of the same name. `wire` must reach both of their brokers. `configs` are those of the group."""
 
-    def __init__(self, wire, name, partition_count=1, configs=None, replication_factor=1):
+    def __init__(self, wire, name, partition_count=1, configs=FROM_EARLIEST, replication_factor=1):
         self.wire, self.name = wire, name
         topic = {"Name": name, "NumPartitions": partition_count, "ReplicationFactor": replication_factor}
         self.topic_id = self.must("CreateTopics", {"Topics": [topic], "timeoutMs": 30_000})["Topics"][0]["TopicId"]
-        self.configure({"share.auto.offset.reset": "earliest"} | (configs or {}))
+        if configs:
+            self.configure(configs)
         until("there is a coordinator", lambda: not error_codes(wire.ask("FindCoordinator", {"CoordinatorKeys": [name]})))
 
     def must(self, api, body):
@@ -71,6 +79,9 @@ class Queue:
         topic = {"TopicId": self.topic_id, "PartitionData": [{"Index": partition, "Records": batch(count, value)}]}
         request = {"Acks": -1, "TimeoutMs": 30_000, "TopicData": [topic]}
         until("the batch is written", lambda: not error_codes(self.wire.ask("Produce", request)))
+
+    def grow(self, partition_count):
+        self.must("CreatePartitions", {"Topics": [{"Name": self.name, "Count": partition_count}], "TimeoutMs": 30_000})
 
     def describe(self):
         return self.wire.ask("ShareGroupDescribe", {"GroupIds": [self.name]})["Groups"][0]
@@ -106,8 +117,8 @@ class ShareMember(SchemaWire):
                 self.assigned = {partition for _, partition in partitions_of(response["Assignment"]["TopicPartitions"])}
         return response
 
-    def join(self):
-        until(f"{self.name} has a partition", lambda: not self.heartbeat()["ErrorCode"] and self.assigned)
+    def join(self, partition_count=1):
+        until(f"{self.name} has its partitions", lambda: not self.heartbeat()["ErrorCode"] and len(self.assigned) >= partition_count)
         return self
 
     def leave(self):
@@ -131,6 +142,22 @@ class ShareMember(SchemaWire):
     def acquire(self, **fields):
         """The records of the first fetch that gets some."""
         return until(f"{self.name} gets records", lambda: acquired(self.fetch(**fields)))
+
+    def start_offsets(self, *partitions):
+        """Fetches from these partitions until the group has a start offset in each, and returns those offsets. Acknowledges nothing."""
+
+        def found():
+            self.fetch(partitions=partitions)
+            offsets = self.queue.offsets()
+            starts = [offsets.get(partition, (-1,))[0] for partition in partitions]
+            return min(starts) >= 0 and starts
+
+        return until("the group has its start offsets", found)
+
+    def stop(self):
+        assert not self.acknowledge(ShareSessionEpoch=CLOSING_EPOCH, partitions=[])
+        self.leave()
+        self.disconnect()
 
     def disconnect(self):
         self.__exit__()

@@ -26,6 +26,7 @@ import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.GroupListing;
 import org.apache.kafka.clients.admin.ListGroupsOptions;
 import org.apache.kafka.clients.admin.ListShareGroupOffsetsSpec;
+import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.ShareGroupDescription;
 import org.apache.kafka.clients.admin.SharePartitionOffsetInfo;
@@ -80,6 +81,7 @@ public final class ShareCases {
         cases.put("read-committed", ShareCases::readCommittedSkipsAbortedAndAwaitsOpenTransactions);
         cases.put("read-uncommitted", ShareCases::readUncommittedGetsAbortedRecords);
         cases.put("latest", ShareCases::aGroupStartsAtTheEndByDefault);
+        cases.put("added-partitions", ShareCases::addedPartitionsAreReadFromTheirStart);
         cases.put("by-duration", ShareCases::aGroupStartsAtTheFirstRecordWithinItsDuration);
         cases.put("many-members", ShareCases::membersOfOnePartitionGetEachRecordOnce);
         cases.put("admin", ShareCases::onlyAnEmptyGroupIsResetOrDeleted);
@@ -219,6 +221,21 @@ public final class ShareCases {
         expect(Set.copyOf(deliveries), Set.of("new#1"));
     }
 
+    private static void addedPartitionsAreReadFromTheirStart(Queue queue) throws Exception {
+        queue.configure(RESET, null);
+        Member running = queue.join(Map.of());
+        until("a record arrives", () -> {
+            queue.send("probe");
+            return !running.poll().isEmpty();
+        });
+        queue.addPartition(1, "running");
+        until("the second partition is read", () -> names(running.poll()).contains("running#1"));
+        queue.leave(running);
+        queue.addPartition(2, "stopped");
+        Member next = queue.join(Map.of());
+        until("the third partition is read", () -> names(next.poll()).contains("stopped#1"));
+    }
+
     private static void aGroupStartsAtTheFirstRecordWithinItsDuration(Queue queue) throws Exception {
         queue.configure(RESET, "by_duration:PT1H");
         for (int ageMinutes : new int[] {120, 30}) {
@@ -322,6 +339,14 @@ public final class ShareCases {
             }
             producer.flush();
             last.get();
+        }
+
+        /** Adds the partition, and sends a record to it at once. */
+        void addPartition(int index, String value) throws Exception {
+            admin.createPartitions(Map.of(name, NewPartitions.increaseTo(index + 1))).all().get();
+            Future<?> sent = producer.send(new ProducerRecord<>(name, index, null, value));
+            producer.flush();
+            sent.get();
         }
 
         KafkaProducer<String, String> abortOneTransaction() {

@@ -26,7 +26,7 @@ pub struct ShareProfile {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionState {
     /// The id under which a partition leader last loaded this state. Only updates with this id are stored, which fences earlier leaders. `None`
-    /// after an offset reset.
+    /// before the first load, and after an offset reset.
     pub load: Option<LoadId>,
     /// The leader epoch of the partition leader that last loaded this state.
     pub leader_epoch: LeaderEpoch,
@@ -34,6 +34,18 @@ pub struct PartitionState {
     pub sequence: u64,
     /// The start offset and the delivery states of the records after it. `None` until the first partition leader has chosen the start offset.
     pub snapshot: Option<ShareSnapshot>,
+}
+
+impl PartitionState {
+    /// A state that any leader may load, and none may store yet.
+    pub fn unloaded(snapshot: Option<ShareSnapshot>) -> Self {
+        Self {
+            load: None,
+            leader_epoch: LeaderEpoch::FIRST,
+            sequence: 0,
+            snapshot,
+        }
+    }
 }
 
 impl ShareEntry {

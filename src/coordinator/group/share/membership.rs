@@ -68,12 +68,16 @@ impl ShareGroup {
             client_host: request.client_host.into(),
         };
         if before.as_ref() != Some(&profile) {
+            self.add_subscribed(context, &profile.topics.iter().cloned().collect());
             return Ok(Plan::Write(
                 self.member_entries(id.clone(), Some(profile)),
                 Then::Assign(id),
             ));
         }
         if self.epoch_write_count == 0 && self.is_outdated(context) {
+            let profiles = self.members.values().map(|member| &member.profile);
+            let names = profiles.flat_map(|profile| profile.topics.iter().cloned());
+            self.add_subscribed(context, &names.collect());
             return Ok(Plan::Write(vec![self.next_epoch()], Then::Assign(id)));
         }
         let lacks_assignment = is_full || Some(epoch) != self.epoch;

@@ -11,6 +11,7 @@ mod assignment;
 mod entry;
 mod membership;
 mod offsets;
+mod starts;
 mod states;
 
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ use super::write::GroupRecord;
 use assignment::Assignment;
 use corelog_base::model::TopicName;
 pub use entry::{PartitionState, ShareEntry, ShareProfile};
-use states::{ChangeNumber, PartitionStates};
+use states::{ChangeNumber, PartitionStates, STATE_BYTES};
 
 /// Kafka's protocol type and group type.
 pub const SHARE: &str = "share";
@@ -143,7 +144,7 @@ impl ShareGroup {
                     .saturating_sub(before_bytes)
             }
             ShareRequest::AlterOffsets(offsets) => {
-                self.growth_by_partitions(offsets.iter().map(|(id, _)| *id))
+                self.new_count(offsets.iter().map(|(id, _)| *id)) * STATE_BYTES
             }
             ShareRequest::State(request) => self.growth_by_state(request),
             ShareRequest::Describe | ShareRequest::Offsets | ShareRequest::DeleteOffsets(_) => 0,

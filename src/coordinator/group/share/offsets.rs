@@ -12,9 +12,10 @@ use crate::group::state::GroupState;
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
-use corelog_base::model::{LeaderEpoch, Offset, TopicId, TopicPartition};
+use corelog_base::model::{Offset, TopicId, TopicPartition};
 
-/// The most partitions for which one share group stores a state. Beyond that, a new partition delivers no records and its offset cannot be reset.
+/// The most partitions for which one share group stores a state. A topic that would exceed it delivers no records from its new partitions,
+/// and their offsets cannot be reset.
 const PARTITIONS_PER_GROUP_MAX: usize = 100_000;
 
 /// A partition state with up to this many runs (ranges of offsets in the same delivery state) is stored even if the memory limit for groups is
@@ -35,13 +36,14 @@ impl ShareGroup {
         })
     }
 
-    pub(super) fn growth_by_partitions(&self, ids: impl Iterator<Item = TopicPartition>) -> usize {
-        ids.filter(|id| self.states.latest(*id).is_none()).count() * STATE_BYTES
+    /// The number of these partitions that have no state.
+    pub(super) fn new_count(&self, ids: impl Iterator<Item = TopicPartition>) -> usize {
+        ids.filter(|id| self.states.latest(*id).is_none()).count()
     }
 
     pub(super) fn growth_by_state(&self, request: &StateRequest) -> usize {
         match &request.action {
-            StateAction::Load(_) => self.growth_by_partitions([request.partition].into_iter()),
+            StateAction::Load(_) => self.new_count([request.partition].into_iter()) * STATE_BYTES,
             StateAction::Store { snapshot, .. } => {
                 let free_count =
                     run_count(self.states.latest(request.partition)).max(ALWAYS_STORED_RUN_COUNT);
@@ -51,16 +53,33 @@ impl ShareGroup {
         }
     }
 
-    fn check_room(&self, ids: impl Iterator<Item = TopicPartition>) -> Result<(), GroupError> {
-        let new_count = self.growth_by_partitions(ids) / STATE_BYTES;
+    pub(super) fn check_room(&self, new_count: usize) -> Result<(), GroupError> {
         (self.states.partitions().len() + new_count <= PARTITIONS_PER_GROUP_MAX)
             .then_some(())
             .ok_or(GroupError::GroupFull)
     }
 
+    /// Makes sure that the partition exists and has a state.
+    fn prepare_load<T>(
+        &mut self,
+        context: &mut CallContext<'_, T>,
+        id: TopicPartition,
+    ) -> Result<(), GroupError> {
+        let topics = context.cluster().topics();
+        let found = (topics.name_of(id.topic)).and_then(|name| topics.find(name.as_str()));
+        // Return a retriable error: the partition may be deleted, but it may also be too new for this broker's metadata.
+        let (_, partition_count) = found
+            .filter(|(_, count)| (0..*count as i32).contains(&id.partition.0))
+            .ok_or(GroupError::CoordinatorLoading)?;
+        if self.states.latest(id).is_none() {
+            self.add_partitions(context, id.topic, partition_count)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn change_state<T>(
-        &self,
-        context: &CallContext<'_, T>,
+        &mut self,
+        context: &mut CallContext<'_, T>,
         request: StateRequest,
     ) -> Result<Plan, GroupError> {
         let StateRequest {
@@ -68,22 +87,15 @@ impl ShareGroup {
             load,
             action,
         } = request;
+        if matches!(action, StateAction::Load(_)) {
+            self.prepare_load(context, partition)?;
+        }
         let latest = self.states.latest(partition);
         let own = latest.filter(|state| state.load == Some(load));
         let (state, response) = match (action, own) {
             (StateAction::Load(leader_epoch), _)
                 if latest.is_none_or(|state| state.leader_epoch <= leader_epoch) =>
             {
-                if context
-                    .cluster()
-                    .topics()
-                    .name_of(partition.topic)
-                    .is_none()
-                {
-                    // Return a retriable error: the topic may be deleted, but it may also be too new for this broker's metadata.
-                    return Err(GroupError::CoordinatorLoading);
-                }
-                self.check_room([partition].into_iter())?;
                 let snapshot = latest.and_then(|state| state.snapshot.clone());
                 let response = StateResponse::Loaded(snapshot.clone().map(Box::new));
                 (
@@ -125,16 +137,10 @@ impl ShareGroup {
         offsets: Vec<(TopicPartition, Offset)>,
     ) -> Result<Plan, GroupError> {
         self.check_empty()?;
-        self.check_room(offsets.iter().map(|(id, _)| *id))?;
+        self.check_room(self.new_count(offsets.iter().map(|(id, _)| *id)))?;
         let mut entries = vec![self.next_epoch()];
         entries.extend(offsets.into_iter().map(|(id, start)| {
-            let snapshot = Some(ShareSnapshot::starting_at(start));
-            let state = PartitionState {
-                load: None,
-                leader_epoch: LeaderEpoch::FIRST,
-                sequence: 0,
-                snapshot,
-            };
+            let state = PartitionState::unloaded(Some(ShareSnapshot::starting_at(start)));
             ShareEntry::State(id, Some(Arc::new(state)))
         }));
         Ok(Plan::Write(

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::entry::PartitionState;
-use corelog_base::model::TopicPartition;
 use corelog_base::model::share_state::StateRun;
+use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 
 /// The estimated memory of one partition's state, not counting its `StateRun`s.
 pub const STATE_BYTES: usize = 256;
@@ -38,6 +38,18 @@ impl PartitionStates {
             .last()
             .map_or(&versions.committed, |(_, value)| value)
             .as_deref()
+    }
+
+    /// The number of the topic's partitions that have a `latest` state.
+    pub fn count_of(&self, topic: TopicId) -> usize {
+        let partition = PartitionIndex(0);
+        let from_first = self
+            .by_partition
+            .range(TopicPartition { topic, partition }..);
+        from_first
+            .take_while(|(id, _)| id.topic == topic)
+            .filter(|(id, _)| self.latest(**id).is_some())
+            .count()
     }
 
     pub fn committed(&self) -> impl Iterator<Item = (TopicPartition, &PartitionState)> {

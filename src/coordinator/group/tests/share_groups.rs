@@ -79,6 +79,23 @@ impl Stage {
         }
     }
 
+    /// Loads a partition of `t`. `None` leaves the start offset to `share.auto.offset.reset`.
+    fn share_start(&mut self, index: i32) -> Result<Option<i64>, GroupError> {
+        let (topic, _) = self.cluster.topics().find("t").unwrap();
+        let partition = PartitionIndex(index);
+        let asked = StateRequest {
+            partition: TopicPartition { topic, partition },
+            load: LoadId(1),
+            action: load(0),
+        };
+        match self.share(ShareRequest::State(asked))? {
+            ShareAnswer::State(StateResponse::Loaded(found)) => {
+                Ok(found.map(|found| found.start.0))
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
     fn share_members(&mut self) -> Vec<DescribedConsumer> {
         match self.share(ShareRequest::Describe) {
             Ok(ShareAnswer::Describe(described)) => described.members,
@@ -237,4 +254,57 @@ fn the_states_of_a_deleted_topic_are_deleted() {
         stage.share(ShareRequest::Offsets),
         Ok(ShareAnswer::Offsets(Vec::new()))
     );
+}
+
+#[test]
+fn only_a_partition_that_is_added_after_the_subscription_starts_at_offset_0() {
+    for is_stopped in [false, true] {
+        let mut stage = Stage::new();
+        stage.share_beat("a", 0);
+        if is_stopped {
+            stage.share_beat("a", -1);
+        }
+        stage.restart();
+        stage.cluster.set_topic("t", 6);
+        let starts = [5, 0, 3, 4].map(|index| stage.share_start(index).unwrap());
+        assert_eq!(starts, [Some(0), None, None, Some(0)]);
+        assert_eq!(stage.share_start(6), Err(GroupError::CoordinatorLoading));
+    }
+}
+
+#[test]
+fn a_heartbeat_notes_the_partitions_of_a_topic_that_is_created_after_the_subscription() {
+    let mut stage = Stage::new();
+    stage.share_beat("a", 0);
+    stage.cluster.set_topic("t", 0);
+    stage.cluster.set_topic("t", 2);
+    stage.share_beat("a", 1);
+    stage.cluster.set_topic("t", 3);
+    let starts = [2, 1].map(|index| stage.share_start(index).unwrap());
+    assert_eq!(starts, [Some(0), None]);
+}
+
+#[test]
+fn a_load_notes_all_partitions_of_a_topic_that_no_heartbeat_has_seen() {
+    let mut stage = Stage::new();
+    stage.share_beat("a", 0);
+    stage.share_beat("a", -1);
+    (stage.share(ShareRequest::DeleteOffsets(vec![TopicId::ZERO]))).unwrap();
+    stage.cluster.set_topic("t", 5);
+    assert_eq!([0, 4].map(|index| stage.share_start(index)), [Ok(None); 2]);
+}
+
+#[test]
+fn a_topic_with_many_partitions_takes_several_writes_and_one_without_room_takes_none() {
+    let mut stage = Stage::new();
+    stage.cluster.set_topic("t", 100_001);
+    assert_eq!(stage.share_beat("a", 0), (1, Some(100_001)));
+    assert_eq!(stage.share_start(0), Err(GroupError::GroupFull));
+
+    let mut stage = Stage::new();
+    stage.cluster.set_topic("t", 3_000);
+    stage.ask(request(heartbeat("a", 0)));
+    assert!(stage.writes.iter().all(|write| write.records.len() < 1_000));
+    stage.commit_all_writes();
+    assert_eq!(stage.share_start(2_999), Ok(None));
 }

@@ -31,12 +31,47 @@ struct Session {
     next_epoch: i32,
     /// Sorted by partition.
     items: Arc<[FetchItem]>,
+    /// The first partition of the last fetch that got records.
+    served: Option<TopicPartition>,
+}
+
+impl Session {
+    /// A fetch starts after the partition that was last served first. So each partition with
+    /// records gets its turn, whatever other requests and idle partitions the session has.
+    fn first_index(&self) -> usize {
+        let count = self.items.len();
+        match self.served {
+            Some(served) => self.items.partition_point(|item| item.partition <= served),
+            // Spread new sessions by a Fibonacci hash, because some end after their first fetch.
+            None => {
+                let fraction = self.holder.id.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+                ((fraction * count as u64) >> 32) as usize
+            }
+        }
+    }
+
+    fn view(&self) -> SessionView {
+        SessionView {
+            holder: self.holder.clone(),
+            items: self.items.clone(),
+            first_index: self.first_index(),
+        }
+    }
 }
 
 /// The parts of a share session that a request needs: its lock holder and its partitions.
 pub struct SessionView {
     pub holder: Arc<Holder>,
     pub items: Arc<[FetchItem]>,
+    first_index: usize,
+}
+
+impl SessionView {
+    /// The partitions in the order in which a fetch takes their records.
+    pub fn items_in_turn(&self) -> Vec<FetchItem> {
+        let (later, first) = self.items.split_at(self.first_index.min(self.items.len()));
+        [first, later].concat()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,9 +122,15 @@ impl ShareSessions {
     }
 
     pub fn close(&self, key: &SessionKey) -> Result<SessionView, SessionError> {
-        let Session { holder, items, .. } =
-            self.lock().remove(key).ok_or(SessionError::NotFound)?;
-        Ok(SessionView { holder, items })
+        let session = self.lock().remove(key).ok_or(SessionError::NotFound)?;
+        Ok(session.view())
+    }
+
+    /// Ends the turn of `partition`, which was the first to deliver records in a fetch.
+    pub fn on_served(&self, key: &SessionKey, partition: TopicPartition) {
+        if let Some(session) = self.lock().sessions.get_mut(key) {
+            session.served = Some(partition);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -106,19 +147,20 @@ impl SessionOwner {
         count_max: usize,
     ) -> Result<SessionView, SessionError> {
         let mut table = self.sessions.lock();
-        let holder = match table.remove(key) {
-            Some(earlier) => earlier.holder,
+        let (holder, served) = match table.remove(key) {
+            Some(earlier) => (earlier.holder, earlier.served),
             None if table.sessions.len() >= count_max => return Err(SessionError::LimitReached),
-            None => Arc::new(Holder {
-                group: key.0.clone(),
-                id: HolderId(table.next_number()),
-            }),
+            None => {
+                let (group, id) = (key.0.clone(), HolderId(table.next_number()));
+                (Arc::new(Holder { group, id }), None)
+            }
         };
         let session = Session {
             holder,
             connection: self.connection,
             next_epoch: 1,
             items: Arc::default(),
+            served,
         };
         table.sessions.insert(key.clone(), session);
         table.update(key, partitions, &[])
@@ -187,10 +229,7 @@ impl Table {
                 })
                 .collect();
         }
-        let view = SessionView {
-            holder: session.holder.clone(),
-            items: session.items.clone(),
-        };
+        let view = session.view();
         if self.partition_count > PARTITIONS_MAX {
             self.remove(key);
             return Err(SessionError::LimitReached);
@@ -243,6 +282,20 @@ mod tests {
             (holder.strong_count(), sessions.close(&key("a")).err()),
             (0, Some(SessionError::NotFound))
         );
+    }
+
+    #[test]
+    fn neither_short_nor_reopened_sessions_always_start_at_the_same_partition() {
+        let (sessions, all) = (ShareSessions::default(), partitions(0..4));
+        let owner = sessions.new_owner();
+        let open = || owner.open(&key("a"), &all, 1).unwrap().items_in_turn()[0].partition;
+        let firsts = (0..12).map(|_| (open(), sessions.close(&key("a"))).0);
+        assert_eq!(std::collections::BTreeSet::from_iter(firsts).len(), 4);
+        open();
+        for (served, next) in [(1, 2), (3, 0)] {
+            sessions.on_served(&key("a"), all[served]);
+            assert_eq!(open(), all[next]);
+        }
     }
 
     #[test]

@@ -31,6 +31,7 @@ from harness.share_wire import (
     Queue,
     ShareMember,
     acquired,
+    acquired_by_partition,
     deliveries,
 )
 from harness.suite import CACHE
@@ -76,7 +77,26 @@ def admin(broker):
 
 @pytest.fixture
 def queue(request, admin):
-    return Queue(admin, request.node.name.removeprefix("test_").translate(str.maketrans("[]", "--")))
+    return Queue(admin, name_of(request))
+
+
+@pytest.fixture
+def default_queue(request, admin):
+    """A group without configs. Each of its two partitions has three records."""
+    queue = Queue(admin, name_of(request), 2, configs={})
+    for partition in range(2):
+        queue.append(3, partition)
+    return queue
+
+
+def name_of(request):
+    return request.node.name.removeprefix("test_").translate(str.maketrans("[]", "--"))
+
+
+def grow_and_fill(queue):
+    queue.grow(4)
+    for partition in (2, 3):
+        queue.append(3, partition)
 
 
 @pytest.fixture
@@ -108,6 +128,22 @@ def tool(broker, monkeypatch):
         yield call
 
 
+def starts(member, *partitions):
+    """The first offset that each partition delivers, or 3 if it skips its three records. Kafka describes no start offset that early."""
+    first = {}
+
+    def have_delivered():
+        for partition, offsets in acquired_by_partition(member.fetch(partitions=partitions)).items():
+            first.setdefault(partition, offsets[0])
+        waiting = set(partitions) - set(first)
+        for partition in waiting:
+            member.queue.append(1, partition)
+        return not waiting
+
+    until("each partition delivers a record", have_delivered)
+    return [min(first[partition], 3) for partition in partitions]
+
+
 class BothBrokers:
     def test_a_bad_heartbeat_is_refused(self, queue, connect):
         member, stranger = connect("member").join(), connect("stranger")
@@ -124,7 +160,7 @@ class BothBrokers:
         assert [member.assigned for member in members] == [{0}] * MEMBERS_MAX
         assert connect("surplus").heartbeat()["ErrorCode"] == GROUP_MAX_SIZE_REACHED
         members.pop().leave()
-        queue.must("CreatePartitions", {"Topics": [{"Name": queue.name, "Count": 7}], "TimeoutMs": 30_000})
+        queue.grow(7)
 
         def is_covered():
             assert not any(member.heartbeat()["ErrorCode"] for member in members)
@@ -324,6 +360,50 @@ class BothBrokers:
         assert queue.offsets()[0][0] == 4
         assert connect("next").join().acquire() == deliveries(range(4, 10))
 
+    @pytest.mark.parametrize("is_stopped", [False, True])
+    def test_an_added_partition_starts_at_offset_0(self, is_stopped, broker, default_queue):
+        with ShareMember(broker.bootstrap, default_queue, "first") as first, ShareMember(broker.bootstrap, default_queue, "next") as later:
+            assert starts(first.join(2), 0, 1) == [3, 3]
+            if is_stopped:
+                first.stop()
+            grow_and_fill(default_queue)
+            member = (later if is_stopped else first).join(4)
+            assert starts(member, 3) + starts(member, 2) == [0, 0]
+
+    @pytest.mark.parametrize("fetched", [(), (0,), (1,)], ids=["none", "first", "last"])
+    def test_a_subscribed_partition_that_was_never_fetched_does_not_count_as_added(self, fetched, broker, default_queue):
+        with ShareMember(broker.bootstrap, default_queue, "first") as first:
+            first.join(2)
+            if fetched:
+                assert starts(first, *fetched) == [3]
+            first.leave()
+        grow_and_fill(default_queue)
+        with ShareMember(broker.bootstrap, default_queue, "next") as member:
+            assert starts(member.join(4), 0, 1, 2, 3) == [3, 3, 0, 0]
+
+    def test_a_reset_of_one_partition_makes_the_others_start_at_offset_0(self, broker, default_queue):
+        until("the offset is reset", lambda: not default_queue.reset(2, partition=1))
+        grow_and_fill(default_queue)
+        with ShareMember(broker.bootstrap, default_queue, "member") as member:
+            assert starts(member.join(4), 0, 1, 2, 3) == [0, 2, 0, 0]
+
+    @pytest.mark.parametrize("deleted", ["offsets", "group", "topic"])
+    def test_a_topic_is_new_to_its_group_after_a_deletion(self, deleted, admin, broker, default_queue):
+        queue, name = default_queue, default_queue.name
+        with ShareMember(broker.bootstrap, queue, "first") as first:
+            assert starts(first.join(2), 0, 1) == [3, 3]
+            first.stop()
+        if deleted == "offsets":
+            queue.must("DeleteShareGroupOffsets", {"GroupId": name, "Topics": [{"TopicName": name}]})
+        elif deleted == "group":
+            queue.must("DeleteGroups", {"GroupsNames": [name]})
+        else:
+            queue.must("DeleteTopics", {"Topics": [{"Name": name}], "TimeoutMs": 30_000})
+            queue = Queue(admin, name, 2, configs={})
+        grow_and_fill(queue)
+        with ShareMember(broker.bootstrap, queue, "next") as member:
+            assert starts(member.join(4), 2, 3) == [3, 3]
+
     def test_a_member_needs_read_on_the_group_and_on_the_topic(self, admin, queue, connect):
         queue.append(2)
         member = connect("member", source=CLIENT_HOST)
@@ -419,6 +499,30 @@ class TestCorelogShareGroups(BothBrokers):
     @staticmethod
     def new_broker(binary, folder):
         return Corelog(binary, folder, SETTINGS)
+
+    @pytest.mark.parametrize("other_request_count", [0, 1, 3])
+    @pytest.mark.parametrize("busy", [(0, 1, 2, 3, 4, 5, 6, 7), (0, 1), (0, 2, 4, 5)], ids=["all", "neighbours", "uneven"])
+    def test_the_partitions_with_records_are_served_in_turn(self, busy, other_request_count, request, admin, broker):
+        queue, turns = Queue(admin, name_of(request), 8), []
+        with ShareMember(broker.bootstrap, queue, "member") as member:
+            member.join(8).start_offsets(*range(8))
+            for partition in busy:
+                queue.append(100, partition)
+            for _ in range(3 * len(busy)):
+                turns += acquired_by_partition(member.fetch(partitions=[], ShareAcquireMode=RECORD_LIMIT, MaxRecords=2, MaxWaitMs=10_000))
+                for _ in range(other_request_count):
+                    assert not member.acknowledge(partitions=[])
+        assert sorted(turns[-2 * len(busy) :]) == sorted(2 * busy)
+
+    def test_a_fetch_that_is_full_still_gives_a_new_topic_its_start_offset(self, admin, broker):
+        busy, new = Queue(admin, "busy", configs={}), Queue(admin, "beside-busy", 32, configs={})
+        with ShareMember(broker.bootstrap, busy, "member") as member:
+            member.join().start_offsets(0)
+            busy.append(1_000)
+            topics = [{"TopicId": new.topic_id, "Partitions": [{"PartitionIndex": index} for index in range(32)]}]
+            assert member.acquire(ShareAcquireMode=RECORD_LIMIT, MaxRecords=1)
+            assert acquired(member.fetch(Topics=topics, ShareAcquireMode=RECORD_LIMIT, MaxRecords=1))
+            until("all partitions have a start offset", lambda: len(busy.offsets()) == 32)
 
     def test_an_unknown_topic_id_gets_its_error(self, connect):
         """Kafka 4.4 answers UNKNOWN_SERVER_ERROR."""

@@ -19,12 +19,12 @@ use crate::records::leader_hints::LeaderHints;
 use crate::reply::{Reply, RequestId};
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_base::protocol::response;
-use corelog_coordinator::group::{GroupId, MemberId};
+use corelog_coordinator::group::MemberId;
 use corelog_shard::command::Command;
 use corelog_shard::share_command::{
     AcknowledgeItem, Acknowledgement, Delivery, FetchItem, Holder, ShareCommand, ShareError,
 };
-use corelog_shard::share_sessions::SessionView;
+use corelog_shard::share_sessions::{SessionKey, SessionView};
 
 pub const OPENING_EPOCH: i32 = 0;
 pub const CLOSING_EPOCH: i32 = -1;
@@ -59,7 +59,7 @@ pub type Results = BTreeMap<TopicPartition, PartitionResult>;
 
 /// A ShareFetch or ShareAcknowledge request in progress. Its acknowledgements have been sent to the shards that own the partitions.
 pub struct Exchange {
-    pub group: GroupId,
+    pub session: SessionKey,
     /// The result so far for each partition that the response will list.
     pub results: Results,
     acknowledged: Vec<TopicPartition>,
@@ -79,7 +79,12 @@ impl Exchange {
             .filter(|name| !name.is_empty())
             .ok_or_else(|| invalid("Invalid group id in the request."))?;
         let group = admit(context, Operation::Read, name)?;
-        let mut view = enter_session(context, key, &group, &request)?;
+        let member = request
+            .member
+            .filter(|member| (1..=MEMBER_ID_BYTES_MAX).contains(&member.len()))
+            .ok_or_else(|| invalid("Invalid member id in the request."))?;
+        let session = (group, MemberId::new(member));
+        let mut view = enter_session(context, key, &session, &request)?;
         let mut batches = BTreeMap::<_, Vec<_>>::new();
         for (id, of_partition) in request.partitions {
             batches.entry(id).or_default().extend(of_partition);
@@ -121,7 +126,7 @@ impl Exchange {
         }
         Ok((
             Self {
-                group,
+                session,
                 results,
                 acknowledged,
                 asked,
@@ -137,7 +142,7 @@ impl Exchange {
         id: RequestId,
     ) -> Result<Reply, response::ResponseError> {
         let Self {
-            group,
+            session: (group, _),
             mut results,
             acknowledged,
             asked,
@@ -165,16 +170,9 @@ impl Exchange {
 fn enter_session(
     context: &ApiContext,
     api: ApiKey,
-    group: &GroupId,
+    key: &SessionKey,
     request: &SessionRequest<'_>,
 ) -> Result<SessionView, Failure> {
-    let member = request
-        .member
-        .filter(|member| (1..=MEMBER_ID_BYTES_MAX).contains(&member.len()));
-    let key = (
-        group.clone(),
-        MemberId::new(member.ok_or_else(|| invalid("Invalid member id in the request."))?),
-    );
     let (sessions, is_fetch) = (
         context.shard.budgets().share_sessions(),
         api == ApiKey::ShareFetch,
@@ -204,14 +202,10 @@ fn enter_session(
         }
         OPENING_EPOCH => {
             let owner = context.fetch_session.share_owner(sessions);
-            owner.open(
-                &key,
-                &added,
-                context.config().share_groups.session_count_max,
-            )
+            owner.open(key, &added, context.config().share_groups.session_count_max)
         }
-        CLOSING_EPOCH => sessions.close(&key),
-        epoch => sessions.resume(&key, epoch, &added, &request.forgotten),
+        CLOSING_EPOCH => sessions.close(key),
+        epoch => sessions.resume(key, epoch, &added, &request.forgotten),
     };
     view.map_err(|error| (error_code::of_share_session(error), error.to_string()))
 }

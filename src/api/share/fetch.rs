@@ -120,10 +120,7 @@ pub fn fetch(
         Ok(begun) => begun,
         Err(failure) => return Ok(Box::pin(future::ready(refuse(&context, id, &failure)))),
     };
-    // Rotate the partitions by the share session epoch, so that the same partition does not always come first and use up the fetch's limits.
-    let mut items = view.items.to_vec();
-    let first = (request.share_session_epoch.unsigned_abs() as usize).checked_rem(items.len());
-    items.rotate_left(first.unwrap_or(0));
+    let items = view.items_in_turn();
     let (holder, mut held, ended) = (
         Arc::downgrade(&view.holder),
         replies.hold(ReplySize::OfGrant),
@@ -134,12 +131,19 @@ pub fn fetch(
             let wait = RecordWait {
                 context: &context,
                 holder,
-                items,
+                items: &items,
                 limits,
                 results: &mut exchange.results,
                 held: &mut held,
             };
             wait.run(ended).await;
+            let has_delivered = |id: &TopicPartition| {
+                (exchange.results.get(id)).is_some_and(|result| result.delivery.is_some())
+            };
+            if let Some(first) = items.iter().map(|item| item.partition).find(has_delivered) {
+                let sessions = context.shard.budgets().share_sessions();
+                sessions.on_served(&exchange.session, first);
+            }
         }
         let deliveries = exchange
             .results

@@ -28,6 +28,12 @@ use corelog_shard::share_command::{
 const EAGER_ATTEMPT_COUNT: usize = 8;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(5);
 
+/// A fetch makes this many calls in the exact order of its partitions' turns. For the remaining
+/// partitions it calls each shard once, because the calls run one after another.
+const ORDERED_CALL_COUNT_MAX: usize = 16;
+
+type AcquireCall = (ShardId, Vec<FetchItem>);
+
 #[derive(Clone, Copy)]
 pub struct Limits {
     pub record_count: usize,
@@ -41,7 +47,8 @@ pub struct Limits {
 pub struct RecordWait<'a> {
     pub context: &'a ApiContext,
     pub holder: Weak<Holder>,
-    pub items: Vec<FetchItem>,
+    /// In the order of their turns.
+    pub items: &'a [FetchItem],
     pub limits: Limits,
     pub results: &'a mut Results,
     pub held: &'a mut HeldReply,
@@ -95,43 +102,45 @@ impl RecordWait<'_> {
     /// the shards only count their available bytes towards `poll`, which waits for the request's MinBytes.
     async fn attempt(&mut self, is_counting: bool, poll: &Weak<LongPoll>) -> bool {
         let (router, mut is_due) = (self.context.shard.router(), false);
-        let mut by_owner = ByOwner::default();
-        for item in &self.items {
+        let (mut by_owner, mut items) = (ByOwner::default(), Vec::new());
+        for item in self.items {
             // Check on every attempt: the topic may be deleted, or the client may lose its Read permission, while the fetch waits.
             match check_partition(self.context, item.partition) {
-                Ok(()) => by_owner.push(router, item.partition, 0, *item),
+                Ok(()) => {
+                    by_owner.push(router, item.partition, items.len(), *item);
+                    items.push(*item);
+                }
                 Err(failure) => {
                     self.results.entry(item.partition).or_default().fetch_error = Some(failure);
                     is_due = true;
                 }
             }
         }
-        let mut owners = Vec::new();
-        by_owner.tell(|owner, items| owners.push((owner, items)));
-        let is_counting = is_counting && !is_due;
-        if is_counting || owners.len() > 1 {
+        let (is_counting, mut calls) = (is_counting && !is_due, Vec::new());
+        if is_counting || by_owner.len() > 1 {
             router.ready().await;
             let mode = if is_counting {
                 FetchMode::Count
             } else {
                 FetchMode::Look
             };
-            let calls: Vec<_> = owners
-                .iter()
-                .map(|(owner, items)| self.ask(*owner, items, mode, poll))
-                .collect();
-            for ((_, items), call) in owners.iter_mut().zip(calls) {
-                let mut has_records = false;
-                for (item, reply) in items.iter().zip(call.await) {
-                    has_records |= matches!(reply, Ok(Fetched::Available));
-                    is_due |= self.note(item, reply);
+            let mut replies = Vec::from_iter(items.iter().map(|_| None));
+            let asked = by_owner.ask(|owner, items| self.ask(owner, items, mode, poll));
+            asked.collect_into(&mut replies).await;
+            let (mut available, mut idle) = (Vec::new(), Vec::new());
+            for (item, reply) in items.into_iter().zip(replies.into_iter().flatten()) {
+                let owned = (router.owner_of(item.partition), item);
+                match reply {
+                    Ok(Fetched::Available) => available.push(owned),
+                    Ok(Fetched::Nothing) => idle.push(owned),
+                    reply => is_due |= self.note(&item, reply),
                 }
-                // Do not ask a shard without records to acquire any. It has registered `poll`, and wakes the fetch when records arrive.
-                items.retain(|_| has_records);
             }
+            calls = plan_calls(available, idle);
+        } else {
+            by_owner.tell(|owner, items| calls.push((owner, items)));
         }
-        owners.retain(|(_, items)| !items.is_empty());
-        !owners.is_empty() && self.acquire(owners, poll).await || is_due
+        !calls.is_empty() && self.acquire(calls, poll).await || is_due
     }
 
     /// Stores the records or the error of one partition's `reply` in `results`. Returns whether it had either, so that the response must be sent now.
@@ -147,11 +156,7 @@ impl RecordWait<'_> {
     }
 
     /// Acquires records from one shard after another, until the fetch's limits are reached. Returns whether to respond now.
-    async fn acquire(
-        &mut self,
-        owners: Vec<(ShardId, Vec<FetchItem>)>,
-        poll: &Weak<LongPoll>,
-    ) -> bool {
+    async fn acquire(&mut self, calls: Vec<AcquireCall>, poll: &Weak<LongPoll>) -> bool {
         let Limits {
             record_count,
             is_strict,
@@ -174,13 +179,13 @@ impl RecordWait<'_> {
             },
             false,
         );
-        for (owner, items) in owners {
+        for (owner, items) in calls {
             if budget.is_used_up() {
                 break;
             }
             self.context.shard.router().ready().await;
             let replies = self
-                .ask(owner, &items, FetchMode::Acquire(budget), poll)
+                .ask(owner, items.clone(), FetchMode::Acquire(budget), poll)
                 .await;
             for (item, reply) in items.iter().zip(replies) {
                 if let Ok(Fetched::Records(delivery)) = &reply {
@@ -195,18 +200,84 @@ impl RecordWait<'_> {
     fn ask(
         &self,
         owner: ShardId,
-        items: &[FetchItem],
+        items: Vec<FetchItem>,
         mode: FetchMode,
         poll: &Weak<LongPoll>,
     ) -> Call<Vec<FetchReply>> {
         let fetch = ShareFetch {
             holder: self.holder.clone(),
-            items: items.to_vec(),
+            items,
             mode,
             poll: poll.clone(),
         };
         self.context.shard.call(owner, |reply| {
             Command::Share(Box::new(ShareCommand::Fetch(fetch, reply)))
         })
+    }
+}
+
+/// Divides the partitions into calls that keep their order. Otherwise the partitions of the first
+/// shard would get what the first partition leaves of each fetch.
+fn plan_calls(
+    available: Vec<(ShardId, FetchItem)>,
+    idle: Vec<(ShardId, FetchItem)>,
+) -> Vec<AcquireCall> {
+    let mut calls = Vec::<AcquireCall>::new();
+    for (owner, item) in available {
+        let open_from = calls.len().saturating_sub(1).min(ORDERED_CALL_COUNT_MAX);
+        match calls[open_from..]
+            .iter_mut()
+            .find(|(shard, _)| *shard == owner)
+        {
+            Some((_, items)) => items.push(item),
+            None => calls.push((owner, vec![item])),
+        }
+    }
+    // A shard without records has registered the long poll. Any other shard registers it if the
+    // records are gone by the time of its call, so that call needs its idle partitions too.
+    for (owner, item) in idle {
+        if let Some((_, items)) = calls.iter_mut().rfind(|(shard, _)| *shard == owner) {
+            items.push(item);
+        }
+    }
+    calls
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
+
+    fn plan(available: impl IntoIterator<Item = i32>, idle: &[i32]) -> Vec<Vec<i32>> {
+        let owned = |index: i32| {
+            let partition = TopicPartition {
+                topic: TopicId::ZERO,
+                partition: PartitionIndex(index),
+            };
+            let item = FetchItem {
+                partition,
+                addition: 0,
+            };
+            (ShardId((index % 3).try_into().unwrap()), item)
+        };
+        let calls = plan_calls(
+            available.into_iter().map(owned).collect(),
+            idle.iter().copied().map(owned).collect(),
+        );
+        let indexes = |(_, items): AcquireCall| {
+            Vec::from_iter(items.iter().map(|item| item.partition.partition.0))
+        };
+        calls.into_iter().map(indexes).collect()
+    }
+
+    #[test]
+    fn the_calls_keep_the_order_of_the_partitions_across_shards_and_their_number_is_limited() {
+        assert_eq!(
+            plan([0, 3, 4, 6], &[2, 9]),
+            [vec![0, 3], vec![4], vec![6, 9]]
+        );
+        let many = plan(0..1_000, &[]);
+        assert_eq!(many.len(), ORDERED_CALL_COUNT_MAX + 3);
+        assert_eq!(many.concat().len(), 1_000);
     }
 }

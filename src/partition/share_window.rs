@@ -378,7 +378,8 @@ impl ShareWindow {
         }
     }
 
-    fn end(&self) -> Offset {
+    /// No offset from here on was delivered.
+    pub fn end(&self) -> Offset {
         self.start.plus(self.slots.len() as i64)
     }
 

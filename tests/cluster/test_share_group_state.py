@@ -7,7 +7,7 @@ from confluent_kafka import AcknowledgeType, ShareConsumer
 from harness.local_cluster import until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire, error_codes
-from harness.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, deliveries
+from harness.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, acquired, deliveries
 
 NOT_LEADER_OR_FOLLOWER, UNSUPPORTED_VERSION, SESSION_NOT_FOUND = 6, 35, 122
 SETTINGS = ["offsets.topic.num.partitions=1"]
@@ -53,6 +53,57 @@ def test_members_and_acknowledgements_outlast_a_kill(start_cluster):
         assert queue.offsets() == {0: (2, 5)}
         assert after.acknowledge((7, 9, ACCEPT), ShareSessionEpoch=before.session_epoch) == {SESSION_NOT_FOUND}
         assert after.acquire() == LEFT_OVER
+
+
+def test_a_partition_that_is_added_between_two_kills_starts_at_offset_0(start_cluster):
+    cluster = start_cluster(1, SETTINGS)
+
+    def kill_and_restart():
+        cluster.script("kill", 1)
+        cluster.script("restart", 1)
+        cluster.await_whole()
+
+    with SchemaWire(cluster.bootstrap) as wire, ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs", 2, {}), "first") as first:
+        queue.append(3, 1)
+        first.join(2).start_offsets(0)
+        first.stop()
+    kill_and_restart()
+    with SchemaWire(cluster.bootstrap) as queue.wire:
+        queue.grow(3)
+        queue.append(3, 2)
+    kill_and_restart()
+    with SchemaWire(cluster.bootstrap) as queue.wire, ShareMember(cluster.bootstrap, queue, "next") as member:
+        assert member.join(3).start_offsets(0, 1, 2) == [0, 3, 0]
+
+
+@pytest.mark.parametrize("moved", ["jobs", "__consumer_offsets"])
+def test_locks_and_acknowledgements_outlast_moves_between_disks(moved, start_cluster, folder):
+    cluster = start_cluster(1, [*SETTINGS, f"log.dirs={folder}/a,{folder}/b", "group.share.record.lock.duration.ms=60000"])
+    with (
+        SchemaWire(cluster.bootstrap) as wire,
+        ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs"), "holder") as holder,
+        ShareMember(cluster.bootstrap, queue, "other") as other,
+    ):
+        queue.append(2_000)
+        held = list(holder.join().acquire())
+        other.join()
+
+        def acknowledges_until_it_has_left(source):
+            assert not holder.acknowledge((offset := held.pop(), offset, ACCEPT))
+            response = other.fetch(MaxWaitMs=0)
+            assert (acquired(response), error_codes(response)) == ({}, set())
+            return not source.exists()
+
+        for _ in range(3):
+            (source,) = folder.glob(f"[ab]/{moved}-0")
+            target = folder / ("b" if source.parent.name == "a" else "a")
+            queue.must("AlterReplicaLogDirs", {"Dirs": [{"Path": str(target), "Topics": [{"Name": moved, "Partitions": [0]}]}]})
+            until("the replica has moved", lambda source=source: acknowledges_until_it_has_left(source))
+        assert not holder.acknowledge((0, 0, RELEASE), (1, held[-1], ACCEPT))
+        assert other.acquire() == {0: 2}
+        assert not other.acknowledge((0, 0, ACCEPT))
+        queue.append(1)
+        assert other.acquire() == {2_000: 1}
 
 
 def test_librdkafka_gets_a_released_record_again_and_fetches_only_for_a_poll(start_cluster):

@@ -84,6 +84,9 @@ impl<'a> Acquirer<'a> {
         self.share.partition().check_knows_end(self.context).await?;
         for read_count in 0.. {
             self.share.check_usable()?;
+            if self.share.is_paused() {
+                break;
+            }
             let lock = Lock {
                 holder: holder.id,
                 until: self.context.clock().monotonic() + self.rules.lock_duration,
@@ -193,7 +196,7 @@ impl<'a> Acquirer<'a> {
         let read_end = self.share.buffer().borrow().read_end();
         if let Some(left) = read_end.filter(|end| *end != offset) {
             let item = self.share.read_item(left, &self.rules, max_bytes);
-            self.reader.abandon(self.share.partition(), &item);
+            self.reader.abandon(&self.share.partition(), &item);
         }
         let request = ReadRequest {
             items: vec![self.share.read_item(offset, &self.rules, max_bytes)],

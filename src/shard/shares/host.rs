@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::acquirer::Acquirer;
+use super::leadership::Leadership;
 use super::persister::Persister;
 use super::share_partition::{SharePartition, not_held};
 use crate::call::ReplyTo;
@@ -112,11 +113,9 @@ impl ShareHost {
     }
 
     fn get(&self, id: TopicPartition, group: &GroupId) -> Option<Rc<SharePartition>> {
-        self.shares
-            .borrow()
-            .get(&(id, group.clone()))
-            .filter(|share| share.is_led())
-            .cloned()
+        let share = self.shares.borrow().get(&(id, group.clone()))?.clone();
+        share.resume();
+        (share.is_led() || share.is_paused()).then_some(share)
     }
 
     fn acknowledge(
@@ -167,8 +166,7 @@ impl ShareHost {
         let share = Rc::new(SharePartition::new(
             &self.context,
             holder.group.clone(),
-            partition,
-            epoch,
+            Leadership::new(&self.table, partition, epoch),
         ));
         share.check_usable()?;
         let key = (item.partition, holder.group.clone());
@@ -194,7 +192,10 @@ impl ShareHost {
         for item in fetch.items {
             let reply = match (fetch.holder.upgrade(), &mut mode) {
                 (None, _) => Ok(Fetched::Nothing),
-                (_, FetchMode::Acquire(budget)) if budget.is_used_up() => Ok(Fetched::Nothing),
+                // Load the partition now. Its start offset would skip more records at its next turn.
+                (Some(holder), FetchMode::Acquire(budget)) if budget.is_used_up() => {
+                    self.admit(&holder, item).map(|_| Fetched::Nothing)
+                }
                 (Some(holder), mode) => {
                     self.fetch_one(&holder, item, mode, (&fetch.poll, &mut idle))
                         .await
@@ -221,6 +222,10 @@ impl ShareHost {
         (poll, idle): (&Weak<LongPoll>, &mut Vec<ReadItem>),
     ) -> FetchReply {
         let (share, is_admitted) = self.admit(holder, item)?;
+        if share.is_paused() {
+            share.add_poll(poll);
+            return Ok(Fetched::Nothing);
+        }
         let mut rules = share.rules();
         if self.slot_count.get() > SLOTS_PER_SHARD_MAX {
             rules.lock_count_max = CROWDED_LOCK_COUNT_MAX;
@@ -251,7 +256,7 @@ impl ShareHost {
         let position = next_offset().map(|offset| share.read_item(offset, &rules, usize::MAX / 2));
         if share.is_led()
             && let Some(Err(why)) =
-                position.map(|item| check_position(share.partition(), &item, &self.context))
+                position.map(|item| check_position(&share.partition(), &item, &self.context))
             && !matches!(why, PartitionError::OffsetNotAvailable)
         {
             return Err(why.into());
@@ -268,7 +273,7 @@ impl ShareHost {
         rules: ShareRules,
         budget: &mut FetchBudget,
     ) -> FetchReply {
-        let bytes_before = share.buffer().borrow().size_bytes();
+        let (bytes_before, epoch) = (share.buffer().borrow().size_bytes(), share.leader_epoch());
         let delivery = Acquirer::new(&self.context, &self.reader, share, rules, *budget)
             .run(holder)
             .await;
@@ -282,6 +287,9 @@ impl ShareHost {
             .update(|bytes| bytes + buffer.size_bytes());
         let delivery = match delivery {
             Err(ShareError::Fenced) => return Ok(Fetched::Nothing),
+            Err(_) if share.is_paused() || share.leader_epoch() != epoch => {
+                return Ok(Fetched::Nothing);
+            }
             other => other?,
         };
         if delivery.acquired.is_empty() {

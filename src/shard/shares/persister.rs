@@ -4,6 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::leadership::common_end;
 use super::share_partition::SharePartition;
 use crate::command::{ListOffsetsItem, OffsetAt, PartitionError, ReadClient};
 use crate::context::ShardContext;
@@ -85,7 +86,9 @@ impl Persister {
             return Ok(());
         };
         self.share.check_usable()?;
-        let window = ShareWindow::restore(&snapshot, self.common_end(&snapshot));
+        let (partition, epoch) = (self.share.partition(), self.share.leader_epoch());
+        let end = common_end(&partition, snapshot.log_epoch, epoch);
+        let window = ShareWindow::restore(&snapshot, end);
         // After an offset reset, the stored start offset may lie beyond the log end, and `restore` has then lowered it. Store the state again,
         // because the log end will have moved by the next load.
         let is_stored = snapshot.log_epoch.is_known();
@@ -94,16 +97,6 @@ impl Persister {
             self.share.on_succeeded(round, None);
         }
         Ok(())
-    }
-
-    /// The offset up to which this log matches the log that the stored state refers to. After a power loss or an unclean election, the offsets from
-    /// there on belong to other records.
-    fn common_end(&self, snapshot: &ShareSnapshot) -> Offset {
-        let replica = self.share.partition().replica();
-        let end = replica.end_of_epoch(snapshot.log_epoch, self.share.leader_epoch());
-        end.map(|end| end.offset)
-            .filter(|end| *end >= Offset::ZERO)
-            .unwrap_or(replica.log().end().offset)
     }
 
     async fn initial_offset(&mut self) -> Result<Offset, ShareError> {

@@ -1,4 +1,4 @@
-//! One share group's state in one partition. It is loaded once from the group's coordinator, and lasts for at most one leader epoch.
+//! One share group's state in one partition. It is loaded once from the group's coordinator, and lasts while this broker leads.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use super::leadership::{Leadership, Standing};
 use super::read_buffer::ReadBuffer;
 use crate::command::{PartitionError, ReadClient, ReadItem};
 use crate::context::ShardContext;
@@ -63,8 +64,7 @@ struct PendingAck {
 pub struct SharePartition {
     context: Rc<ShardContext>,
     group: GroupId,
-    partition: Rc<HostedPartition>,
-    leader_epoch: LeaderEpoch,
+    leadership: Leadership,
     /// The state of the in-flight records. `None` until it is loaded from the coordinator.
     window: RefCell<Option<ShareWindow>>,
     stored_version: Cell<u64>,
@@ -88,18 +88,12 @@ pub struct SharePartition {
 }
 
 impl SharePartition {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        group: GroupId,
-        partition: Rc<HostedPartition>,
-        leader_epoch: LeaderEpoch,
-    ) -> Self {
+    pub fn new(context: &Rc<ShardContext>, group: GroupId, leadership: Leadership) -> Self {
         let now = context.clock().monotonic();
         Self {
             context: context.clone(),
             group,
-            partition,
-            leader_epoch,
+            leadership,
             window: RefCell::default(),
             stored_version: Cell::new(0),
             sessions: RefCell::default(),
@@ -121,12 +115,12 @@ impl SharePartition {
         &self.group
     }
 
-    pub fn partition(&self) -> &Rc<HostedPartition> {
-        &self.partition
+    pub fn partition(&self) -> Rc<HostedPartition> {
+        self.leadership.partition()
     }
 
     pub fn leader_epoch(&self) -> LeaderEpoch {
-        self.leader_epoch
+        self.leadership.epoch()
     }
 
     pub fn fetches(&self) -> &FifoLock {
@@ -149,19 +143,46 @@ impl SharePartition {
             .rules(image.group_configs().get(self.group.as_str()))
     }
 
-    /// Whether this shard still leads the partition in the same epoch.
+    /// Whether `partition` leads in `leader_epoch`, so that its records may be delivered.
     pub fn is_led(&self) -> bool {
-        !self.partition.is_gone() && self.partition.leader_epoch() == Ok(self.leader_epoch)
+        matches!(self.leadership.standing(&self.context), Standing::Current)
+    }
+
+    /// Whether the state waits for this broker's next leader epoch. Meanwhile it delivers nothing,
+    /// but it keeps its locks, and applies and stores acknowledgements.
+    pub fn is_paused(&self) -> bool {
+        let standing = self.leadership.standing(&self.context);
+        matches!(standing, Standing::Switching | Standing::Renewed(_))
+            && self.window.borrow().is_some()
+            && self.end.borrow().is_none()
+    }
+
+    /// Ends a pause if this broker leads again.
+    pub fn resume(&self) {
+        if let Standing::Renewed(renewed) = self.leadership.standing(&self.context)
+            && self.is_paused()
+            && let Some(end) = self.with_window(|window| window.end())
+        {
+            if self.leadership.renew(renewed, end) {
+                self.wake_polls();
+            } else {
+                self.end(PartitionError::NotLeader.into());
+            }
+        }
     }
 
     pub fn check_usable(&self) -> Result<(), ShareError> {
         if let Some((why, _)) = &*self.end.borrow() {
             return Err(why.clone());
         }
-        if !self.is_led() || self.context.is_stopping() {
+        let is_led = self.is_led();
+        if self.context.is_stopping() || !is_led && !self.is_paused() {
             return Err(PartitionError::NotLeader.into());
         }
-        Ok(self.partition.check_usable()?)
+        if is_led {
+            self.partition().check_usable()?;
+        }
+        Ok(())
     }
 
     pub fn ended(&self) -> Option<(ShareError, Monotonic)> {
@@ -180,10 +201,10 @@ impl SharePartition {
 
     pub fn read_item(&self, offset: Offset, rules: &ShareRules, max_bytes: usize) -> ReadItem {
         ReadItem {
-            partition: self.partition.id(),
+            partition: self.partition().id(),
             offset,
             max_bytes,
-            current_epoch: self.leader_epoch,
+            current_epoch: self.leader_epoch(),
             last_fetched_epoch: LeaderEpoch::UNKNOWN,
             client: ReadClient::LeaderOnly,
             isolation: rules.isolation,
@@ -222,7 +243,7 @@ impl SharePartition {
         session.awaited <= self.succeeded.get()
     }
 
-    /// Wakes `poll` when a session is admitted, records become available again, the in-flight window gets room, or the state becomes unusable.
+    /// Wakes `poll` when a session is admitted, records become available again, the in-flight window gets room, a pause ends, or the state becomes unusable.
     pub fn add_poll(&self, poll: &Weak<LongPoll>) {
         let mut polls = self.polls.borrow_mut();
         if polls.len() == polls.capacity() {
@@ -246,7 +267,7 @@ impl SharePartition {
         let mut window = self.window.borrow_mut();
         let window = window.as_mut()?;
         if self.is_led() {
-            window.follow_log_start(self.partition.replica().log().start());
+            window.follow_log_start(self.partition().replica().log().start());
         }
         let result = change(window);
         if window.version() > self.stored_version.get() {
@@ -324,6 +345,7 @@ impl SharePartition {
     /// Expires record locks, idle sessions and acknowledgements that have waited for `STORE_TIMEOUT`, and updates the metrics.
     pub fn tick(&self, now: Monotonic) {
         self.answer_acks(|ack| ack.deadline <= now, &Err(ShareError::NotStored));
+        self.resume();
         if let Err(why) = self.check_usable() {
             self.end(why);
         } else {
@@ -408,7 +430,7 @@ impl SharePartition {
         let window = window
             .as_ref()
             .filter(|window| window.version() > self.stored_version.get())?;
-        Some((window.version(), window.snapshot(self.leader_epoch)))
+        Some((window.version(), window.snapshot(self.leader_epoch())))
     }
 
     /// Called when `round` succeeds: the coordinator has accepted the loaded state as current, and has stored `version` if there is one.

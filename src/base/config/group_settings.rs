@@ -10,7 +10,7 @@ use super::setting::{Setting, Synonym};
 use super::share_settings as share;
 use super::values::Values;
 
-const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
+pub(super) const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
 
 const ASSIGNMENT_INTERVAL: BoundedNames = BoundedNames {
     of_group: "consumer.assignment.interval.ms",
@@ -87,7 +87,7 @@ pub(super) const CONSUMER_GROUP_SETTINGS: &[Setting] = &[
         .doc("Time without a heartbeat after which a member is removed from its consumer group."),
     Setting::list(PROTOCOLS, "classic,consumer")
         .check(Check::Form(check_protocols))
-        .doc("The enabled group protocols: classic, and optionally consumer. share has no effect, because share groups are always enabled. Kafka's default also includes streams."),
+        .doc("The enabled group protocols: classic, and optionally consumer. share has no effect, because share groups are always enabled. streams is ignored with a warning."),
 ];
 
 /// The configs of resource type GROUP, in the order of their names.
@@ -167,7 +167,7 @@ fn parse_assignors(raw: &str) -> Result<Vec<Assignor>, String> {
 
 fn check_protocols(raw: &str) -> Result<(), String> {
     if let Some(other) =
-        parse_list(raw).find(|name| !matches!(*name, "classic" | "consumer" | "share"))
+        parse_list(raw).find(|name| !matches!(*name, "classic" | "consumer" | "share" | "streams"))
     {
         return Err(format!("the protocol {other} is not supported"));
     }

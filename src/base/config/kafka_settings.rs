@@ -186,13 +186,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
 ];
 
 /// Kafka's default values for configs whose default differs in Corelog. A properties file may state such a value, and it then has no effect.
-const KAFKA_DEFAULTS: [(&str, &str); 2] = [
-    (
-        "group.coordinator.rebalance.protocols",
-        "classic,consumer,streams",
-    ),
-    ("max.decompressed.message.bytes", "2147483639"),
-];
+const KAFKA_DEFAULTS: [(&str, &str); 1] = [("max.decompressed.message.bytes", "2147483639")];
 
 /// Returns how Corelog treats the config, or `None` if neither Kafka nor a known vendor defines it.
 pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
@@ -215,12 +209,9 @@ fn of_one_listener(name: &str) -> Option<Meaning> {
     kafka_setting(name).or_else(|| kafka_setting(name.split_once('.')?.1))
 }
 
-/// Whether `value` is Kafka's default for `name` in `KAFKA_DEFAULTS`. The order and case of list elements do not matter.
+/// Whether `value` is Kafka's default for `name` in `KAFKA_DEFAULTS`.
 pub(super) fn is_kafka_default(name: &str, value: &str) -> bool {
-    let value = value.to_ascii_lowercase();
-    let mut elements: Vec<&str> = value.split(',').map(str::trim).collect();
-    elements.sort_unstable();
-    KAFKA_DEFAULTS.contains(&(name, elements.join(",").as_str()))
+    KAFKA_DEFAULTS.contains(&(name, value.trim()))
 }
 
 #[cfg(test)]

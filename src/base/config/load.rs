@@ -16,6 +16,7 @@ use super::cluster::ClusterConfig;
 use super::connection_limits::check_some_client_is_admitted;
 use super::environment::ConfigVariable;
 use super::error::ConfigError;
+use super::group_settings::PROTOCOLS;
 use super::kafka_settings::{Meaning, is_kafka_default, kafka_setting};
 use super::listener::{HostName, parse_endpoints};
 use super::listener_override::{listener_override, stored_name};
@@ -237,9 +238,7 @@ impl Given {
     }
 
     fn take_supported(&mut self, setting: &'static Setting, mut entry: Entry) {
-        if setting.value_type == ValueType::Boolean
-            || setting.name == "group.coordinator.rebalance.protocols"
-        {
+        if setting.value_type == ValueType::Boolean || setting.name == PROTOCOLS {
             entry.value.make_ascii_lowercase();
         }
         let (name, value) = (entry.name.as_str(), entry.value.as_str());
@@ -273,6 +272,21 @@ impl Given {
         let stored_name = stored_name(name, setting);
         self.settings.set(&stored_name, value);
         self.places.insert(stored_name, entry.place);
+    }
+
+    /// Kafka's default and many compose files list `streams`. No client can rely on it unnoticed,
+    /// because the APIs of streams groups are not advertised.
+    fn drop_streams_protocol(&mut self) {
+        let given = parse_list(self.settings.get(PROTOCOLS).unwrap_or_default());
+        let (dropped, kept): (Vec<_>, Vec<_>) = given.partition(|name| *name == "streams");
+        if !dropped.is_empty() {
+            let kept = kept.join(",");
+            self.settings.set(PROTOCOLS, &kept);
+            self.warnings.push(format!(
+                "ignoring streams in {PROTOCOLS}: streams groups are not supported, so Kafka \
+                 Streams must use its default, group.protocol=classic"
+            ));
+        }
     }
 
     /// Accepts a config that has no effect in Corelog, whatever its value. A valid value of a dynamic config is kept for DescribeConfigs.
@@ -352,6 +366,7 @@ impl Given {
         self.derive_listeners_as_images_do();
         self.derive_stores_as_images_do();
         self.check_replaced();
+        self.drop_streams_protocol();
         self.place_metadata_log(sources.data.is_some());
         let made =
             BrokerConfig::on_host(self.settings.clone(), sources.host_name).and_then(|config| {

@@ -175,6 +175,24 @@ fn an_unsupported_config_is_accepted_if_its_value_enables_nothing() {
 }
 
 #[test]
+fn the_streams_protocol_is_ignored_with_a_warning() {
+    for (protocols, has_consumer, warning_count) in [
+        ("classic,consumer,streams,share", true, 1),
+        ("classic,consumer,streams", true, 1),
+        ("SHARE, Streams ,classic", false, 1),
+        ("classic,consumer,share", true, 0),
+    ] {
+        let set = format!("group.coordinator.rebalance.protocols={protocols}");
+        let loaded = of_set(&set).unwrap();
+        assert_eq!(loaded.config.consumer_groups.is_enabled, has_consumer);
+        let warnings = loaded.warnings.iter();
+        let of_streams = warnings.filter(|warning| warning.contains("ignoring streams"));
+        assert_eq!(of_streams.count(), warning_count, "{protocols}");
+    }
+    assert!(of_set("group.coordinator.rebalance.protocols=classic,stream").is_err());
+}
+
+#[test]
 fn only_the_last_value_of_a_name_is_checked() {
     let file = file(
         "num.partitions=many\nauthorizer.class.name=org.example.Authorizer\nnum.partitions=2\n",

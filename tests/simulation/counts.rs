@@ -155,6 +155,7 @@ impl Counts {
             Kind::Groups | Kind::Shares => {
                 &[("assignment", self.assignments), ("commit", self.commits)]
             }
+            Kind::Defaults => &[("commit", self.commits), of_disks[0]],
             Kind::Tiered => &[&of_transactions[..], &self.tiering.named()].concat(),
             Kind::Transactions => &[&of_transactions[..], &of_replicas].concat(),
             Kind::SingleBrokerTransactions => &of_transactions,

@@ -62,6 +62,9 @@ pub struct Options {
     /// Such clusters with share groups; odd seeds use transactions, and every third seed tiered storage
     #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups", "disks"])]
     pub shares: bool,
+    /// Such clusters with several disks and default configs, and a share group whose topic grows
+    #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups", "disks", "shares"])]
+    pub defaults: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -102,10 +105,11 @@ pub enum Kind {
     Groups,
     Disks,
     Shares,
+    Defaults,
 }
 
 impl Kind {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
@@ -115,6 +119,7 @@ impl Kind {
         Self::Groups,
         Self::Disks,
         Self::Shares,
+        Self::Defaults,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -128,6 +133,7 @@ impl Kind {
             Self::Groups => "--groups ",
             Self::Disks => "--disks ",
             Self::Shares => "--shares ",
+            Self::Defaults => "--defaults ",
         }
     }
 }
@@ -144,6 +150,7 @@ impl Options {
             _ if self.tiered => Kind::Tiered,
             _ if self.disks => Kind::Disks,
             _ if self.shares => Kind::Shares,
+            _ if self.defaults => Kind::Defaults,
             _ if self.groups => Kind::Groups,
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,

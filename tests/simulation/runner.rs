@@ -87,6 +87,7 @@ fn play(
         Kind::SingleBrokerTransactions => replicate(Workload::SingleBrokerTransactions),
         Kind::Tiered => replicate(Workload::Tiered),
         Kind::Shares => replicate(Workload::Shares),
+        Kind::Defaults => copies::run(Workload::Defaults, true, seed, keeps_trace, planted),
         Kind::Groups => groups::run(seed, keeps_trace, planted),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single | Kind::Disks => scenario::run(has_disks, seed, keeps_trace, planted, clients),
@@ -324,6 +325,7 @@ fn run_pinned(options: &Options) -> bool {
         groups: kind == Kind::Groups,
         disks: kind == Kind::Disks,
         shares: kind == Kind::Shares,
+        defaults: kind == Kind::Defaults,
         ..options.clone()
     };
     let mut lists = vec![

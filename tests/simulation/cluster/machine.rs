@@ -94,6 +94,12 @@ impl Machine {
         self.settings.push((name.into(), value.into()));
     }
 
+    /// Returns all other configs to their defaults, from the next start on.
+    pub fn keep_settings(&mut self, names: &[&str]) {
+        self.settings
+            .retain(|(name, _)| names.contains(&name.as_str()));
+    }
+
     pub fn lose_power(&mut self, world: &World, loss: PowerLoss) {
         self.kill(world);
         world.lose_power(self.host, loss);

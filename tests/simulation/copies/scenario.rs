@@ -32,6 +32,7 @@ use crate::scenario::Report;
 mod backup_drill;
 mod caching;
 mod compaction;
+mod defaults;
 mod health;
 mod journal_faults;
 mod lasting_faults;
@@ -87,6 +88,7 @@ pub enum Workload {
     Tiered,
     /// Odd seeds use transactions, and every third seed tiered storage.
     Shares,
+    Defaults,
 }
 
 struct Scenario {
@@ -117,7 +119,7 @@ pub fn run(
     planted: Option<Planted>,
 ) -> Report {
     let uses_transactions = match workload {
-        Workload::Plain => false,
+        Workload::Plain | Workload::Defaults => false,
         Workload::Transactions | Workload::SingleBrokerTransactions => true,
         Workload::Tiered | Workload::Shares => seed % 2 == 1,
     };
@@ -128,7 +130,8 @@ pub fn run(
     } else {
         Stage::new(seed, keeps_trace, planted, 3)
     };
-    let is_synced = stage.rng.random_bool(0.4);
+    let has_defaults = workload == Workload::Defaults;
+    let is_synced = stage.rng.random_bool(0.4) && !has_defaults;
     for machine in &mut stage.machines {
         SETTINGS
             .iter()
@@ -143,6 +146,9 @@ pub fn run(
             "log.flush.interval.messages",
             if is_synced { "1" } else { "1000000" },
         );
+        if has_defaults {
+            machine.keep_settings(&defaults::KEPT_SETTINGS);
+        }
     }
     if workload == Workload::Tiered || workload == Workload::Shares && seed % 3 == 2 {
         tiered::add_store(&mut stage, seed);
@@ -157,7 +163,7 @@ pub fn run(
     let Some(view) = formed.and(stage.views().next()) else {
         return stage.report(None, &Counts::default());
     };
-    let uses_moves = !is_single && mover::are_used(seed, planted);
+    let uses_moves = !is_single && !has_defaults && mover::are_used(seed, planted);
     // Three replicas on three brokers have nowhere to go.
     let needs_two_replicas = uses_moves && view.image.nodes().brokers().count() == 3;
     let load = Rc::new(Load::new(
@@ -193,6 +199,7 @@ pub fn run(
         Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
         Workload::Shares => scenario.play_shares(),
+        Workload::Defaults => scenario.play_defaults(),
     };
     let played = played.and_then(|()| {
         if has_disks {

@@ -13,6 +13,7 @@ pub(super) mod partition;
 pub(super) mod remote_end;
 pub(super) mod replication;
 pub(super) mod replies;
+mod stored_batch;
 mod streams;
 mod switch;
 pub(super) mod table;

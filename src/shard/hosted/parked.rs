@@ -45,6 +45,13 @@ impl Parked {
         }
     }
 
+    fn records(&self) -> &Bytes {
+        match self {
+            Self::Unchecked(batch) => &batch.records,
+            Self::Checked { batch, .. } => batch.bytes(),
+        }
+    }
+
     fn into_token(self) -> AppendToken {
         match self {
             Self::Unchecked(UncheckedBatch { token, .. }) | Self::Checked { token, .. } => token,
@@ -163,11 +170,13 @@ impl ParkedBatches {
         queue.push_front(Parked::Checked { batch, token });
     }
 
-    /// Empties the queue and returns the batches' pending acks. A batch that is being validated is not included: after the validation, its task
+    /// Empties the queue and returns the batches with their pending acks. A batch that is being validated is not included: after the validation, its task
     /// checks whether the partition still accepts it.
-    pub fn take_tokens(&self) -> impl Iterator<Item = AppendToken> {
+    pub fn take_all(&self) -> impl Iterator<Item = (Bytes, AppendToken)> {
         let parked = std::mem::take(&mut *self.queue.borrow_mut());
-        parked.into_iter().map(Parked::into_token)
+        parked
+            .into_iter()
+            .map(|batch| (batch.records().clone(), batch.into_token()))
     }
 
     /// Removes the batches whose connections have closed.

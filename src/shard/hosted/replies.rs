@@ -6,6 +6,7 @@ use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::continuing_producers::ContinuingProducers;
 use crate::hosted::partition::{HostedPartition, HostedProgress};
+use crate::hosted::stored_batch::StoredBatch;
 use crate::hosted::token::AppendToken;
 use crate::long_poll::DataWaiter;
 use corelog_base::model::TopicPartition;
@@ -69,6 +70,7 @@ impl Replies {
     }
 
     /// Rejects the partition's queued batches that are not appended yet, because they wait for validation or until the log can accept them.
+    /// Retries of stored batches are not rejected.
     pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
         if partition.parked().drop_replicated() {
             let is_full = matches!(why, PartitionError::NoRoom(_) | PartitionError::DiskFull(_));
@@ -78,9 +80,60 @@ impl Replies {
             partition.streams().notify();
             self.context.reviews().enqueue(partition.id());
         }
-        for token in partition.parked().take_tokens() {
-            self.refuse_unread(partition.id(), token, why.clone());
+        for (records, token) in partition.parked().take_all() {
+            self.refuse_unless_stored(partition, &records, token, why.clone());
         }
+    }
+
+    /// Like `refuse_unread`, but the retry of a stored batch gets the answer of its original.
+    pub(crate) fn refuse_unless_stored(
+        &self,
+        partition: &HostedPartition,
+        records: &[u8],
+        token: AppendToken,
+        why: PartitionError,
+    ) {
+        if let Some(token) = self.answer_if_stored(partition, records, token, &why) {
+            self.refuse_unread(partition.id(), token, why);
+        }
+    }
+
+    /// Answers the retry of a stored batch, although a new batch would be refused with `why`. Returns the token if `why` applies.
+    pub(crate) fn answer_if_stored(
+        &self,
+        partition: &HostedPartition,
+        records: &[u8],
+        token: AppendToken,
+        why: &PartitionError,
+    ) -> Option<AppendToken> {
+        if token.is_of_broker() {
+            return Some(token);
+        }
+        let Some(stored) = StoredBatch::find(partition, records, &self.context) else {
+            return Some(token);
+        };
+        if stored.confirm_at > partition.replica().high_watermark() {
+            match why {
+                // This leader may never commit the original. The producer retries at the next leader, which recognizes the batch too.
+                PartitionError::NotLeader | PartitionError::Stopping => return Some(token),
+                PartitionError::NotEnoughReplicas { .. } => {
+                    self.refuse(token, PartitionError::NotEnoughReplicasAfterAppend);
+                    return None;
+                }
+                _ => {}
+            }
+        }
+        let now = self.context.clock().monotonic();
+        let token = token
+            .with_acks(Acks::All)
+            .appended(stored.answer, stored.confirm_at, now);
+        let ready = partition
+            .replica_mut()
+            .wait_for_ack(Acks::All, stored.confirm_at, token);
+        if let Some(token) = ready {
+            self.acknowledge(partition, token);
+        }
+        None
     }
 
     /// Refuses a batch whose producer sequence was not checked, and notifies `ContinuingProducers` of that.

@@ -7,6 +7,7 @@
 
 mod memory;
 mod remote_reads;
+mod retries;
 mod tiered_log;
 mod transaction_appends;
 mod transaction_model;

@@ -120,7 +120,15 @@ impl Intake {
                                 ),
                             }
                         }
-                        Err(why) => self.replies.refuse_unread(item.partition, token, why),
+                        Err(why) => match self.table.get(item.partition) {
+                            Some(partition) => self.replies.refuse_unless_stored(
+                                &partition,
+                                &item.records,
+                                token,
+                                why,
+                            ),
+                            None => self.replies.refuse_unread(item.partition, token, why),
+                        },
                     }
                 }
             }
@@ -282,7 +290,10 @@ impl Intake {
                 partition.parked().push(Parked::Unchecked(batch));
                 self.check_parked(partition);
             }
-            Err(why) => self.replies.refuse_unread(partition.id(), batch.token, why),
+            Err(why) => {
+                self.replies
+                    .refuse_unless_stored(partition, &batch.records, batch.token, why)
+            }
         }
     }
 
@@ -325,7 +336,12 @@ impl Intake {
         if let Some(offset) = token.expected_end().filter(|&offset| offset != end_before) {
             let (start, end) = (partition.replica().log().start(), end_before);
             let why = PartitionError::OffsetOutOfRange { offset, start, end };
-            self.replies.refuse(token, why);
+            if let Some(token) =
+                self.replies
+                    .answer_if_stored(partition, batch.bytes(), token, &why)
+            {
+                self.replies.refuse(token, why);
+            }
             return true;
         }
         let held_bytes = partition.replica().log().held_bytes();
@@ -365,11 +381,17 @@ impl Intake {
                 return true;
             }
             Outcome::HandingOver => {
-                drop(token.take_growth());
-                replica
-                    .leader_mut()
-                    .expect("only a leader transfers leadership")
-                    .hold(token);
+                drop((replica, token.take_growth()));
+                let why = PartitionError::NotLeader;
+                if let Some(token) =
+                    self.replies
+                        .answer_if_stored(partition, batch.bytes(), token, &why)
+                {
+                    partition
+                        .leader_mut()
+                        .expect("only a leader transfers leadership")
+                        .hold(token);
+                }
                 return true;
             }
             Outcome::Refused {
@@ -480,16 +502,19 @@ impl Intake {
             {
                 match intake
                     .checker
-                    .check_in_steps(&partition, records, source)
+                    .check_in_steps(&partition, records.clone(), source)
                     .await
                 {
                     Ok((batch, growth)) => {
                         intake.append_checked(&partition, batch, token.with_growth(growth));
                     }
                     Err(why) => {
-                        intake
-                            .replies
-                            .refuse_unread(partition.id(), token, why.clone());
+                        intake.replies.refuse_unless_stored(
+                            &partition,
+                            &records,
+                            token,
+                            why.clone(),
+                        );
                         // The producer will retry this batch, so later batches must not be appended ahead of it.
                         if matches!(why, PartitionError::NoRoom(_)) {
                             intake.replies.refuse_parked(&partition, &why);

@@ -159,7 +159,7 @@ impl Intake {
         if verifications.waiting_count.get() >= WAITING_BATCHES_MAX {
             verifications.note_refused(key, epoch, header.base_sequence);
             let why = PartitionError::Unverified(VerifyRefusal::CoordinatorUnavailable);
-            return self.replies.refuse(batch.token, why);
+            return self.refuse_unverified(partition.id(), batch, why);
         }
         verifications.waiting_count.update(|count| count + 1);
         let request = VerifyRequest {
@@ -243,8 +243,22 @@ impl Intake {
                 if !matches!(why, PartitionError::Unverified(refusal) if !refusal.is_retriable()) {
                     verifications.note_refused(key, epoch, sequence);
                 }
-                self.replies.refuse(batch.token, why);
+                self.refuse_unverified(request.partition, batch, why);
             }
+        }
+    }
+
+    /// Refuses the batch, unless it is a retry whose original has opened the transaction meanwhile.
+    fn refuse_unverified(&self, id: TopicPartition, batch: UncheckedBatch, why: PartitionError) {
+        let unanswered = match self.table.get(id) {
+            Some(partition) => {
+                self.replies
+                    .answer_if_stored(&partition, &batch.records, batch.token, &why)
+            }
+            None => Some(batch.token),
+        };
+        if let Some(token) = unanswered {
+            self.replies.refuse(token, why);
         }
     }
 

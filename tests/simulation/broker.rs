@@ -19,6 +19,7 @@ use corelog_io::dir;
 use corelog_io::executor::Core;
 use corelog_io::reached::Reached;
 use corelog_io::simulation::{NodeId, Outcome, World};
+use corelog_metadata::health::NodeFault;
 use corelog_shard::memory_share::MemoryShare;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::recovery::recover::Recovered;
@@ -267,6 +268,11 @@ impl Broker {
     /// The cluster as the latest incarnation saw it.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.cluster.view()
+    }
+
+    /// The disk faults of all nodes, as far as the latest incarnation knew them.
+    pub fn disk_faults(&self) -> Vec<NodeFault> {
+        self.cluster.disk_health().faults()
     }
 
     pub fn serves(&self) -> bool {

@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use corelog_base::model::TimestampMs;
+use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_io::executor::sleep;
 use corelog_io::random::up_to;
+use corelog_io::simulation::World;
 use corelog_metadata::{Member, MetadataImage, QuorumRole};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -30,6 +32,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+use super::health_audit::LogReader;
 use crate::counts::Counts;
 use crate::wire::{Client, Lost};
 
@@ -226,6 +229,38 @@ impl ClusterClients {
             .await
             .expect("a broker takes no change");
         }
+    }
+
+    /// Checks that the only replica of each acknowledged batch has it, unless that broker has lost its disk since.
+    pub fn check_disks(&self, world: &World, image: &MetadataImage) -> Result<(), String> {
+        let (mut reader, lost_disks) = (LogReader::new(world), self.lost_disks.borrow());
+        for (name, possible) in self.topics.borrow().iter() {
+            let Some(topic) = image.topic(name) else {
+                continue;
+            };
+            let states = possible.iter().flatten();
+            let acked = states.filter(|state| state.id == topic.id.0).take(1);
+            for produced in acked.flat_map(|state| &state.batches) {
+                let partition = topic.partitions_from(0).nth(produced.partition as usize);
+                let is_excused = lost_disks[produced.lost_disk_count..].contains(&produced.broker);
+                let Some((id, state)) = partition.filter(|_| !is_excused) else {
+                    continue;
+                };
+                let sent = RecordBatchHeader::parse(&produced.batch).expect("it was built");
+                let is_sent = |header: &RecordBatchHeader| {
+                    (header.base_offset.0, header.crc) == (produced.offset, sent.crc)
+                };
+                if !reader
+                    .read(state.replicas[0], topic, id)
+                    .batches
+                    .iter()
+                    .any(is_sent)
+                {
+                    return Err(format!("{name} lacks {}, {state:?}", produced.offset));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn any_broker(&self) -> Client {

@@ -13,6 +13,7 @@ use rand::seq::SliceRandom;
 
 use super::client::ClusterClients;
 use super::creation;
+use super::health_audit::HealthAudit;
 use super::security;
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use super::upgrade::Upgrade;
@@ -37,6 +38,8 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
             .map(|it| it.broker.address())
             .collect(),
     );
+    let audited = clients.clone();
+    stage.health_audit = HealthAudit::of(move |world, image| audited.check_disks(world, image));
     let mut scenario = Scenario {
         stage,
         clients,

@@ -11,6 +11,7 @@ use corelog_tiering::{SimulatedStore, StoreFaults};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use super::health_audit::HealthAudit;
 use super::machine::Machine;
 use super::watcher::Watcher;
 use crate::broker::{self, PEER_PORT};
@@ -41,6 +42,7 @@ pub struct Stage {
     pub store: Option<SimulatedStore>,
     pub watcher: Watcher,
     pub on_step: Option<Box<StepCheck>>,
+    pub health_audit: HealthAudit,
     pub counts: Counts,
     killed_steps: KilledSteps,
 }
@@ -103,6 +105,7 @@ impl Stage {
             store: None,
             watcher: Watcher::default(),
             on_step: None,
+            health_audit: HealthAudit::default(),
             counts: Counts::default(),
             killed_steps: KilledSteps::default(),
         }
@@ -173,6 +176,16 @@ impl Stage {
                 .iter()
                 .for_each(|disks| disks.end_faults(&self.world));
         }
+    }
+
+    /// Shrinks each disk of a machine, so that `used_ratio` of it is used.
+    pub fn fill_disks(&self, at: usize, used_ratio: f64) {
+        let (world, machine) = (&self.world, &self.machines[at]);
+        for disk in machine.disks.iter().flat_map(|disks| disks.disks(world)) {
+            disk.set_capacity_bytes((disk.used_bytes() as f64 / used_ratio) as u64);
+        }
+        let capacity_bytes = world.disk_used_bytes(machine.host) as f64 / used_ratio;
+        world.set_disk_capacity_bytes(machine.host, capacity_bytes as u64);
     }
 
     pub fn start_all(&mut self) {
@@ -277,7 +290,12 @@ impl Stage {
     ) -> Option<()> {
         let until = self.world.now() + Duration::from_millis(within_ms);
         while self.world.failure().is_none() {
-            if holds(self) {
+            let is_done = holds(self);
+            if is_done || self.health_audit.is_due(self.world.now()) {
+                self.health_audit
+                    .run(&self.world, &self.machines, self.counts.starts);
+            }
+            if is_done {
                 return Some(());
             }
             if self.world.now() > until {

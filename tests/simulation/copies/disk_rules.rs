@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use corelog_base::model::NodeId;
 use corelog_io::simulation::NodeId as Host;
-use corelog_storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
 use rand::RngExt;
 
 use super::disks;
 use super::load::{Load, Topic};
+use crate::cluster::health_audit::stored_high_watermark;
 use crate::cluster::stage::Stage;
 
 /// `replica.high.watermark.checkpoint.interval.ms`
@@ -39,15 +39,10 @@ pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> 
 }
 
 fn stored(stage: &Stage, load: &Load, node: NodeId, topic: Topic) -> i64 {
-    let file: Vec<u8> = stage.world.with_files(Host(node.0 as u16), |files| {
-        let path = disks::log_dir(&files, topic).join(HIGH_WATERMARKS_FILE);
-        let positions = (0..).step_by(ENTRY_BYTES);
-        let entries = positions.map_while(|position| files.read(&path, position, ENTRY_BYTES));
-        entries.flatten().collect()
-    });
-    let (all, _) = high_watermarks::decode(&file);
-    all.get(&load.partition(topic))
-        .map_or(0, |entry| entry.mark.offset.0)
+    stage.world.with_files(Host(node.0 as u16), |files| {
+        let log_dir = disks::log_dir(&files, topic);
+        stored_high_watermark(&files, &log_dir, load.partition(topic))
+    })
 }
 
 /// Holds the disks of one, several or all brokers above a mark of the disk guard. They give up leadership wherever an in-sync replica has
@@ -75,15 +70,7 @@ pub fn full_disks_do_not_lead(
     let mut well_led_at = [start; 3];
     stage.expect("time passes", 2 * FULL_FOR.as_millis() as u64, |stage| {
         for &(node, used_ratio) in &full {
-            let host = Host(node.0 as u16);
-            let others = stage.machines[node.0 as usize].disks.iter();
-            for disk in others.flat_map(|disks| disks.disks(&stage.world)) {
-                disk.set_capacity_bytes((disk.used_bytes() as f64 / used_ratio) as u64);
-            }
-            let capacity_bytes = stage.world.disk_used_bytes(host) as f64 / used_ratio;
-            stage
-                .world
-                .set_disk_capacity_bytes(host, capacity_bytes as u64);
+            stage.fill_disks(node.0 as usize, used_ratio);
         }
         // A broker may exit when its metadata log finds no room, and the controller elects without regard to disks.
         if load.fencing_count.get() != fencing_count {

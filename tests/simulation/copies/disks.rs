@@ -313,7 +313,7 @@ fn segment_of(files: &Files<'_>, journaled: &[&[Journaled]], topic: Topic, offse
         .unwrap_or(0)
 }
 
-fn batch_at(
+pub fn batch_at(
     files: &Files<'_>,
     journaled: &[&[Journaled]],
     (path, segment): (&Path, i64),

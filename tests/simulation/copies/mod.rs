@@ -21,4 +21,6 @@ mod scenario;
 mod shares;
 mod transactions;
 
+pub use disks::batch_at;
+pub use journal::Journals;
 pub use scenario::{Workload, run};

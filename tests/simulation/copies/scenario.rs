@@ -50,6 +50,7 @@ mod shares;
 mod side_topic;
 mod silent_damage;
 mod single_broker;
+mod stored_retries;
 mod tiered;
 mod tombstones;
 mod transactions;
@@ -290,6 +291,9 @@ impl Scenario {
             )?;
             self.move_leaders();
         }
+        if stored_retries::are_used(seed, planted) {
+            self.without_moves(Self::retry_stored_batch)?;
+        }
         self.heal()?;
         self.expect_removed_replicas_deleted()
     }
@@ -324,6 +328,7 @@ impl Scenario {
             }
             disks.borrow_mut().check(world, &load, may_lack)
         }));
+        self.stage.health_audit = health::audit(self.load.clone());
         if self.has_several_disks() {
             self.move_steps
                 .push(self.spawn(several_disks::move_replicas));

@@ -19,6 +19,7 @@ use super::app::{ConsumerApp, any_broker};
 use super::owners::{Owners, SESSION_TIMEOUT};
 use super::{classic_member, consumer_member};
 use crate::admin::topic_name;
+use crate::cluster::health_audit::{CommittedEnds, HealthAudit};
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::scenario::Report;
 
@@ -78,6 +79,9 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     }
     let clock = stage.world.clock(stage.client_host);
     let owners = Rc::new(Owners::new(clock, stage.first_broker..stage.machines.len()));
+    let mut ends = CommittedEnds::default();
+    stage.health_audit =
+        HealthAudit::of(move |world, image| ends.check(world, image, |name| name == OFFSETS_TOPIC));
     let played = play(&mut stage, &owners);
     let counts = *owners.counts.borrow();
     stage.report(played, &counts)

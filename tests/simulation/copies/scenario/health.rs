@@ -1,14 +1,17 @@
-//! Ends the faults of a cluster, and waits until it counts as healthy again.
+//! Ends the faults of a cluster, and waits until it counts as healthy again. Also says which records a healthy cluster must have.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use corelog_base::model::NodeId;
+use corelog_base::model::internal_topic::is_internal;
 
 use super::Scenario;
+use crate::cluster::health_audit::{CommittedEnds, HealthAudit};
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::copies::disk_rules;
 use crate::copies::disks::{self, WHOLE_TOPICS};
-use crate::copies::load::Load;
+use crate::copies::load::{Load, Topic};
 
 /// How often the wait for a healthy cluster starts again for a reassignment. The seed fails after that.
 const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
@@ -61,6 +64,32 @@ impl Scenario {
         }
         Some(())
     }
+}
+
+/// The histories already omit the records that a loss on all replicas was allowed to take.
+pub(super) fn audit(load: Rc<Load>) -> HealthAudit {
+    let (mut ends, mut era) = (CommittedEnds::default(), load.era.get());
+    HealthAudit::of(move |world, image| {
+        // Until its first poll, the load does not know the topics.
+        if load.poll_count.get() == 0 {
+            return Ok(());
+        }
+        for topic in WHOLE_TOPICS {
+            let state = load.state(topic);
+            let first_missing = |node: &NodeId| disks::compare(world, &load, topic, *node).err();
+            let missing: Option<Vec<_>> = state.isr.iter().map(first_missing).collect();
+            if let Some(offsets) = missing {
+                return Err(format!(
+                    "the replicas of {topic:?} lack {offsets:?}, {state:?}"
+                ));
+            }
+        }
+        if std::mem::replace(&mut era, load.era.get()) != era {
+            ends = CommittedEnds::default();
+        }
+        let is_compacted = |name: &str| is_internal(name) || name == Topic::Compacted.name();
+        ends.check(world, image, is_compacted)
+    })
 }
 
 fn is_healthy(stage: &mut Stage, load: &Load) -> bool {

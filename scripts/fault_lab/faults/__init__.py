@@ -3,12 +3,10 @@
 from collections.abc import Callable
 
 from ..rounds import Round
-from . import all_nodes, copies, damage, devices, full_disks, links, mistakes, moves, processes, resources, several_disks, store
+from . import all_nodes, copies, damage, devices, full_disks, links, mistakes, moves, processes, queues, resources, several_disks, store
 
 Fault = Callable[[Round], None]
 
-FAULTS: dict[str, Fault] = {
-    fault.__name__.replace("_", "-"): fault
-    for module in (processes, links, devices, damage, full_disks, resources, moves, store, mistakes, copies, several_disks, all_nodes)
-    for fault in module.FAULTS
-}
+MODULES = (processes, links, devices, damage, full_disks, resources, moves, store, mistakes, copies, several_disks, all_nodes, queues)
+
+FAULTS: dict[str, Fault] = {fault.__name__.replace("_", "-"): fault for module in MODULES for fault in module.FAULTS}

@@ -8,7 +8,7 @@ use super::recovery::RecoveredAll;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::reached::Reached;
-use corelog_metadata::{ClusterLevel, Loss, MetadataImage};
+use corelog_metadata::{ClusterLevel, Ending, Loss, MetadataImage};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::placement;
 use corelog_storage::journal::ack_buffers;
@@ -18,15 +18,29 @@ use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal}
 /// The most partitions that one log line names.
 const NAMES_PER_LINE: usize = 2_000;
 
-/// Returns the replicas that may have lost records because a file of the journal (write-ahead log) is damaged. Affected partitions with no
-/// other replica are not returned, but logged by name.
+/// Returns the replicas that may have lost records because a file of the journal (write-ahead log) is damaged, or because the volume was
+/// mounted again. Partitions with no other replica are not returned. If damage affects them, they are logged by name.
 pub fn report_losses(
     journal: &StoredJournal,
     image: &MetadataImage,
     node: NodeId,
     is_in_directory: impl Fn(TopicPartition) -> bool,
 ) -> Vec<(TopicPartition, Loss)> {
-    let mut doubtful = Vec::new();
+    let broker = image.nodes().broker(node);
+    if broker.is_some_and(|broker| broker.ending == Ending::PowerLost) {
+        journal.note_power_loss();
+    }
+    // The registration covers only the volume of the metadata log.
+    let partitions = image.topics().flat_map(|topic| topic.partitions_from(0));
+    let mut doubtful: Vec<_> = partitions
+        .filter(|(id, state)| {
+            state.is_replicated()
+                && state.replicas.contains(&node)
+                && journal.crash_of(*id).is_power_loss()
+                && is_in_directory(*id)
+        })
+        .map(|(id, _)| (id, Loss::Something))
+        .collect();
     for JournalLoss { path, damage, ring } in journal.losses() {
         let was_in_ring = |partition| {
             journal.may_cover(partition)

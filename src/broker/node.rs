@@ -17,12 +17,12 @@ use corelog_controller::{
     ScramChange, write_meta_properties,
 };
 use corelog_io::answer::{Answer, AnswerSender, answer};
-use corelog_io::boot;
 use corelog_io::clock::Clock;
 use corelog_io::descriptors::DescriptorShare;
 use corelog_io::executor::{self, Core, ExecutorThread};
 use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_queue};
 use corelog_io::net::{self, BoundListener, NetError};
+use corelog_io::{boot, page_cache};
 use corelog_metadata::quota::Budgets;
 use corelog_metadata::{DirectoryId, Loss, MetadataImage, Registration};
 use corelog_server::connection_rules::ConnectionRules;
@@ -133,7 +133,7 @@ impl JoiningNode {
             marked.map_err(|error| ControllerError::from(DataDirectoryError::from(error)))?;
         }
         let has_table = log.has_several_directories();
-        let (state, boot_id) = (log.saved().state, boot::id());
+        let (state, boot_id) = (log.saved().state, page_cache::id(&parts.config.log_dir));
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
         }
@@ -163,7 +163,8 @@ impl JoiningNode {
                 .map(|(it, socket)| (it.name.clone(), with_port(&it.advertised, socket)))
                 .collect(),
             shard_count: u16::try_from(bound.len()).expect("cores are bounded"),
-            ending: state.life.ending(boot_id),
+            // Releases up to 0.3.0 stored the boot id alone.
+            ending: (state.life.ending(boot_id)).min(state.life.ending(boot::id())),
             is_fenced: true,
         });
         let bound = parts

@@ -21,6 +21,8 @@ pub enum ClusterLevel {
     Tiering = 5,
     /// Adds the check that a remote store belongs to this cluster, the brokers' offline and cordoned log directories, and share groups.
     StoreIdentity = 6,
+    /// Adds the request with which a coordinator asks another broker what a partition has lost.
+    LossReports = 7,
 }
 
 impl ClusterLevel {
@@ -36,7 +38,7 @@ impl ClusterLevel {
         Self::Tiering,
     ];
     pub const OLDEST: Self = Self::ALL[0];
-    pub const NEWEST: Self = Self::StoreIdentity;
+    pub const NEWEST: Self = Self::LossReports;
 
     /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
     #[doc(hidden)]
@@ -44,7 +46,9 @@ impl ClusterLevel {
 
     /// All cluster levels, oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
-        Self::ALL.into_iter().chain([Self::StoreIdentity])
+        Self::ALL
+            .into_iter()
+            .chain([Self::StoreIdentity, Self::LossReports])
     }
 
     /// Returns `None` if this release does not know the level.
@@ -69,7 +73,7 @@ impl ClusterLevel {
             Self::Security => 5,
             Self::DiskFaults => 6,
             Self::Tiering => 7,
-            Self::StoreIdentity => 8,
+            Self::StoreIdentity | Self::LossReports => 8,
         }
     }
 }

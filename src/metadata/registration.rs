@@ -44,7 +44,7 @@ pub enum Ending {
     Clean,
     /// The process died but the machine kept running, so all written data is intact.
     Killed,
-    /// The machine has rebooted, so unsynced data may be lost.
+    /// The machine has rebooted or its volume was mounted again, so unsynced data may be lost.
     PowerLost,
     /// The broker had no previous incarnation, or that incarnation used another data directory.
     NewDirectory,

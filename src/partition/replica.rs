@@ -15,11 +15,13 @@ use corelog_base::model::{
 use corelog_io::clock::Monotonic;
 use corelog_metadata::LogEnd;
 use corelog_storage::log::{Admission, Ahead, Extent, Log};
+use corelog_storage::loss_marks::LossMark;
 use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use corelog_storage::replicated_run::ReplicatedRun;
 
 mod invariants;
 mod known_commits;
+mod losses;
 mod producer_refusal;
 mod transactions;
 
@@ -55,6 +57,7 @@ pub struct Replica<A, W> {
     /// This replica has led with an up-to-date high watermark (`settled_high_watermark`), and has followed no leader since. So no other leader
     /// can have committed more.
     was_settled: bool,
+    loss_marks: Vec<LossMark>,
 }
 
 /// Whether the replica leads, follows or does neither. Pending acks belong to the role, not to the log, so they end when the role does.
@@ -111,6 +114,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             transactional_end: Offset::ZERO,
             syncs_transactions: false,
             was_settled: false,
+            loss_marks: Vec::new(),
             durable: DurableEnd::new(flush_messages, log.end().offset),
             committed_mark,
             log,

@@ -1,5 +1,5 @@
 //! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
-//! level 6 those of share groups. The enums here extend those of `transaction_message`, which as public API cannot get new variants, and
+//! level 6 those of share groups, and from level 7 the one about losses. The enums here extend those of `transaction_message`, which as public API cannot get new variants, and
 //! keep their wire layout.
 
 use super::refusal::Refusal;
@@ -7,6 +7,7 @@ use super::transaction_message::{
     MarkerResult, PADDING_BYTES_MAX, RequestNumber, Verification, Verify, WriteMarkers,
     result_bytes,
 };
+use corelog_base::model::losses::{Losses, LostTail};
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
@@ -36,6 +37,8 @@ pub enum Request {
     ShareState(Box<ShareState>),
     /// Asks a partition's leader for its high watermark, to compute a share group's lag.
     HighWatermark(TopicPartition),
+    /// From a coordinator to a partition's leader: report what the log has lost in crashes.
+    Losses(TopicPartition),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -54,6 +57,8 @@ pub enum Response {
     ShareState(Box<StateResponse>),
     /// The partition's high watermark. `None` if the shard does not lead the partition.
     HighWatermark(Option<Box<Offset>>),
+    /// `None` if the shard does not lead the partition.
+    Losses(Option<Box<Losses>>),
 }
 
 impl Requests {
@@ -85,7 +90,7 @@ impl Request {
                 state.group.len() <= GROUP_ID_BYTES_MAX
                     && state.snapshot().is_none_or(ShareSnapshot::is_valid)
             }
-            Self::HighWatermark(_) => true,
+            Self::HighWatermark(_) | Self::Losses(_) => true,
         }
     }
 
@@ -100,7 +105,7 @@ impl Request {
                         + state.group.len()
                         + state.snapshot().map_or(0, snapshot_bytes)
                 }
-                Self::HighWatermark(_) => 0,
+                Self::HighWatermark(_) | Self::Losses(_) => 0,
             }
     }
 }
@@ -120,6 +125,10 @@ impl Response {
                         }
                 }
                 Self::HighWatermark(_) => item_bytes::<Offset>(),
+                Self::Losses(losses) => {
+                    let tail_count = losses.as_ref().map_or(0, |losses| losses.tails.len());
+                    item_bytes::<Losses>() + tail_count * item_bytes::<LostTail>()
+                }
             }
     }
 }

@@ -12,6 +12,7 @@ use crate::long_poll::LongPoll;
 use crate::session_watch::Watch;
 use crate::share_command::ShareCommand;
 use crate::verification::VerifyRefusal;
+use corelog_base::model::losses::Losses;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
     TransactionFlow, TransactionalId,
@@ -82,6 +83,9 @@ pub enum Command {
     WatchChanges(Vec<(ReadItem, Weak<Watch>)>),
     #[doc(hidden)]
     Share(Box<ShareCommand>),
+    /// Asks what the logs have lost in crashes. A reply is `None` unless the shard leads the partition and knows its log end.
+    #[doc(hidden)]
+    Losses(Vec<TopicPartition>, ReplyTo<Vec<Option<Losses>>>),
 }
 
 /// Why the shard that owns a partition rejects a request.

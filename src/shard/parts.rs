@@ -105,7 +105,7 @@ impl Parts {
         let swapper = Swapper::new(&context, &replies, &remover);
         let cleaner = Cleaner::new(&context, &table, &swapper);
 
-        let groups = GroupHost::new(&context, &table, &intake);
+        let groups = GroupHost::new(&context, &table, &intake, &transaction_calls);
         let transactions = TransactionHost::new(&context, &table, &intake, &transaction_calls);
         let roles = Roles::new(&context, &replies, &retention, &groups, &transactions);
         let hosting = Hosting::new(&context, &table, &writers, &replies, &roles, &strays);

@@ -252,6 +252,11 @@ impl Shard {
             Command::Producers(ids, reply) => self.answer_each(ids, reply, async |parts, id| {
                 parts.lookups.active_producers(id)
             }),
+            Command::Losses(ids, reply) => self.answer_each(ids, reply, async |parts, id| {
+                let partition = parts.table.led(id).ok()?;
+                let epoch = partition.leader_epoch().ok()?;
+                (!partition.is_unverified_leader()).then(|| partition.replica().losses(epoch))
+            }),
             Command::LogSizes(reply) => {
                 self.answer_each(parts.table.all(), reply, async |parts, partition| {
                     parts.lookups.log_size(&partition)

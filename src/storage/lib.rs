@@ -22,6 +22,7 @@ pub mod leader_epochs;
 #[doc(hidden)]
 pub mod local_start;
 pub mod log;
+pub mod loss_marks;
 pub mod marks;
 pub mod producers;
 pub mod reading;

@@ -122,14 +122,21 @@ pub fn verify_partition(
     }
     let mut log_end = None;
     for &base_offset in &bases {
-        log_end = Some(verifier.segment(base_offset)?);
+        log_end = Some((base_offset, verifier.segment(base_offset)?));
+        if verifier.has_lost_tail {
+            break;
+        }
     }
-    if let (Some((position, offset)), Some(point)) = (log_end, verifier.point)
-        && offset < point.offset
+    if let Some((segment, (position, offset))) = log_end
+        && offset < verifier.synced_end()
     {
-        let recovery_point = point.offset;
+        let recovery_point = verifier.synced_end();
         let fault = Fault::BelowRecoveryPoint { recovery_point };
-        let path = verifier.path(point.segment, SegmentFileKind::Log);
+        let point_segment = verifier.point.map(|point| point.segment);
+        let path = verifier.path(
+            segment.max(point_segment.unwrap_or_default()),
+            SegmentFileKind::Log,
+        );
         verifier.report(path, position, offset, fault);
     }
     Ok(verifier.found)
@@ -161,6 +168,8 @@ struct Verifier<'a> {
     /// Whether compaction caused the gaps in the current segment. `None` until this is first needed.
     is_cleaned: Option<bool>,
     transactions: TransactionCheck,
+    /// A power loss has dropped an unsynced write. The log ends there, and recovery will drop the rest.
+    has_lost_tail: bool,
     found: Verification,
 }
 
@@ -181,6 +190,7 @@ impl<'a> Verifier<'a> {
             leader_epoch: LeaderEpoch::UNKNOWN,
             is_cleaned: None,
             transactions: TransactionCheck::default(),
+            has_lost_tail: false,
             found: Verification::default(),
         };
         verifier.read_state()?;
@@ -252,6 +262,10 @@ impl<'a> Verifier<'a> {
         self.is_cleaned = None;
         let mut end = (FilePosition::ZERO, base_offset);
         while let Some((position, found)) = walk.read_next()? {
+            if self.may_lose(end.1, is_sealed) && walk.lacks_write(position, found, end.1) {
+                self.has_lost_tail = true;
+                break;
+            }
             // A crash may interrupt the last write after the recovery point. Recovery truncates that batch, and it is no damage.
             let is_tail = next_segment.is_none() && self.point.is_none_or(|it| it.offset <= end.1);
             if is_tail && walk.is_interrupted(position, found)? {
@@ -291,7 +305,11 @@ impl<'a> Verifier<'a> {
             self.report(path.clone(), position, end.1, fault);
         }
         if let Some(next_segment) = next_segment.filter(|&next| next != end.1) {
-            self.report(path.clone(), end.0, end.1, Fault::Gap { next_segment });
+            if self.may_lose(end.1, is_sealed) {
+                self.has_lost_tail = true;
+            } else {
+                self.report(path.clone(), end.0, end.1, Fault::Gap { next_segment });
+            }
         }
         for (offset, fault) in self.transactions.unmatched(base_offset..end.1) {
             let index = self.path(base_offset, SegmentFileKind::TransactionIndex);
@@ -301,6 +319,19 @@ impl<'a> Verifier<'a> {
         self.found.segment_count += 1;
         self.found.bytes += walk.size_bytes();
         Ok(end)
+    }
+
+    /// The offset up to which the log is known to have been synced.
+    fn synced_end(&self) -> Offset {
+        let point = self.point.map(|point| point.offset);
+        point
+            .unwrap_or_default()
+            .max(self.overlay.crash.synced_end())
+    }
+
+    /// Whether a power loss may have dropped the batch at `offset`.
+    fn may_lose(&self, offset: Offset, is_sealed: bool) -> bool {
+        self.overlay.crash.is_power_loss() && !is_sealed && offset >= self.synced_end()
     }
 
     /// Whether a crash may have interrupted the sealing of this rolled segment. It may then still have preallocated space and incomplete

@@ -9,6 +9,7 @@ use crate::directory::DirectoryLock;
 use crate::error::WriteError;
 use crate::journal::Journal;
 use crate::partition::OpenPartition;
+use crate::synced_ends::SyncedEndsSaver;
 use crate::writer::Writer;
 use corelog_base::model::TopicPartition;
 use corelog_io::executor;
@@ -31,11 +32,15 @@ struct Entries {
     last_block: Option<BlockSequence>,
     ack_buffer: Option<Rc<AckBuffer>>,
     last_buffer_block: Option<BlockSequence>,
+    synced_ends: Option<Rc<SyncedEndsSaver>>,
 }
 
 impl Entries {
     /// Invalidates the entries. The ack buffer goes first, because it has the newer bytes, so a crash in between leaves no gap in the log.
     async fn revoke(self) -> Result<(), WriteError> {
+        if let Some(saver) = &self.synced_ends {
+            saver.forget(self.id).await?;
+        }
         if let Some(buffer) = &self.ack_buffer {
             buffer.void(self.last_buffer_block).await?;
         }
@@ -54,6 +59,7 @@ impl ClosedPartition {
             last_block: partition.last_block(),
             ack_buffer: writer.ack_buffer.clone(),
             last_buffer_block: partition.last_buffer_block(),
+            synced_ends: writer.synced_ends.clone(),
         };
         Self { entries, lock }
     }

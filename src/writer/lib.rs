@@ -53,6 +53,7 @@ mod segment_writer;
 pub mod shared_high_watermarks;
 mod space_check;
 mod sync_interval;
+mod synced_ends;
 mod syncer;
 #[cfg(test)]
 mod tests;

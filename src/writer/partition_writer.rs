@@ -49,9 +49,12 @@ pub struct WriteStatus {
 
 impl PartitionWriter {
     pub(crate) fn new(writer: &Rc<Writer>, partition: OpenPartition) -> Self {
+        let partition = Rc::new(partition);
+        // Recovery has synced the log, but may have kept its recovery point.
+        writer.syncer.note_synced_segments(&partition);
         Self {
             writer: writer.clone(),
-            partition: Rc::new(partition),
+            partition,
         }
     }
 

@@ -15,6 +15,7 @@ use crate::partition::OpenPartition;
 use crate::partition::places::{Deadline, ListKind};
 use crate::queue::WriteQueue;
 use crate::schedule::Schedule;
+use crate::synced_ends::SyncedEndsSaver;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
@@ -72,6 +73,7 @@ pub struct Syncer {
     context: Rc<WriterContext>,
     queue: Rc<WriteQueue>,
     journal: Option<Rc<Journal>>,
+    synced_ends: Option<Rc<SyncedEndsSaver>>,
     /// The partitions for the next round of syncs.
     waiting: PartitionList,
     /// Partitions with written bytes that no fdatasync covers yet, ordered by when their `flush.ms` expires.
@@ -92,11 +94,13 @@ impl Syncer {
         context: &Rc<WriterContext>,
         queue: &Rc<WriteQueue>,
         journal: Option<&Rc<Journal>>,
+        synced_ends: Option<&Rc<SyncedEndsSaver>>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             queue: queue.clone(),
             journal: journal.cloned(),
+            synced_ends: synced_ends.cloned(),
             waiting: PartitionList::new(ListKind::WantsSync),
             unsynced: Schedule::new(Deadline::Sync),
             unsynced_bytes: Cell::new(0),
@@ -376,6 +380,7 @@ impl Syncer {
             if partition.check_usable().is_ok() {
                 partition.new_names().on_synced(names);
                 partition.replica_mut().log_mut().on_synced(plan);
+                self.note_synced_segments(partition);
                 self.advance(partition);
             }
             executor::yield_if_needed().await;
@@ -414,8 +419,17 @@ impl Syncer {
         }
         partition.check_usable()?;
         partition.replica_mut().log_mut().on_synced(plan);
+        if plan.segments.is_some() {
+            self.note_synced_segments(partition);
+        }
         self.advance(partition);
         Ok(Synced::Now)
+    }
+
+    pub fn note_synced_segments(&self, partition: &Rc<OpenPartition>) {
+        if let Some(saver) = &self.synced_ends {
+            saver.on_synced(partition);
+        }
     }
 
     async fn sync_journal(&self, end: BlockSequence) -> Result<(), WriteError> {

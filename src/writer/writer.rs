@@ -15,6 +15,7 @@
 //!   write_back      limits the memory of bytes that are acknowledged but not in their segments
 //!   caching         decides whether a partition may acknowledge from memory
 //!   syncer          calls fdatasync, as flush.messages and flush.ms require
+//!   synced_ends     stores how far the segments are synced
 //!   sealer          truncates a full segment to its exact length and writes its indexes
 //!   activity        tracks a partition until it is idle
 //! reclaimer       moves the journal's bytes into synced segments, so that its blocks can be reused
@@ -48,6 +49,7 @@ use crate::reclaimer::Reclaimer;
 use crate::sealer::Sealer;
 use crate::segment_writer::SegmentWriter;
 use crate::space_check::check_space;
+use crate::synced_ends::SyncedEndsSaver;
 use crate::syncer::Syncer;
 use crate::write_back::WriteBack;
 use corelog_base::config::BrokerConfig;
@@ -64,6 +66,7 @@ pub struct Writer {
     pub(crate) write_back: Rc<WriteBack>,
     pub(crate) memory: Rc<AppendMemory>,
     pub(crate) caching: Rc<Caching>,
+    pub(crate) synced_ends: Option<Rc<SyncedEndsSaver>>,
     pub(crate) syncer: Rc<Syncer>,
     pub(crate) buffer_flush: Rc<BufferFlush>,
     pub(crate) ack_buffer: Option<Rc<AckBuffer>>,
@@ -87,9 +90,12 @@ impl Writer {
         ));
         let context = WriterContext::new(setup);
         let queue = WriteQueue::new();
+        let synced_ends = ring
+            .as_ref()
+            .map(|ring| SyncedEndsSaver::new(&context, ring));
         let journal = ring.map(|ring| Journal::new(&context, &queue, ring));
         let caching = Caching::new(&context, &queue);
-        let syncer = Syncer::new(&context, &queue, journal.as_ref());
+        let syncer = Syncer::new(&context, &queue, journal.as_ref(), synced_ends.as_ref());
         let buffer_flush = BufferFlush::new(&context, &queue, &syncer);
         let ack_buffer =
             ack_buffer.map(|prepared| AckBuffer::new(&context, &queue, &buffer_flush, prepared));
@@ -130,6 +136,7 @@ impl Writer {
             write_back,
             memory,
             caching,
+            synced_ends,
             syncer,
             buffer_flush,
             ack_buffer,
@@ -148,6 +155,9 @@ impl Writer {
         let mut tasks = vec![executor::spawn_local(self.flusher.clone().run())];
         if let Some(reclaimer) = &self.reclaimer {
             tasks.push(executor::spawn_local(reclaimer.clone().run()));
+        }
+        if let Some(saver) = &self.synced_ends {
+            tasks.push(executor::spawn_local(saver.clone().run()));
         }
         tasks.push(executor::spawn_local(self.preallocation.clone().run()));
         tasks

@@ -11,6 +11,7 @@ mod epoch;
 mod id;
 pub mod internal_topic;
 pub mod limits;
+pub mod losses;
 mod offset;
 pub mod placement;
 mod principal;

@@ -54,7 +54,7 @@ pub struct Gap {
 }
 
 impl LifecycleState {
-    /// Returns how the previous incarnation ended. `boot_id` identifies the current boot of the machine: if it has changed since the broker was
+    /// Returns how the previous incarnation ended. `boot_id` identifies the current boot and mount: if it has changed since the broker was
     /// running, the page cache was lost.
     pub fn ending(self, boot_id: u128) -> Ending {
         match self {

@@ -22,7 +22,8 @@ use super::record::{
     BadRecord, GroupValue, OffsetValue, RecordKey, decode_entry, decode_share_entry,
 };
 use super::request::{
-    DeleteOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest, ListRequest, SyncRequest,
+    DeleteOffsetsRequest, FetchOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest,
+    ListRequest, SyncRequest,
 };
 use super::rules::GroupRules;
 use super::share_messages::ShareRequest;
@@ -31,7 +32,7 @@ use super::timers::{TimerKey, Timers};
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName};
+use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::random::KeyedMap;
 
@@ -211,6 +212,23 @@ impl<T> Coordinator<T> {
         self.groups.get(id).map(Group::sample)
     }
 
+    /// The partitions for which `request` would return an offset.
+    #[doc(hidden)]
+    pub fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition> {
+        let group = self.groups.get(&request.group);
+        let fetched = group.and_then(|group| group.fetch(request, None).ok());
+        let committed = fetched
+            .into_iter()
+            .flatten()
+            .filter(|fetched| fetched.committed.is_some());
+        committed
+            .map(|fetched| TopicPartition {
+                topic: fetched.topic_id,
+                partition: fetched.partition,
+            })
+            .collect()
+    }
+
     pub fn group_ids(&self) -> Vec<GroupId> {
         self.groups.keys().cloned().collect()
     }
@@ -258,8 +276,9 @@ impl<T> Coordinator<T> {
             }
             GroupRequest::FetchOffsets(request) => {
                 let offsets = match self.groups.get(&request.group) {
-                    Some(group) => group.fetch(request),
-                    None => Group::<T>::new(request.group.clone()).fetch(request),
+                    Some(group) => group.fetch(request, self.cluster.as_deref()),
+                    None => Group::<T>::new(request.group.clone())
+                        .fetch(request, self.cluster.as_deref()),
                 };
                 return Ok(Admitted::Answered(GroupAnswer::FetchOffsets(offsets)));
             }

@@ -7,6 +7,7 @@
 mod deadlines;
 mod eviction;
 mod invariants;
+mod restarts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -70,6 +71,8 @@ struct Entry {
     /// A request to add partitions was refused by a limit since the state last changed. The producer will then send an abort, which must succeed
     /// even if the refused request was its first and no transaction is open.
     is_add_refused: bool,
+    /// The transaction is ongoing, and a broker may have restarted since it began. That holds for every one that was loaded from the log.
+    spans_restart: bool,
     /// The time from which the id may be expired early to free memory, and its key in `Coordinator::idle`. `None` while a transaction is open.
     kept_until: Option<TimestampMs>,
 }
@@ -432,6 +435,7 @@ impl<T> Coordinator<T> {
 
     fn insert(&mut self, id: &TransactionalId, transaction: ProducerTransaction) {
         let entry = Entry {
+            spans_restart: transaction.state == TransactionState::Ongoing,
             transaction,
             write: None,
             is_add_refused: false,
@@ -480,6 +484,7 @@ impl<T> Coordinator<T> {
         let entry = self.entries.get_mut(id).expect("the id exists");
         let transaction = &entry.transaction;
         assert!(transaction.is_valid(), "{transaction:?}");
+        entry.spans_restart &= transaction.state == TransactionState::Ongoing;
         self.partition_count -= entry.partition_count;
         entry.partition_count = transaction.partitions.len();
         self.partition_count += entry.partition_count;

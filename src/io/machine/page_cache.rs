@@ -1,7 +1,10 @@
-//! Finds how much data may stay dirty in the page cache before the kernel starts writing it to disk, and whether a file system overwrites in place.
+//! Finds how much data may stay dirty in the page cache before the kernel starts writing it to disk, and whether a file system has kept its
+//! page cache since an earlier process.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use super::boot;
 use super::memory_limit::MemoryLimit;
 
 /// This process keeps at most 1/`LIMIT_PART` of its memory limit dirty in the page cache. The share is small because a cgroup starts background
@@ -29,4 +32,30 @@ pub fn dirty_bytes_max(directory: &Path) -> u64 {
     let threshold_bytes =
         threshold_pages.map_or(u64::MAX, |pages| pages * rustix::param::page_size() as u64);
     (threshold_bytes / 2).min(MemoryLimit::in_force().bytes / LIMIT_PART)
+}
+
+/// Identifies the page cache of the file system that holds `directory`. The id changes at a reboot, and when the volume is mounted again. It
+/// is the boot id alone if the kernel does not identify the mount.
+pub fn id(directory: &Path) -> u128 {
+    boot::id() ^ (u128::from(mount_number(directory).unwrap_or(0)) << 64)
+}
+
+/// Whether `directory` has kept its unsynced writes since [`id`] returned `earlier_id`. Releases up to 0.3.0 stored the boot id alone.
+pub fn has_survived(directory: &Path, earlier_id: u128) -> bool {
+    earlier_id == id(directory) || earlier_id == boot::id()
+}
+
+/// ext4 and XFS create a directory in sysfs when they mount a device, and sysfs gives each new directory a new inode number. Mount ids would
+/// not do: each start of a container has new bind mounts of the same page cache.
+fn mount_number(directory: &Path) -> Option<u64> {
+    #[cfg(feature = "simulation")]
+    if let Some(number) = crate::simulation::mount_number(directory) {
+        return Some(number.into());
+    }
+    let device = std::fs::metadata(directory).ok()?.dev();
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let link = std::fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+    let name = link.file_name()?;
+    let find = |kind: &&str| std::fs::metadata(Path::new("/sys/fs").join(kind).join(name)).ok();
+    Some(["ext4", "xfs"].iter().find_map(find)?.ino())
 }

@@ -38,6 +38,27 @@ pub(crate) fn boot_count() -> Option<u32> {
     Some(world().state.borrow().node(node).boot_count)
 }
 
+/// Whether the running code belongs to a node none of whose disks a test has tampered with.
+pub fn are_disks_untouched() -> bool {
+    here().is_some_and(|here| {
+        !world()
+            .state
+            .borrow()
+            .node(here.node)
+            .disks
+            .is_any_tampered()
+    })
+}
+
+/// Counts the mounts of the current node's disk that holds `path`, from 1.
+pub(crate) fn mount_number(path: &std::path::Path) -> Option<u32> {
+    let (node, world) = (here()?.node, world());
+    let state = world.state.borrow();
+    let node = state.node(node);
+    let remounts = node.remount_counts.get(&node.disks.id_of(path));
+    Some(1 + remounts.copied().unwrap_or(0))
+}
+
 pub(super) fn plant(planted: Option<Planted>) {
     PLANTED.set(planted);
 }

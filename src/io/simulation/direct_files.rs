@@ -51,6 +51,7 @@ impl<'a> Files<'a> {
         };
         self.list(path).iter().for_each(|it| self.remove(it));
         let disk = self.0.of_mut(path);
+        disk.is_tampered = true;
         if disk.is_directory(found) {
             disk.remove_directory(path).expect("it is empty");
         } else {
@@ -90,6 +91,7 @@ impl<'a> Files<'a> {
     /// Writes and syncs `bytes`. Panics unless the file exists and the disk has room.
     pub fn overwrite(&mut self, path: &Path, position: u64, bytes: &[u8]) {
         let disk = self.0.of_mut(path);
+        disk.is_tampered = true;
         let file = disk.find(path).expect("the file exists");
         disk.write(file, position, bytes, disk.stat(file).modified_ms)
             .expect("it has its space");

@@ -41,6 +41,14 @@ impl Disks {
         &mut self[id]
     }
 
+    pub fn is_any_tampered(&self) -> bool {
+        self.0.iter().any(|disk| disk.is_tampered)
+    }
+
+    pub fn set_tampered(&mut self) {
+        self.iter_mut().for_each(|disk| disk.is_tampered = true);
+    }
+
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Disk> {
         self.0.iter_mut()
     }
@@ -91,6 +99,24 @@ impl World {
             node,
             id,
         }
+    }
+
+    /// Like `lose_power`, but all disks of the node drop out and are mounted again, without a reboot.
+    #[doc(hidden)]
+    pub fn remount_disks(&self, node: NodeId, loss: PowerLoss) {
+        if self.is_alive(node) {
+            self.kill(node);
+        }
+        let disk_count = self.shared.state.borrow().node(node).disks.0.len();
+        (0..disk_count).for_each(|id| self.disk(node, DiskId(id)).lose_unsynced(loss));
+    }
+
+    /// How often the node has lost unsynced writes, through a power loss or a remount.
+    #[doc(hidden)]
+    pub fn loss_count(&self, node: NodeId) -> u32 {
+        let state = self.shared.state.borrow();
+        let node = state.node(node);
+        node.boot_count + node.remount_counts.values().sum::<u32>()
     }
 
     /// The disk that holds `path` now.
@@ -151,12 +177,14 @@ impl OneDisk<'_> {
         self.with(|disk| disk.set_capacity_bytes(bytes));
     }
 
-    /// Discards unsynced changes at the rates in `loss`, as when the disk is detached. The node's process must not be running.
+    /// Discards unsynced changes at the rates in `loss`, as when the disk drops out and is mounted again. The node's process must not be running.
     pub fn lose_unsynced(self, loss: PowerLoss) {
         assert!(!self.world.is_alive(self.node), "the node is at rest");
         self.trace_line(format_args!("{loss:?}"));
         let state = &mut *self.world.shared.state.borrow_mut();
-        state.nodes[self.node.index()].disks[self.id].lose_power(loss, &mut state.rng);
+        let node = &mut state.nodes[self.node.index()];
+        node.disks[self.id].lose_power(loss, &mut state.rng);
+        *node.remount_counts.entry(self.id).or_default() += 1;
     }
 
     /// Takes a snapshot of the disk. If the node is running, the snapshot has only what a power loss might leave.
@@ -185,6 +213,7 @@ impl OneDisk<'_> {
         assert!(!self.world.is_alive(self.node), "the node is at rest");
         self.with(|disk| {
             (other.mount_point, other.device) = (disk.mount_point.take(), disk.device);
+            other.is_tampered = true;
             *disk = other;
         });
     }

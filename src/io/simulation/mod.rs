@@ -53,7 +53,9 @@ pub(crate) use task::{SimulatedTask, spawn};
 
 #[doc(hidden)]
 pub use alone::{TestDisk, run_alone};
-pub(crate) use context::boot_count;
+#[doc(hidden)]
+pub use context::are_disks_untouched;
+pub(crate) use context::{boot_count, mount_number};
 pub use direct_files::Files;
 pub use disk::PowerLoss;
 pub use disks::{DiskId, DiskSnapshot, OneDisk};

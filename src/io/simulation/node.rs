@@ -50,6 +50,8 @@ pub(super) struct Node {
     pub incarnation: u32,
     /// How often the machine has rebooted.
     pub boot_count: u32,
+    /// How often each disk was mounted again without a reboot.
+    pub remount_counts: BTreeMap<DiskId, u32>,
     /// The number of disk operations since the node was added.
     pub disk_operations: u64,
     /// The number of the disk operation during which the process will be killed.
@@ -77,6 +79,7 @@ impl Node {
             process: ProcessState::Off,
             incarnation: 0,
             boot_count: 0,
+            remount_counts: BTreeMap::new(),
             disk_operations: 0,
             killed_at: None,
             killed_at_word: None,

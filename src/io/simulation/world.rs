@@ -315,12 +315,22 @@ impl World {
 
     /// Simulates a power loss: kills the process if there is one, closes its files, and discards unsynced changes at the rates in `loss`.
     pub fn lose_power(&self, node: NodeId, loss: PowerLoss) {
-        self.fail_volume(node, loss);
+        self.drop_unsynced(node, loss);
         self.shared.state.borrow_mut().node_mut(node).boot_count += 1;
     }
 
-    /// Like `lose_power`, but without a reboot, so the boot id does not change.
+    /// Like `lose_power`, but without a reboot or a new mount, so the next process cannot tell it from a kill.
     pub fn fail_volume(&self, node: NodeId, loss: PowerLoss) {
+        self.drop_unsynced(node, loss);
+        self.shared
+            .state
+            .borrow_mut()
+            .node_mut(node)
+            .disks
+            .set_tampered();
+    }
+
+    fn drop_unsynced(&self, node: NodeId, loss: PowerLoss) {
         if self.is_alive(node) {
             self.kill(node);
         }
@@ -347,7 +357,9 @@ impl World {
     /// Replaces the disks of a node. Panics if the node's process is running.
     pub fn replace_disk(&self, node: NodeId, disk: &DiskCopy) {
         assert!(!self.is_alive(node), "a disk is replaced at rest");
-        self.shared.state.borrow_mut().node_mut(node).disks = disk.0.clone();
+        let mut disks = disk.0.clone();
+        disks.set_tampered();
+        self.shared.state.borrow_mut().node_mut(node).disks = disks;
     }
 
     pub fn is_alive(&self, node: NodeId) -> bool {

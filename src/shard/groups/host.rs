@@ -12,6 +12,7 @@ use crate::groups::shard_cluster::ShardCluster;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::reply_group::{Complete, ReplyGroup};
+use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::config::GroupConfig;
 use corelog_base::metrics::{Gauge, GroupSample};
@@ -35,12 +36,13 @@ impl GroupHost {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
+        calls: &TransactionCalls,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             intake: intake.clone(),
             hosted: CoordinatorTable::new(context, table),
-            cluster: ShardCluster::new(context),
+            cluster: ShardCluster::new(context, calls),
             computations: Rc::default(),
         })
     }

@@ -2,6 +2,7 @@
 //! coordinator: it answers pending requests, queues records for the log, and sets the timer to the next deadline.
 
 mod jobs;
+mod offset_fetch;
 mod transactions;
 
 use std::cell::{Cell, RefCell, RefMut};
@@ -47,6 +48,7 @@ pub struct HostedGroups {
     /// Shared by the shard's group coordinators, so that their background jobs use only one blocking thread at a time.
     computations: Rc<FifoLock>,
     context: Rc<ShardContext>,
+    cluster: Rc<ShardCluster>,
     tenure: Tenure,
     writer: StateWriter<LogWrite>,
     coordinator: RefCell<GroupCoordinator>,
@@ -73,6 +75,7 @@ impl HostedGroups {
             this: this.clone(),
             computations: computations.clone(),
             context: context.clone(),
+            cluster: cluster.clone(),
             tenure: Tenure::new(context, partition),
             writer: StateWriter::new(intake),
             coordinator: RefCell::new(Coordinator::in_cluster(rules, cluster.clone())),
@@ -309,6 +312,11 @@ impl HostedCoordinator for HostedGroups {
         {
             let committing = self.clone().commit_in(transaction.clone(), request, slot);
             executor::spawn_local(committing).detach();
+            return;
+        }
+        let unasked = self.unasked_partitions(&request);
+        if !unasked.is_empty() {
+            executor::spawn_local(self.clone().fetch_after_asking(unasked, request, slot)).detach();
             return;
         }
         if let Some(regex) = self.new_regex_in(&request) {

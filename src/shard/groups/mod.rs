@@ -9,4 +9,5 @@
 mod batch;
 pub(super) mod host;
 mod hosted_groups;
+mod known_losses;
 mod shard_cluster;

@@ -7,8 +7,11 @@ use std::rc::Rc;
 use std::sync::{Arc, OnceLock, Weak};
 
 use crate::context::ShardContext;
+use crate::groups::known_losses::KnownLosses;
+use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::config::share_settings::ShareRules;
-use corelog_base::model::{NodeId, TopicId, TopicName};
+use corelog_base::model::losses::Losses;
+use corelog_base::model::{NodeId, TopicId, TopicName, TopicPartition};
 use corelog_coordinator::group::{Cluster, ConsumerRules, GroupId, RackSet, Topics};
 use corelog_metadata::{Acls, MetadataDelta, MetadataImage};
 
@@ -18,20 +21,29 @@ pub struct ShardCluster {
     /// The ACLs when `names_version` was last updated, compared by pointer to detect a change. The weak reference keeps their
     /// address from being reused.
     acls: RefCell<Weak<Acls>>,
+    losses: KnownLosses,
 }
 
 impl ShardCluster {
-    pub fn new(context: &Rc<ShardContext>) -> Rc<Self> {
+    pub fn new(context: &Rc<ShardContext>, calls: &TransactionCalls) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             names_version: Cell::new(0),
             acls: RefCell::default(),
+            losses: KnownLosses::new(context, calls),
         })
+    }
+
+    pub fn known_losses(&self) -> &KnownLosses {
+        &self.losses
     }
 
     pub fn follow(&self, delta: &MetadataDelta) {
         let acls = Arc::downgrade(self.context.committed_image().acls());
         let has_new_acls = !self.acls.replace(acls.clone()).ptr_eq(&acls);
+        if delta.deleted_topics().next().is_some() {
+            self.losses.forget_deleted_topics();
+        }
         let mut created_or_deleted = delta.created_topics().chain(delta.deleted_topics());
         if has_new_acls || created_or_deleted.next().is_some() {
             self.names_version.update(|version| version + 1);
@@ -64,6 +76,10 @@ impl Cluster for ShardCluster {
             .config()
             .share_groups
             .rules(image.group_configs().get(group.as_str()))
+    }
+
+    fn losses(&self, partition: TopicPartition) -> Option<Rc<Losses>> {
+        self.losses.get(partition)
     }
 
     fn topics(&self) -> Arc<dyn Topics> {

@@ -10,6 +10,7 @@ pub(super) mod applier;
 pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
+mod losses;
 pub(super) mod moving;
 mod open_batch;
 pub mod opening;

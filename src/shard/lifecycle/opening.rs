@@ -16,6 +16,7 @@ use crate::hosted::partition::HostedReplica;
 use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::OpenReason;
 use crate::lifecycle::created_replicas::CreatedReplicas;
+use crate::lifecycle::losses::{self, Findings};
 use crate::log_dirs::Placing;
 use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
@@ -39,9 +40,9 @@ use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
 use corelog_storage::log::{Log, LogId, LogSettings};
+use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
-    FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, recover,
-    recover_with_lost_entries,
+    Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_after,
 };
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -74,6 +75,7 @@ pub struct RecoveredPartition {
     topic: TopicName,
     damaged_from: Option<Offset>,
     had_cached_writes: bool,
+    loss_marks: Vec<LossMark>,
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
@@ -220,6 +222,14 @@ impl PartitionToOpen {
         journal.may_cover(self.partition).then_some(lost)
     }
 
+    /// How the log's last writer ended. A log that this process has written was closed in order.
+    fn crash(&self, journal: &StoredJournal) -> Crash {
+        match self.open_reason {
+            OpenReason::Start | OpenReason::UnfinishedCreation => journal.crash_of(self.partition),
+            OpenReason::Creation | OpenReason::Truncation { .. } => Crash::Kill,
+        }
+    }
+
     /// Returns the expected log start offset if a replicated log starts above it, and so has lost its first segments. Without this comparison,
     /// only the first recovery after the loss could detect it.
     fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
@@ -279,6 +289,8 @@ impl PartitionToOpen {
             _ if self.is_counted_on() => Expected::Directory,
             _ => Expected::Anything,
         };
+        let is_start = matches!(self.open_reason, OpenReason::Start);
+        let was_missing = is_start && !fs::is_dir(directory.path());
         directory.claim(expected, displaced)?;
         let directory = directory.path().to_owned();
         let rules = RecoveryRules {
@@ -297,20 +309,20 @@ impl PartitionToOpen {
                 !self.state().is_replicated(),
             )?;
         }
-        let mut recovered = if self.state().is_replicated() {
-            recover(&directory, *partition, &rules)?
+        let (crash, lost_entries) = (self.crash(journal), self.lost_entries(journal));
+        let repair = if self.state().is_replicated() {
+            Repair::FromLeader
         } else {
-            let mut recovered = recover_with_lost_entries(
-                &directory,
-                *partition,
-                &rules,
-                self.lost_entries(journal),
-                self.remote.as_ref().map(|remote| remote.end),
-            )?;
+            Repair::Salvage {
+                lost_entries,
+                remote_end: self.remote.as_ref().map(|remote| remote.end),
+            }
+        };
+        let mut recovered = recover_after(crash, &directory, *partition, &rules, repair)?;
+        if !self.state().is_replicated() {
             let transactions = recovered.producers.transactions_mut();
             transactions.on_recovered(recovered.log_end_offset);
-            recovered
-        };
+        }
         recovered.is_unsynced |= replayed_bytes > 0;
         if !matches!(self.open_reason, OpenReason::Creation) {
             cleaner::checkpoint::limit_to_log_end(&directory, recovered.log_end_offset)?;
@@ -333,11 +345,29 @@ impl PartitionToOpen {
             // cheaper than touching new memory.
             file.drop_cached_pages();
         }
+        let had_cached_writes =
+            caching_mark::take(&directory)? && !Planted::CachingMarkIgnored.is_here();
+        let findings = Findings {
+            may_lack_unsynced: journal.may_lack_unsynced(*partition),
+            lost_entries,
+            lacks_records: was_missing && !self.state().is_replicated(),
+            had_cached_writes,
+            syncs_records: config.flush_message_count == 1,
+        };
+        let new_marks = match self.open_reason {
+            OpenReason::Start => findings.marks(self.state(), self.node),
+            _ => Vec::new(),
+        };
+        recovered.is_unsynced |= !new_marks.is_empty();
+        let loss_marks = match self.open_reason {
+            OpenReason::Creation => Vec::new(),
+            _ => losses::add_marks(&directory, &new_marks)?,
+        };
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),
-            had_cached_writes: caching_mark::take(&directory)?
-                && !Planted::CachingMarkIgnored.is_here(),
+            had_cached_writes,
+            loss_marks,
             damaged_from: missing_from.or(recovered.damaged_from()),
             may_be_new: expected != Expected::Directory && recovered.log_end_offset == Offset::ZERO,
             config,
@@ -467,6 +497,7 @@ impl RecoveredPartition {
             self.high_watermark,
             flush_message_count(context, &self.topic, &config),
         );
+        replica.set_loss_marks(self.loss_marks);
         replica.set_syncs_transactions(context.config().syncs_transactions());
         let setup = PartitionSetup {
             id: self.partition,

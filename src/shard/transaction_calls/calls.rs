@@ -126,7 +126,7 @@ impl TransactionCalls {
     }
 
     /// Sends `request` to the leader of `partition`.
-    async fn send_to_leader(&self, partition: TopicPartition, request: Request) -> Sent {
+    pub(super) async fn send_to_leader(&self, partition: TopicPartition, request: Request) -> Sent {
         let to = Destination::of(partition, &self.context().newest_image());
         match to.filter(|_| request.is_valid()) {
             Some(to) => self.send(to, partition, request).await,

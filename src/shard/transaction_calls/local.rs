@@ -9,6 +9,7 @@ use crate::command::{
     MarkerSender, Message, OffsetAt, PartitionError, ReadClient, TransactionItem,
 };
 use crate::context::ShardContext;
+use corelog_base::model::losses::Losses;
 use corelog_base::model::share_state::StateResponse;
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, ProducerEpoch, ProducerId, ShardId,
@@ -41,6 +42,7 @@ pub enum LocalCall {
     },
     ShareState(Call<Vec<GroupReply>>),
     HighWatermark(Call<Vec<ListOffsetsReply>>),
+    Losses(Call<Vec<Option<Losses>>>),
 }
 
 impl LocalShards {
@@ -77,6 +79,9 @@ impl LocalShards {
                     request,
                 }];
                 LocalCall::ShareState(self.call(shard, |reply| Command::Groups(items, reply)))
+            }
+            Request::Losses(partition) => {
+                LocalCall::Losses(self.call(shard, |reply| Command::Losses(vec![partition], reply)))
             }
             Request::HighWatermark(partition) => {
                 let items = vec![ListOffsetsItem {
@@ -155,6 +160,7 @@ impl LocalCall {
             Self::ShareState(call) => {
                 Response::ShareState(Box::new(state_response_of(call.await.remove(0))))
             }
+            Self::Losses(call) => Response::Losses(call.await.remove(0).map(Box::new)),
             Self::HighWatermark(call) => {
                 let listed = call.await.remove(0).ok().flatten();
                 Response::HighWatermark(listed.map(|listed| Box::new(listed.offset)))

@@ -11,5 +11,6 @@
 pub mod calls;
 mod link;
 mod local;
+pub mod losses;
 pub mod markers;
 pub mod server;

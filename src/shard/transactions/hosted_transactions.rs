@@ -1,7 +1,9 @@
 //! Runs the transaction coordinator of one partition of `__transaction_state`, for one leader epoch. It carries out the effects of each
 //! call to the coordinator: it answers pending requests, wakes the writer, and starts a task for the markers of each prepared transaction.
 
-use std::cell::{Ref, RefCell};
+mod commit_check;
+
+use std::cell::{Cell, Ref, RefCell};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ use crate::shared_budgets::Usage;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::metrics::Counter;
-use corelog_base::model::{CoordinatorEpoch, Marker, TransactionOutcome};
+use corelog_base::model::{BrokerEpoch, CoordinatorEpoch, Marker, TransactionOutcome};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::Record;
 use corelog_coordinator::WriteOutcome;
@@ -45,6 +47,8 @@ pub struct HostedTransactions {
     calls: TransactionCalls,
     epoch: CoordinatorEpoch,
     coordinator: RefCell<Coordinator<Slot>>,
+    /// The newest broker epoch in the cluster at the last request. It changes whenever a broker restarts.
+    broker_epoch: Cell<Option<BrokerEpoch>>,
     /// Ends the tasks that write markers.
     stopped: Event,
     usage: Usage,
@@ -66,6 +70,7 @@ impl HostedTransactions {
             calls: calls.clone(),
             epoch: CoordinatorEpoch(leader_epoch.0),
             coordinator: RefCell::new(Coordinator::new(context.config().transactions)),
+            broker_epoch: Cell::new(None),
             stopped: Event::new(),
             usage: context.budgets().transactions.usage(),
         });
@@ -218,7 +223,13 @@ impl HostedCoordinator for HostedTransactions {
             let judging = self.context().judging_time();
             self.coordinator.borrow_mut().set_judging_time(judging);
         }
-        self.run(|coordinator, time| coordinator.execute(request, slot, time));
+        self.note_broker_restarts();
+        match self.commit_check(&request) {
+            Some(check) => {
+                executor::spawn_local(self.clone().commit_if_whole(check, request, slot)).detach()
+            }
+            None => self.run(|coordinator, time| coordinator.execute(request, slot, time)),
+        }
     }
 
     fn take_batches(&self) -> Vec<StateBatch<TransactionWriteId>> {

@@ -7,7 +7,7 @@
 //! an entry is freed   when its segment is synced            when the ring or its segment has its bytes
 //! entries overlap     never                                 in their first sector
 //! a truncation        writes a revoke entry                 waits until the entries are freed, and syncs the header
-//! after a reboot      unsynced blocks may be missing        any page may be old, and nothing counts as damage
+//! after a power loss  unsynced blocks may be missing        any page may be old, and nothing counts as damage
 //! ```
 //!
 //! So whichever version of the header survives a power loss, replay never brings back a truncated record from an ack buffer.

@@ -49,7 +49,7 @@ pub struct Manifest {
     version: u8,
     generation: u64,
     identity: u128,
-    /// The machine's boot id when the journal files were written. A different id shows a reboot, which may have lost unsynced writes.
+    /// The `page_cache::id` when the journal files were written. A different id shows a reboot or a remount, which may have lost unsynced writes.
     pub boot_id: u128,
     pub ring_count: u16,
     /// If set, only the journal entries of these partitions are still valid. They could not be opened yet, so their entries await a later replay.

@@ -5,6 +5,7 @@
 //! journal.manifest        present while the rings may hold records: their identity and their number
 //! __journal/<shard>.ring  a header, then blocks of entries; an entry repeats bytes of a segment, or revokes earlier entries
 //! __journal/<shard>.acks  the ack buffer: the same format, for bytes that are acknowledged before they are written (see `ack_buffers`)
+//! __journal/<shard>.synced  how far the shard's segments are synced (see `synced_ends`)
 //! meta.properties         its first line is the guard, which makes older releases refuse the directory
 //! ```
 //!
@@ -22,7 +23,7 @@
 //! | 1 | No manifest and no guard | The journal is empty. The rings are not read. |
 //! | 2 | Consecutive blocks from the header's tail | Their entries are replayed. |
 //! | 3 | A missing or torn block that no other block reports as written | It was not acknowledged. Later blocks are ignored. |
-//! | 4 | A missing block that was written but not synced, after a reboot | A power loss may drop it. Later blocks are ignored. |
+//! | 4 | A missing block that was written but not synced, after a reboot or a remount | A power loss may drop it. Later blocks are ignored. |
 //! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. What `salvage` finds in a damaged block is *unverified*. |
 //! | 6 | A ring that is missing, has no valid header, or has another identity or size | Data loss in that ring. Its blocks are replayed; without the header they are unverified. |
 //! | 7 | A damaged manifest, or a guard without a manifest | Data loss in all rings. Their entries are unverified. |
@@ -39,9 +40,9 @@
 //! | 18 | A block with one flipped bit | The bit is corrected. If the block was acknowledged, the ring still counts as damaged. |
 //! | 19 | An unverified entry | It is replayed only into a partition without other replicas. Like a corrected entry, it never replaces bytes of a segment. |
 //! | 20 | An entry that overlaps an earlier one, after a missing block | A revoke entry is lost. The earlier entries are ignored. |
-//! | 21 | An ack buffer, on the same boot | As for a ring. Its entries are replayed after the ring's. |
-//! | 22 | An ack buffer with fewer blocks than its ring's header reports, on the same boot | Data loss in that buffer. Its entries are unverified. |
-//! | 23 | An ack buffer after a reboot | The consecutive blocks from its header's tail are replayed. Nothing counts as damage. |
+//! | 21 | An ack buffer, on the same boot and mount | As for a ring. Its entries are replayed after the ring's. |
+//! | 22 | An ack buffer with fewer blocks than its ring's header reports, on the same boot and mount | Data loss in that buffer. Its entries are unverified. |
+//! | 23 | An ack buffer after a reboot or a remount | The consecutive blocks from its header's tail are replayed. Nothing counts as damage. |
 
 pub mod ack_buffers;
 pub mod block;
@@ -59,6 +60,7 @@ mod slots;
 pub mod stored;
 #[doc(hidden)]
 pub mod summary;
+pub mod synced_ends;
 #[cfg(test)]
 mod tests;
 mod window;

@@ -9,6 +9,7 @@ use super::block::Entry;
 use super::replay::Placement;
 use super::scan::{self, InRing, ScannedRing, Trust};
 use super::stored::{JournalError, JournalLoss, Source, StoredJournal};
+use crate::recovery::recover::Crash;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
 use corelog_io::file_error::FileError;
@@ -101,7 +102,10 @@ impl JournalView {
         partition: TopicPartition,
         dir: &Path,
     ) -> Result<PartitionOverlay, FileError> {
-        let mut overlay = PartitionOverlay::default();
+        let mut overlay = PartitionOverlay {
+            segments: BTreeMap::new(),
+            crash: self.journal.crash_of(partition),
+        };
         if !self.journal.has_entries(partition) {
             return Ok(overlay);
         }
@@ -114,7 +118,7 @@ impl JournalView {
             let entries = entries
                 .iter()
                 .filter(|entry| entry.place >= first && applies(entry));
-            overlay = PartitionOverlay::load(ring, &entries.collect::<Vec<_>>(), dir)?;
+            overlay.add_journaled(ring, &entries.collect::<Vec<_>>(), dir)?;
         }
         let buffered = self.buffered.get(&partition).into_iter().flatten();
         let buffered: Vec<_> = buffered.filter(|(entry, _)| applies(entry)).collect();
@@ -126,14 +130,18 @@ impl JournalView {
 /// The bytes of one partition that are only in the journal, by segment. Their size is bounded by the broker's write-back memory (its budget
 /// for bytes that are not in segments yet), except after a power loss.
 #[derive(Debug, Default)]
-pub struct PartitionOverlay(BTreeMap<Offset, SegmentOverlay>);
+pub struct PartitionOverlay {
+    segments: BTreeMap<Offset, SegmentOverlay>,
+    pub(crate) crash: Crash,
+}
 
 impl PartitionOverlay {
-    fn load(
+    fn add_journaled(
+        &mut self,
         scanned: &ScannedRing,
         entries: &[&JournaledBytes],
         dir: &Path,
-    ) -> Result<Self, FileError> {
+    ) -> Result<(), FileError> {
         let ring_path = &*scanned.path;
         let ring = File::open(ring_path).map_err(FileError::of("open", ring_path))?;
         let mut missing = Vec::new();
@@ -156,14 +164,13 @@ impl PartitionOverlay {
         // their bytes to the segments.
         let header = scan::header(ring_path)?.filter(|header| header.id == scanned.id);
         let tail = header.map(|header| header.tail.sequence);
-        let mut overlay = Self::default();
         for (entry, same_bytes, bytes) in missing {
             if tail.is_some_and(|tail| tail <= entry.place.block) {
-                let segment = overlay.0.entry(entry.segment).or_default();
+                let segment = self.segments.entry(entry.segment).or_default();
                 segment.add(entry.position.0 + same_bytes as u64, bytes);
             }
         }
-        Ok(overlay)
+        Ok(())
     }
 
     fn add_buffered(
@@ -180,7 +187,7 @@ impl PartitionOverlay {
                     .map_err(FileError::of("read", &path))?;
                 if same_bytes < bytes.len() {
                     let start = entry.position.0 + same_bytes as u64;
-                    self.0
+                    self.segments
                         .entry(segment)
                         .or_default()
                         .add(start, bytes[same_bytes..].to_vec());
@@ -192,11 +199,11 @@ impl PartitionOverlay {
 
     /// The base offsets of the segments that have bytes only in the journal. The last such segment may have no file yet.
     pub fn segments(&self) -> impl Iterator<Item = Offset> {
-        self.0.keys().copied()
+        self.segments.keys().copied()
     }
 
     pub fn take(&mut self, segment: Offset) -> SegmentOverlay {
-        self.0.remove(&segment).unwrap_or_default()
+        self.segments.remove(&segment).unwrap_or_default()
     }
 }
 

@@ -183,6 +183,11 @@ impl Ring {
         slots::encode_first(JOURNAL_VERSION, &self.header.body(), PAGE_BYTES)
     }
 
+    #[doc(hidden)]
+    pub fn id(&self) -> RingId {
+        self.header.id
+    }
+
     pub fn size_bytes(&self) -> u64 {
         self.header.size_bytes
     }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use super::ack_buffers::{self, PreparedAckBuffer};
 use super::manifest::Manifest;
 use super::ring::{RING_BYTES_MIN, Ring};
+use super::synced_ends;
 use corelog_base::model::ShardId;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
-use corelog_io::{atomic_file, boot, dir, fault_point, random};
+use corelog_io::{atomic_file, dir, fault_point, page_cache, random};
 
 /// This name cannot collide with a partition directory, whose name ends in a number.
 pub(super) const RINGS_DIRECTORY: &str = "__journal";
@@ -101,6 +102,9 @@ pub fn prepare_with_ack_buffers(
     ack_buffer_bytes: u64,
 ) -> Result<PreparedJournal, FileError> {
     ack_buffers::remove_all(data)?;
+    for (path, _) in existing_files(data, synced_ends::EXTENSION)? {
+        atomic_file::remove(&path)?;
+    }
     let shards = (0..shard_count).map(ShardId).filter(|_| size_bytes > 0);
     let paths: Vec<_> = shards.clone().map(|it| ring_path(data, it)).collect();
     for (path, _) in existing_files(data, "ring")? {
@@ -113,7 +117,7 @@ pub fn prepare_with_ack_buffers(
     }
     let directory = data.join(RINGS_DIRECTORY);
     dir::create_dir_all(&directory)?;
-    let manifest = Manifest::new(random::uuid().as_u128(), boot::id(), shard_count);
+    let manifest = Manifest::new(random::uuid().as_u128(), page_cache::id(data), shard_count);
     let in_use = Arc::new(data.to_owned());
     let mut prepared = Vec::new();
     for (shard, path) in shards.zip(paths) {

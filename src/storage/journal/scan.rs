@@ -107,12 +107,12 @@ pub struct ScannedRing {
 }
 
 impl ScannedRing {
-    /// Scans a journal ring file, and passes its valid entries to `on_entry` in the order of writing. If `has_rebooted`, unsynced blocks may be
+    /// Scans a journal ring file, and passes its valid entries to `on_entry` in the order of writing. If `has_lost_unsynced`, unsynced blocks may be
     /// missing without counting as damage. `trust` says how reliable `id` is, and caps the trust of all entries.
     pub fn scan(
         path: PathBuf,
         (id, trust): (RingId, Trust),
-        has_rebooted: bool,
+        has_lost_unsynced: bool,
         mut on_entry: impl FnMut(Entry<ReadBytes<'_>>),
     ) -> Result<Self, FileError> {
         let mut ring = Self::empty(path, (id, trust));
@@ -122,7 +122,7 @@ impl ScannedRing {
         };
         let header = ring.check_header(window.size_bytes)?;
         let promised_below = |progress: RingProgress| {
-            if has_rebooted {
+            if has_lost_unsynced {
                 progress.synced_below
             } else {
                 progress.written_below
@@ -194,7 +194,7 @@ impl ScannedRing {
     pub fn scan_ack_buffer(
         (path, ring_path): (PathBuf, &Path),
         (id, trust): (RingId, Trust),
-        has_rebooted: bool,
+        has_lost_unsynced: bool,
         on_entry: impl FnMut(Entry<ReadBytes<'_>>),
     ) -> Result<Self, FileError> {
         // Read the journal ring's header first. A running broker advances both headers, so the other order could make the buffer look stale.
@@ -204,17 +204,17 @@ impl ScannedRing {
             .filter(|ring| ring.id.of_ack_buffer() == id);
         let reported_below = own_ring.map(|ring| ring.buffered_below(&pages));
         let header = header(&path)?.filter(|header| header.id == id);
-        if has_rebooted {
+        if has_lost_unsynced {
             let size_bytes = Window::open(&path)?.map(|window| window.size_bytes);
             return match header.filter(|header| Some(header.size_bytes) == size_bytes) {
-                Some(_) => Self::scan(path, (id, trust), has_rebooted, on_entry),
+                Some(_) => Self::scan(path, (id, trust), has_lost_unsynced, on_entry),
                 None => Ok(Self::empty(path, (id, trust))),
             };
         }
         let stored_below = header.map(|header| header.progress.written_below);
         let stale_from = stored_below.filter(|below| Some(*below) < reported_below);
         let trust = stale_from.map_or(trust, |_| Trust::Unverified);
-        let mut buffer = Self::scan(path, (id, trust), has_rebooted, on_entry)?;
+        let mut buffer = Self::scan(path, (id, trust), has_lost_unsynced, on_entry)?;
         buffer.damage = buffer.damage.or(stale_from.map(RingDamage::Hole));
         Ok(buffer)
     }

@@ -17,13 +17,14 @@ use super::ring::{BlockSequence, RingId};
 use super::rings::ring_path;
 use super::scan::{self, InRing, ReadBytes, RingDamage, ScannedRing, Trust};
 use super::slots::SlotsError;
-use crate::recovery::recover::LostEntries;
+use super::synced_ends::{SyncedEnds, SyncedEndsFile};
+use crate::recovery::recover::{Crash, LostEntries};
 use crate::set_aside::SetAside;
 use corelog_base::model::{FilePosition, Offset, ShardId, TopicPartition};
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
-use corelog_io::{boot, parallel};
+use corelog_io::{page_cache, parallel};
 
 pub use super::replay::ReplayTarget;
 
@@ -71,6 +72,9 @@ pub struct StoredJournal {
     /// Locked while the manifest file is updated. Threads only use `try_lock`, so none waits for this lock.
     manifest: Mutex<Option<Manifest>>,
     is_free_space_released: AtomicBool,
+    /// Set if the directory may have lost its unsynced writes, through a reboot or a remount.
+    synced_ends: Option<SyncedEnds>,
+    is_power_loss_noted: AtomicBool,
 }
 
 type Waiting = BTreeMap<TopicPartition, PartitionEntries>;
@@ -204,17 +208,22 @@ impl StoredJournal {
     ) -> Result<bool, FileError> {
         self.ring_count = manifest.ring_count;
         let is_void = manifest.held.as_ref().is_some_and(BTreeSet::is_empty);
+        let has_lost_unsynced = !page_cache::has_survived(&self.data, manifest.boot_id);
+        let mut synced_ends = SyncedEnds::new();
         for shard in (0..manifest.ring_count).map(ShardId).filter(|_| !is_void) {
-            let has_rebooted = manifest.boot_id != boot::id();
             // Read the ack buffer first. A running broker moves bytes from it to the ring file, so a tool that reads in this order misses none.
             if let Some(id) = manifest.ack_buffer_id(shard)
                 && !Planted::AckBufferIgnored.is_here()
             {
                 let id = (id, Trust::Intact);
-                self.read_ring((Source::AckBuffer, shard), id, has_rebooted, on_entry)?;
+                self.read_ring((Source::AckBuffer, shard), id, has_lost_unsynced, on_entry)?;
             }
             let id = (manifest.ring_id(shard), Trust::Intact);
-            self.read_ring((Source::Ring, shard), id, has_rebooted, on_entry)?;
+            self.read_ring((Source::Ring, shard), id, has_lost_unsynced, on_entry)?;
+            if has_lost_unsynced {
+                let file = SyncedEndsFile::beside(&ring_path(&self.data, shard), id.0);
+                synced_ends.append(&mut file.read()?);
+            }
         }
         let journaled = self.waiting_where(|_| true);
         if !manifest.resolve_marks(&journaled) {
@@ -225,6 +234,7 @@ impl StoredJournal {
                 .retain(|partition, _| held.contains(partition));
         }
         self.journaled = journaled;
+        self.synced_ends = has_lost_unsynced.then_some(synced_ends);
         self.held_before.clone_from(&manifest.held);
         self.manifest = Mutex::new(Some(manifest));
         Ok(true)
@@ -234,7 +244,7 @@ impl StoredJournal {
         &mut self,
         (source, shard): (Source, ShardId),
         id: (RingId, Trust),
-        has_rebooted: bool,
+        has_lost_unsynced: bool,
         on_entry: &mut impl FnMut(Source, Entry<ReadBytes<'_>>),
     ) -> Result<(), FileError> {
         let (ring, mut waiting) = (self.rings[source as usize].len(), self.waiting());
@@ -262,10 +272,10 @@ impl StoredJournal {
         };
         let path = ring_path(&self.data, shard);
         let scanned = match source {
-            Source::Ring => ScannedRing::scan(path, id, has_rebooted, on_entry)?,
+            Source::Ring => ScannedRing::scan(path, id, has_lost_unsynced, on_entry)?,
             Source::AckBuffer => {
                 let paths = (ack_buffers::path(&self.data, shard), &*path);
-                ScannedRing::scan_ack_buffer(paths, id, has_rebooted, on_entry)?
+                ScannedRing::scan_ack_buffer(paths, id, has_lost_unsynced, on_entry)?
             }
         };
         drop(waiting);
@@ -293,11 +303,43 @@ impl StoredJournal {
         held.is_none_or(|held| held.contains(&partition))
     }
 
+    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
+    #[doc(hidden)]
+    pub fn note_power_loss(&self) {
+        self.is_power_loss_noted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
+    #[doc(hidden)]
+    pub fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
+        match self.crash_of(partition) {
+            Crash::PowerLoss { .. } => true,
+            Crash::Kill => false,
+            Crash::Unknown => self.is_power_loss_noted.load(Ordering::Relaxed),
+        }
+    }
+
+    /// What the end of the previous process may have done to the log that `partition` had in this directory.
+    #[doc(hidden)]
+    pub fn crash_of(&self, partition: TopicPartition) -> Crash {
+        match &self.synced_ends {
+            _ if !self.may_cover(partition) => Crash::Unknown,
+            Some(ends) => Crash::PowerLoss {
+                synced_end: ends.get(&partition).copied().unwrap_or_default(),
+            },
+            None if self.ring_count == 0 => Crash::Unknown,
+            None => Crash::Kill,
+        }
+    }
+
     /// The offsets that the partition may have used in damaged journal blocks. `ring` is the shard whose journal it wrote to, or `None` if
     /// that is unknown because the manifest is lost.
     #[doc(hidden)]
     pub fn lost_entries(&self, partition: TopicPartition, ring: Option<ShardId>) -> LostEntries {
         let (waiting, mut all) = (self.waiting(), LostEntries::default());
+        let journal_ring =
+            ring.and_then(|shard| self.rings[Source::Ring as usize].get(usize::from(shard.0)));
+        all.spares_transactions = journal_ring.is_some_and(|ring| ring.damage.is_none());
         for source in Source::ALL {
             let entries = waiting.get(&partition);
             let entries = entries.and_then(|entries| entries.sources[source as usize].as_ref());

@@ -5,6 +5,7 @@
 //! Runs on: blocking threads, for several partitions in parallel.
 //! After a crash during recovery: the next start reaches the same result.
 
+pub(super) mod crash;
 pub mod recover;
 pub(super) mod recovered;
 mod recovery_start;

@@ -8,6 +8,7 @@ use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicParti
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
+pub use super::crash::Crash;
 pub use super::recovered::{
     ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation, Recovered, SealedSegmentInfo,
     TruncationReason,
@@ -36,9 +37,8 @@ mod new_point;
 
 #[doc(hidden)]
 pub use super::salvage::LostEntries;
-use damage::Repair;
-#[doc(hidden)]
-pub use damage::recover_with_lost_entries;
+pub use damage::Repair;
+use damage::Tail;
 
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryRules {
@@ -77,7 +77,7 @@ pub fn recover(
     partition: TopicPartition,
     rules: &RecoveryRules,
 ) -> Result<Recovered, RecoveryError> {
-    recover_with(dir, partition, rules, Repair::FromLeader)
+    recover_after(Crash::Kill, dir, partition, rules, Repair::FromLeader)
 }
 
 /// Like [`recover`], for a partition without other replicas: the log continues after damage, with every batch that verifies.
@@ -101,11 +101,16 @@ pub fn recover_only_tiered_replica(
     may_have_lost_entries: bool,
     remote_end: Option<Offset>,
 ) -> Result<Recovered, RecoveryError> {
-    let lost_entries = may_have_lost_entries.then(LostEntries::default);
-    recover_with_lost_entries(dir, partition, rules, lost_entries, remote_end)
+    let repair = Repair::Salvage {
+        lost_entries: may_have_lost_entries.then(LostEntries::default),
+        remote_end,
+    };
+    recover_after(Crash::Kill, dir, partition, rules, repair)
 }
 
-fn recover_with(
+/// Like [`recover`], after any kind of crash, and for a partition with or without other replicas.
+pub fn recover_after(
+    crash: Crash,
     dir: &Path,
     partition: TopicPartition,
     rules: &RecoveryRules,
@@ -131,6 +136,7 @@ fn recover_with(
         dir,
         partition,
         rules,
+        crash,
         repair,
         files,
         evicted: None,
@@ -147,6 +153,7 @@ struct Recovery<'a> {
     dir: &'a Path,
     partition: TopicPartition,
     rules: &'a RecoveryRules,
+    crash: Crash,
     repair: Repair,
     files: PartitionFiles,
     evicted: Option<LocalStart>,
@@ -189,13 +196,15 @@ impl Recovery<'_> {
         let mut below = self.check_below(first_read)?;
         if let Some(repair) = self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
             drop((replay, below));
-            return recover_with(self.dir, self.partition, self.rules, repair);
+            return recover_after(self.crash, self.dir, self.partition, self.rules, repair);
         }
         if let Some(evicted) = &self.evicted {
             replay.epochs.prepend(&evicted.epochs, evicted.offset);
         }
         if lacks_synced {
             error!(path = %self.dir.display(), %end, "the log ends before its recovery point; records were lost");
+        } else if end < self.crash.synced_end() {
+            error!(path = %self.dir.display(), %end, synced_end = %self.crash.synced_end(), "the log ends before its synced end; records were lost");
         }
         let mut sealed = std::mem::take(&mut below.sealed);
         let last_bytes = self
@@ -207,7 +216,10 @@ impl Recovery<'_> {
         let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         let has_data_after = is_cut_short || self.has_distant_data(&replay)?;
-        self.set_tail_aside(&replay, has_data_after)?;
+        let tail = self.judge_tail(checkpoint.as_ref().ok(), &replay, has_data_after)?;
+        if tail != Tail::Unsynced {
+            self.set_tail_aside(&replay, has_data_after, tail)?;
+        }
         self.truncate_to_log_end(&replay, has_data_after)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
@@ -216,10 +228,16 @@ impl Recovery<'_> {
             checkpoint == Err(CheckpointDamage::Missing) && epochs_before.is_none();
         if !self.cuts.is_empty() {
             let looks_torn = !has_data_after || ends_inside_batch(replay.end.stop);
-            LogTruncation::report_all(
-                &self.cuts,
-                point.is_some() || was_never_checkpointed && looks_torn,
-            );
+            let may_be_torn = point.is_some() || was_never_checkpointed && looks_torn;
+            let is_explained = |cut: &LogTruncation| match (tail, cut.reason) {
+                (Tail::Suspect, TruncationReason::BadBatch(_)) => may_be_torn,
+                (
+                    Tail::Unsynced | Tail::Unexplained,
+                    TruncationReason::BadBatch(_) | TruncationReason::NotContinuous { .. },
+                ) => true,
+                _ => false,
+            };
+            LogTruncation::report_all(&self.cuts, self.cuts.iter().all(is_explained));
             point = None;
         }
         // Write no checkpoint for a young log (one segment, never checkpointed). It would cost several syncs for each of thousands of partitions.

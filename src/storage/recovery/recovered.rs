@@ -127,11 +127,8 @@ pub struct LogTruncation {
 }
 
 impl LogTruncation {
-    /// Logs each truncation of one recovery. `may_be_torn` says that a crash can explain a bad batch at the end of the log.
-    pub(super) fn report_all(cuts: &[Self], may_be_torn: bool) {
-        let is_bad_batch =
-            |truncation: &Self| matches!(truncation.reason, TruncationReason::BadBatch(_));
-        let is_unfinished = may_be_torn && cuts.iter().all(is_bad_batch);
+    /// Logs each truncation of one recovery. `is_unfinished` says that a crash explains them all.
+    pub(super) fn report_all(cuts: &[Self], is_unfinished: bool) {
         for Self {
             path,
             position,

@@ -1,12 +1,13 @@
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
+use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::CRC_COVERS_FROM;
 
 use crate::journal::overlay::{OverlaidFile, SegmentOverlay};
+use crate::recovery::crash::{lacks_first_sector, sector_ends};
 use crate::recovery::scan::BadBatch;
 use corelog_io::file_error::FileError;
 
@@ -83,6 +84,29 @@ impl SegmentWalk {
             }
             Found::NoBatch(BadBatch::Header(_)) if looks_unwritten() => self.is_zero_to_the_end(),
             _ => Ok(false),
+        }
+    }
+
+    /// Whether a write that a power loss has dropped explains why `found`, the last item of the walk, is not the batch at offset `expected`.
+    pub(crate) fn lacks_write(
+        &self,
+        position: FilePosition,
+        found: Found,
+        expected: Offset,
+    ) -> bool {
+        let start = position.0;
+        match found {
+            Found::Batch { header, crc: None } => {
+                header.base_offset != expected && lacks_first_sector(start, &self.batch)
+            }
+            Found::ReservedSpace => false,
+            Found::NoBatch(BadBatch::Torn { .. }) => true,
+            Found::Batch { .. } | Found::NoBatch(_) => {
+                let in_batch = |position| (position - start) as usize;
+                let mut ends = sector_ends(start..start + self.batch.len() as u64);
+                self.batch.len() < RECORD_BATCH_HEADER_BYTES
+                    || ends.any(|end| is_zero(&self.batch[in_batch(end.start)..in_batch(end.end)]))
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use super::Group;
 use crate::group::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
 use crate::group::call_context::CallContext;
+use crate::group::cluster::Cluster;
 use crate::group::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use crate::group::open_transactions::OpenTransactions;
 use crate::group::pending_writes::{Awaited, CommittingOffset};
@@ -14,7 +15,8 @@ use crate::group::request::{
 use crate::group::share::ShareGroup;
 use crate::group::write::GroupRecord;
 use corelog_base::model::{
-    PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TransactionOutcome,
+    LeaderEpoch, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition,
+    TransactionOutcome,
 };
 
 /// The maximum number of partitions with offsets in one group. A commit for a further partition gets INVALID_COMMIT_OFFSET_SIZE.
@@ -153,18 +155,26 @@ impl<T> Group<T> {
         Ok(())
     }
 
-    pub fn fetch(&self, request: &FetchOffsetsRequest) -> Result<Vec<FetchedOffset>, GroupError> {
+    pub fn fetch(
+        &self,
+        request: &FetchOffsetsRequest,
+        cluster: Option<&dyn Cluster>,
+    ) -> Result<Vec<FetchedOffset>, GroupError> {
         self.protocol.check_fetch(request)?;
-        Ok(self.look_up(&request.partitions))
+        Ok(self.look_up(&request.partitions, cluster))
     }
 
-    fn look_up(&self, partitions: &FetchPartitions) -> Vec<FetchedOffset> {
+    fn look_up(
+        &self,
+        partitions: &FetchPartitions,
+        cluster: Option<&dyn Cluster>,
+    ) -> Vec<FetchedOffset> {
         match partitions {
             FetchPartitions::All => {
                 let stored = self.offsets.iter();
                 let stored = stored.filter_map(|(topic, partition, stored)| {
                     let is_stable = self.offsets.transaction_count(topic, partition) == 0;
-                    Some(fetched(topic, partition, Some(stored?), is_stable))
+                    Some(fetched(topic, partition, Some(stored?), is_stable, cluster))
                 });
                 stored.collect()
             }
@@ -175,7 +185,7 @@ impl<T> Group<T> {
                         let (stored, is_stable) =
                             self.offsets.get_with_stability(&asked.topic, partition);
                         let stored = stored.filter(|it| is_same_topic(it.topic_id, asked.topic_id));
-                        found.push(fetched(&asked.topic, partition, stored, is_stable));
+                        found.push(fetched(&asked.topic, partition, stored, is_stable, cluster));
                     }
                 }
                 found
@@ -282,15 +292,22 @@ fn fetched(
     partition: PartitionIndex,
     stored: Option<&StoredOffset>,
     is_stable: bool,
+    cluster: Option<&dyn Cluster>,
 ) -> FetchedOffset {
+    // An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
+    let rewound = stored.and_then(|stored| {
+        let topic = stored.topic_id;
+        let losses = cluster?.losses(TopicPartition { topic, partition })?;
+        losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
+    });
     FetchedOffset {
         is_unstable: !is_stable,
         topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
         topic: topic.clone(),
         partition,
         committed: stored.map(|stored| Committed {
-            offset: stored.offset,
-            leader_epoch: stored.leader_epoch,
+            offset: rewound.unwrap_or(stored.offset),
+            leader_epoch: rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN),
             metadata: stored.metadata.clone(),
         }),
     }

@@ -130,6 +130,8 @@ pub(super) struct Disk {
     pub device: u64,
     /// The path at which the disk is mounted. `None` for a node's root disk, and for a disk that is not mounted.
     pub mount_point: Option<PathBuf>,
+    /// A test has changed, removed or replaced files, or has dropped writes without a trace.
+    pub is_tampered: bool,
 }
 
 fn os_error(number: i32) -> io::Error {
@@ -153,6 +155,7 @@ impl Disk {
             used_bytes: 0,
             next: ROOT.0 + 1,
             unsynced_names: Vec::new(),
+            is_tampered: false,
             capacity_bytes,
             device: 0,
             mount_point: None,

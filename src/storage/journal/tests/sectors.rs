@@ -10,7 +10,7 @@ use crate::directory::partition_files::PartitionFiles;
 use crate::journal::block::{CRC_BYTES, ENTRY_HEAD_BYTES};
 use crate::journal::stored::ReplayTarget;
 use crate::journal::summary::{Checksummed, RecentSummaries};
-use crate::recovery::recover::{RecoveryRules, recover_with_lost_entries};
+use crate::recovery::recover::{Crash, RecoveryRules, Repair, recover_after};
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::{RecordBatchHeader, header};
@@ -209,8 +209,11 @@ impl Journaled {
             now_ns: 0,
             may_lack_synced: true,
         };
-        let lost = Some(journal.lost_entries(partition, Some(ShardId(0))));
-        let recovered = recover_with_lost_entries(&dir, partition, &rules, lost, None).unwrap();
+        let repair = Repair::Salvage {
+            lost_entries: Some(journal.lost_entries(partition, Some(ShardId(0)))),
+            remote_end: None,
+        };
+        let recovered = recover_after(Crash::Kill, &dir, partition, &rules, repair).unwrap();
         let mut batches = Vec::new();
         for segment in PartitionFiles::list(&dir).unwrap().segments.keys() {
             let mut bytes = fs::read(self.data.segment(partition, segment.0)).unwrap();

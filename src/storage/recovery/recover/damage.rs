@@ -1,11 +1,9 @@
 //! What recovery does with damaged bytes. A partition without other replicas salvages its log: it keeps every intact batch. Any replica
 //! saves the bytes that it truncates in `__set_aside/`.
 
-use std::path::Path;
-
 use tracing::warn;
 
-use super::{CheckedSegments, Recovered, Recovery, RecoveryError, RecoveryRules, recover_with};
+use super::{CheckedSegments, Crash, Recovery};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::directory::partition_files::{self, PartitionFiles};
 use crate::recovery::replay::Replay;
@@ -14,14 +12,15 @@ use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::set_aside::SetAside;
-use corelog_base::model::{Offset, TopicPartition};
+use corelog_base::model::Offset;
 use corelog_io::file_error::FileError;
 
 /// How the damaged records of a log can be restored.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Repair {
+pub enum Repair {
     /// The log is truncated at its first bad batch, and catches up with its leader.
     FromLeader,
+    /// The log has no other replica. It keeps its intact batches, and skips the offsets that the lost journal entries may have used.
     Salvage {
         lost_entries: Option<LostEntries>,
         /// The remote store has the records below this offset.
@@ -29,19 +28,16 @@ pub(super) enum Repair {
     },
 }
 
-/// Recovers a partition without other replicas. The log skips the offsets that the lost journal entries may have used, so none is reused.
-pub fn recover_with_lost_entries(
-    dir: &Path,
-    partition: TopicPartition,
-    rules: &RecoveryRules,
-    lost_entries: Option<LostEntries>,
-    remote_end: Option<Offset>,
-) -> Result<Recovered, RecoveryError> {
-    let repair = Repair::Salvage {
-        lost_entries,
-        remote_end,
-    };
-    recover_with(dir, partition, rules, repair)
+/// What the bytes after the last batch of a recovered log are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tail {
+    /// The remains of unsynced writes, after a power loss.
+    Unsynced,
+    /// They look like that, but no power loss is known.
+    Unexplained,
+    /// They follow a kill, which leaves at most an interrupted write.
+    Suspect,
+    Damaged,
 }
 
 impl Recovery<'_> {
@@ -59,33 +55,11 @@ impl Recovery<'_> {
         else {
             return Ok(None);
         };
-        let first_segment = self
-            .files
-            .segments
-            .keys()
-            .next()
-            .copied()
-            .unwrap_or_default();
-        let log = DamagedLog {
-            dir: self.dir,
-            partition: self.partition,
-            files: &self.files,
-            checkpoint,
-            log_start: self
-                .stored_start(checkpoint, first_segment)
-                .unwrap_or(first_segment),
-            lost_entries,
-        };
-        let end = ScanStart {
-            segment: replay.last_segment,
-            position: replay.end.position,
-            next_offset: replay.end.next_offset,
-            leader_epoch: replay.end.leader_epoch,
-        };
+        let (log, end) = (self.as_found(checkpoint, lost_entries), end_of(replay));
         let may_end_early = lost_entries.is_some()
             || matches!(replay.end.stop, ScanStop::BadBatch(_))
             || !replay.unreachable.is_empty()
-            || checkpoint.is_some_and(|stored| stored.recovery_point.offset > end.next_offset);
+            || log.synced_end() > end.next_offset;
         let ends_early = may_end_early && log.is_damaged_after(end)?;
         if !ends_early && below.damaged.is_empty() {
             return Ok(None);
@@ -120,6 +94,51 @@ impl Recovery<'_> {
         }
     }
 
+    fn as_found<'a>(
+        &'a self,
+        checkpoint: Option<&'a PartitionCheckpoint>,
+        lost_entries: Option<LostEntries>,
+    ) -> DamagedLog<'a> {
+        let first_segment = self
+            .files
+            .segments
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or_default();
+        DamagedLog {
+            dir: self.dir,
+            partition: self.partition,
+            files: &self.files,
+            checkpoint,
+            log_start: self
+                .stored_start(checkpoint, first_segment)
+                .unwrap_or(first_segment),
+            crash: self.crash,
+            lost_entries,
+        }
+    }
+
+    pub(super) fn judge_tail(
+        &self,
+        checkpoint: Option<&PartitionCheckpoint>,
+        replay: &Replay,
+        has_data_after: bool,
+    ) -> Result<Tail, FileError> {
+        if self.crash == Crash::Kill {
+            return Ok(Tail::Suspect);
+        }
+        let (log, end) = (self.as_found(checkpoint, None), end_of(replay));
+        let has_tail = has_data_after || !replay.unreachable.is_empty();
+        if log.synced_end() > end.next_offset || has_tail && log.is_damaged_after(end)? {
+            Ok(Tail::Damaged)
+        } else if self.crash.is_power_loss() {
+            Ok(Tail::Unsynced)
+        } else {
+            Ok(Tail::Unexplained)
+        }
+    }
+
     /// Whether the last segment has more data after a long range of zeros at the log end. Checked only for a partition without other replicas.
     pub(super) fn has_distant_data(&self, replay: &Replay) -> Result<bool, FileError> {
         match (self.repair, self.files.segments.get(&replay.last_segment)) {
@@ -137,9 +156,13 @@ impl Recovery<'_> {
         &self,
         replay: &Replay,
         has_data_after: bool,
+        tail: Tail,
     ) -> Result<(), FileError> {
         let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
-        let reason = format!("recovery truncated the log at offset {}", end.next_offset);
+        let mut reason = format!("recovery truncated the log at offset {}", end.next_offset);
+        if tail != Tail::Damaged {
+            reason += "; the crash may have interrupted a write there";
+        }
         let keep = || {
             if has_data_after && self.files.segments.contains_key(&replay.last_segment) {
                 set_aside.copy_tail(&self.path_of(replay.last_segment), end.position, &reason)?;
@@ -158,5 +181,14 @@ impl Recovery<'_> {
             }
             kept => kept,
         }
+    }
+}
+
+fn end_of(replay: &Replay) -> ScanStart {
+    ScanStart {
+        segment: replay.last_segment,
+        position: replay.end.position,
+        next_offset: replay.end.next_offset,
+        leader_epoch: replay.end.leader_epoch,
     }
 }

@@ -15,6 +15,7 @@
 //! below the recovery point, so replay of the journal (the write-ahead log) no longer writes to it, and the next start salvages the remaining
 //! segments. That start has no producer snapshot, so it aborts each transaction whose marker is still lost.
 
+mod piece;
 mod segment_bytes;
 #[cfg(test)]
 mod tests;
@@ -26,21 +27,25 @@ use std::io::Write;
 use std::ops::Range;
 use std::path::Path;
 
+use super::crash::Crash;
 use super::scan::ScanStart;
 use super::truncation::log_path;
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner::swap::cleaned_log_path;
 use crate::directory::partition_files::{self, PartitionFiles};
+use crate::loss_marks::LossMark;
 use crate::set_aside::SetAside;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::clock::Clock;
 use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, dir, fault_point};
+use piece::Piece;
 use segment_bytes::SegmentBytes;
 use transactions::Transactions;
-use walk::{Piece, Walk};
+use walk::Walk;
 
 const SET_ASIDE_REASON: &str = "the segment is damaged, and was rewritten with its intact batches";
 
@@ -51,6 +56,14 @@ pub struct LostEntries {
     pub(crate) log_end: Offset,
     /// An upper bound on how many more offsets the log may have used after the last known offset.
     pub(crate) unknown_count: u64,
+    /// Only entries of the ack buffer are lost, which never holds the batches and markers of transactions.
+    pub(crate) spares_transactions: bool,
+}
+
+impl LostEntries {
+    pub fn may_include_transactions(self) -> bool {
+        !self.spares_transactions
+    }
 }
 
 /// A log as recovery has found it.
@@ -61,6 +74,7 @@ pub(super) struct DamagedLog<'a> {
     pub files: &'a PartitionFiles,
     pub checkpoint: Option<&'a PartitionCheckpoint>,
     pub log_start: Offset,
+    pub crash: Crash,
     /// Set if the journal may have lost acknowledged bytes of this log. Every bad or missing batch then counts as damage, and not as a torn write.
     pub lost_entries: Option<LostEntries>,
 }
@@ -81,6 +95,12 @@ pub(super) struct Salvage<'a> {
 }
 
 impl<'a> DamagedLog<'a> {
+    /// The offset up to which the log is known to have been synced.
+    pub fn synced_end(self) -> Offset {
+        let point = self.checkpoint.map(|stored| stored.recovery_point.offset);
+        point.unwrap_or_default().max(self.crash.synced_end())
+    }
+
     /// Whether the log is damaged at or after `from`, and not just torn. Reads little if a torn write is at `from`.
     pub fn is_damaged_after(self, from: ScanStart) -> Result<bool, FileError> {
         let mut walk = Walk::new(self, from)?;
@@ -257,6 +277,8 @@ impl Salvage<'_> {
                 set_aside.link_file(&log_path(dir, segment), SET_ASIDE_REASON)?;
             }
         }
+        // An open transaction may lose batches here, or be aborted. The mark makes its coordinator refuse the commit.
+        LossMark::Damage(Clock::system().now()).create(dir)?;
         partition_files::create_if_missing(dir, end.next_offset)?;
         partition_files::remove_producers(dir, end.next_offset)?;
         dir::sync_dir(dir)?;

@@ -1,3 +1,5 @@
+mod power_loss;
+
 use std::fs;
 use std::path::PathBuf;
 

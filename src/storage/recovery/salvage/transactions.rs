@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::walk::{Hole, LostMarkers};
+use super::piece::{Hole, LostMarkers};
 use super::{DamagedLog, empty_batch};
 use crate::producers::producer_snapshot;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};

@@ -2,24 +2,27 @@
 //!
 //! A bad batch is damage, and not an interrupted write, if one of these holds:
 //!
-//! - It was synced: it lies below the recovery point or, without a checkpoint, in a segment that was sealed.
+//! - It was synced: it lies below the recovery point or the synced end or, without a checkpoint, in a segment that was sealed.
 //! - The journal has lost acknowledged entries.
 //! - One flipped bit explains its CRC.
 //! - All its sectors were written. An interrupted write leaves zeros, because segments are only ever written into new space.
 //!
+//! After a power loss, journal replay may have filled a part of an unwritten sector, so the last two rules need every sector to end in data.
+//!
 //! No CRC covers a batch's base offset, length, leader epoch and magic. If the rest of the batch is intact, they are restored from its neighbours.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
+use super::piece::{Hole, LostMarkers, Piece};
 use super::segment_bytes::{HeaderBytes, SegmentBytes, WINDOW_BYTES};
 use super::{DamagedLog, Splice};
 use crate::flipped_bit::{Crc, FlippedBit};
+use crate::recovery::crash::{Crash, lacks_first_sector, sector_ends};
 use crate::recovery::scan::ScanStart;
 use crate::recovery::truncation::log_path;
 use crate::segment::segment_name::SegmentFileKind;
 use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SECTOR_BYTES};
-use corelog_base::model::{LeaderEpoch, Marker, Offset, ProducerId};
+use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::{CRC_COVERS_FROM, MAGIC};
 use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
@@ -34,35 +37,6 @@ const FLIPPED_BIT_BATCH_BYTES_MAX: u64 = 2 * 1024 * 1024;
 
 /// How many bytes `is_misplaced` searches for batches with lower offsets, after the first intact batch that follows a damaged range.
 const LOOK_AHEAD_BYTES: u64 = 2 * 1024 * 1024;
-
-pub enum Piece {
-    Batch {
-        header: RecordBatchHeader,
-        position: u64,
-        marker: Option<Marker>,
-        /// Set if the stored bytes differ: the edit that writes the restored `header`, or the corrected transaction marker, into the segment.
-        repair: Option<Splice>,
-    },
-    Hole(Hole),
-}
-
-/// A range of at least one offset whose batches are damaged or missing.
-pub struct Hole {
-    pub segment: Offset,
-    pub bytes: Range<u64>,
-    pub offsets: Range<Offset>,
-    pub leader_epoch: LeaderEpoch,
-    pub markers: LostMarkers,
-}
-
-/// The transaction markers that may have been among the lost batches of a `Hole`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum LostMarkers {
-    None,
-    /// The hole is one batch whose damaged header looks like a transaction marker of this producer.
-    Of(ProducerId),
-    Any,
-}
 
 /// The start of what follows a batch: the next batch according to its unverified header, or the next segment.
 #[derive(Clone, Copy)]
@@ -113,6 +87,7 @@ impl<'a> Walk<'a> {
         }
         let stored = self.bytes.header_at(self.place.position.0)?;
         let piece = match self.restored_header(&stored)? {
+            Some(header) if header.to_array() != stored && self.has_torn_header(&stored) => None,
             Some(header) => Some(self.batch(header, &stored)?),
             None => self.pass_damage(&stored)?.or_else(|| self.lost_end()),
         };
@@ -133,6 +108,14 @@ impl<'a> Walk<'a> {
         Ok(piece)
     }
 
+    /// Whether the next batch starts in an unsynced sector that a power loss may have dropped.
+    fn has_torn_header(&self, stored: &HeaderBytes) -> bool {
+        self.log.crash != Crash::Kill
+            && self.log.lost_entries.is_none()
+            && !self.is_synced()
+            && lacks_first_sector(self.place.position.0, stored)
+    }
+
     /// Ends the walk. If lost journal entries may have used offsets after the log's last batch, returns those offsets as a final `Hole`.
     fn lost_end(&mut self) -> Option<Piece> {
         self.is_at_end = true;
@@ -145,7 +128,11 @@ impl<'a> Walk<'a> {
             bytes: place.position.0..self.bytes.size_bytes().max(place.position.0),
             offsets: place.next_offset..end,
             leader_epoch: place.leader_epoch.max(LeaderEpoch::FIRST),
-            markers: LostMarkers::Any,
+            markers: if lost.spares_transactions {
+                LostMarkers::None
+            } else {
+                LostMarkers::Any
+            },
         }))
     }
 
@@ -402,8 +389,9 @@ impl<'a> Walk<'a> {
 
     /// Whether the log is known to have been synced beyond the walk's current position.
     fn is_synced(&self) -> bool {
-        if let Some(checkpoint) = self.log.checkpoint {
-            return self.place.next_offset < checkpoint.recovery_point.offset;
+        let is_below_synced_end = self.place.next_offset < self.log.synced_end();
+        if is_below_synced_end || self.log.checkpoint.is_some() {
+            return is_below_synced_end;
         }
         // Without a checkpoint, look for signs that the segment was sealed, which happens only after a sync: it has indexes, or its length
         // ends inside a sector. O_DIRECT writes and journal replay always leave whole sectors.
@@ -439,6 +427,14 @@ impl<'a> Walk<'a> {
         flipped: Option<FlippedBit>,
     ) -> Result<bool, FileError> {
         let start = self.place.position.0;
+        let end = start + declared.map_or(HEADER_BYTES, |header| header.size_bytes() as u64);
+        if self.log.crash.is_power_loss() {
+            for sector_end in sector_ends(start..end) {
+                if self.bytes.is_zero(sector_end)? {
+                    return Ok(false);
+                }
+            }
+        }
         match flipped {
             Some(FlippedBit::InChecksum) => return Ok(true),
             // A flipped bit proves damage only if its byte is not zero: an unwritten byte is zero, which may be one bit off the intended value.
@@ -450,7 +446,6 @@ impl<'a> Walk<'a> {
             }
             None => {}
         }
-        let end = start + declared.map_or(HEADER_BYTES, |header| header.size_bytes() as u64);
         // A short write may end anywhere, so look for zeros at the batch's end. Check two bytes, because an intact batch usually ends with one zero.
         let is_end_unwritten = self
             .bytes
@@ -512,11 +507,8 @@ impl<'a> Walk<'a> {
             start += 1;
         }
         let end = self.bytes.size_bytes().max(position);
-        let point = self
-            .log
-            .checkpoint
-            .map(|stored| stored.recovery_point.offset);
-        let synced_end = point.filter(|offset| *offset > self.place.next_offset);
+        let synced_end =
+            Some(self.log.synced_end()).filter(|offset| *offset > self.place.next_offset);
         // Trust the header's last offset only if the record count agrees with it, as it does in a batch that was not compacted.
         let declared = declared
             .filter(|header| header.record_count.checked_sub(1) == Some(header.last_offset_delta));

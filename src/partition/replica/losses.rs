@@ -1,0 +1,36 @@
+//! Tells the coordinators what the log has lost in crashes.
+
+use super::Replica;
+use crate::fetch_waiters::WaitsForBytes;
+use corelog_base::model::losses::{Losses, LostTail};
+use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_storage::loss_marks::LossMark;
+
+impl<A, W: WaitsForBytes> Replica<A, W> {
+    #[doc(hidden)]
+    pub fn set_loss_marks(&mut self, marks: Vec<LossMark>) {
+        self.loss_marks = marks;
+    }
+
+    /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
+    /// that the replica has fetched again from a leader do not count as lost.
+    #[doc(hidden)]
+    pub fn losses(&self, current: LeaderEpoch) -> Losses {
+        let mut losses = Losses::default();
+        for &mark in &self.loss_marks {
+            match mark {
+                LossMark::Damage(at) => losses.damaged_at = losses.damaged_at.max(Some(at)),
+                LossMark::Tail(found_at, epoch) => {
+                    let end = self.end_of_epoch(epoch, current).map(|end| end.offset);
+                    let end = end.filter(|end| epoch < current && *end >= Offset::ZERO);
+                    losses.tails.extend(end.map(|end| LostTail {
+                        found_at,
+                        epoch,
+                        end,
+                    }));
+                }
+            }
+        }
+        losses
+    }
+}

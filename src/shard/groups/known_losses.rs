@@ -1,0 +1,105 @@
+//! Caches what partitions have lost in crashes, so that OffsetFetch asks each leader only once per leader epoch.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::context::ShardContext;
+use crate::transaction_calls::calls::TransactionCalls;
+use corelog_base::model::losses::Losses;
+use corelog_base::model::{LeaderEpoch, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+
+/// How long OffsetFetch waits for the leaders. It then returns the offsets of the silent ones as they were committed.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The pause before a leader is asked again. It may not know yet that it leads.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// How long a silent leader delays no further OffsetFetch request.
+const SILENCE: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+struct Known {
+    /// The last report. It stays true in later epochs, which may only add to it.
+    losses: Option<Rc<Losses>>,
+    /// The leader epoch in which the leader was last asked, and for a silent leader the time at which to ask again.
+    asked: Option<(LeaderEpoch, Option<Monotonic>)>,
+}
+
+pub struct KnownLosses {
+    context: Rc<ShardContext>,
+    calls: TransactionCalls,
+    /// At most one entry for each partition of the cluster.
+    partitions: RefCell<BTreeMap<TopicPartition, Known>>,
+}
+
+impl KnownLosses {
+    pub fn new(context: &Rc<ShardContext>, calls: &TransactionCalls) -> Self {
+        Self {
+            context: context.clone(),
+            calls: calls.clone(),
+            partitions: RefCell::default(),
+        }
+    }
+
+    pub fn get(&self, id: TopicPartition) -> Option<Rc<Losses>> {
+        self.partitions.borrow().get(&id)?.losses.clone()
+    }
+
+    /// The partition's leader epoch, if its leader must be asked. A log that is still in its first epoch has survived no crash.
+    pub fn unasked_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
+        let image = self.context.committed_image();
+        let state = image.partition(id).filter(|state| state.leader.is_some())?;
+        let asked = self
+            .partitions
+            .borrow()
+            .get(&id)
+            .and_then(|known| known.asked);
+        let is_asked = asked.is_some_and(|(epoch, retry_at)| {
+            epoch == state.leader_epoch
+                && retry_at.is_none_or(|at| self.context.clock().monotonic() < at)
+        });
+        (state.leader_epoch > LeaderEpoch::FIRST && !is_asked).then_some(state.leader_epoch)
+    }
+
+    /// Completes when the leaders have answered, or after `WAIT_MAX`.
+    pub async fn ask(&self, mut unasked: Vec<(TopicPartition, LeaderEpoch)>) {
+        let _late = executor::timeout(WAIT_MAX, self.ask_until_answered(&mut unasked)).await;
+        let retry_at = self.context.clock().monotonic() + SILENCE;
+        for (id, epoch) in unasked {
+            self.partitions.borrow_mut().entry(id).or_default().asked =
+                Some((epoch, Some(retry_at)));
+        }
+    }
+
+    async fn ask_until_answered(&self, unasked: &mut Vec<(TopicPartition, LeaderEpoch)>) {
+        loop {
+            let ids: Vec<_> = unasked.iter().map(|(id, _)| *id).collect();
+            let mut reports = self.calls.losses(&ids).await.into_iter();
+            unasked.retain(|&(id, epoch)| {
+                let Some(losses) = reports.next().flatten() else {
+                    return true;
+                };
+                let known = Known {
+                    losses: (!losses.tails.is_empty()).then(|| Rc::new(losses)),
+                    asked: Some((epoch, None)),
+                };
+                self.partitions.borrow_mut().insert(id, known);
+                false
+            });
+            if unasked.is_empty() {
+                return;
+            }
+            executor::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    pub fn forget_deleted_topics(&self) {
+        let image = self.context.committed_image();
+        let mut partitions = self.partitions.borrow_mut();
+        partitions.retain(|id, _| image.partition(*id).is_some());
+    }
+}

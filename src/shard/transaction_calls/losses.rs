@@ -1,0 +1,48 @@
+//! Asks the leaders of partitions what their logs have lost in crashes.
+
+use crate::transaction_calls::calls::TransactionCalls;
+use corelog_base::model::TopicPartition;
+use corelog_base::model::losses::Losses;
+use corelog_io::executor;
+use corelog_metadata::ClusterLevel;
+use corelog_peer::shard_call::{Request, Response};
+
+/// The most requests that one caller has in flight.
+const IN_FLIGHT_MAX: usize = 256;
+
+impl TransactionCalls {
+    /// Returns the losses of each partition, or `None` if its leader does not answer. Another broker cannot be asked below
+    /// `ClusterLevel::LossReports`, so its partitions then count as having lost nothing.
+    pub async fn losses(&self, partitions: &[TopicPartition]) -> Vec<Option<Losses>> {
+        let mut all = Vec::new();
+        for chunk in partitions.chunks(IN_FLIGHT_MAX) {
+            let mut all_sent = Vec::new();
+            for &id in chunk {
+                all_sent.push(if self.may_ask_for_losses(id) {
+                    Some(self.send_to_leader(id, Request::Losses(id)).await)
+                } else {
+                    None
+                });
+                executor::yield_if_needed().await;
+            }
+            for sent in all_sent {
+                let Some(sent) = sent else {
+                    all.push(Some(Losses::default()));
+                    continue;
+                };
+                all.push(match sent.response().await {
+                    Some(Response::Losses(losses)) => losses.map(|losses| *losses),
+                    _ => None,
+                });
+            }
+        }
+        all
+    }
+
+    fn may_ask_for_losses(&self, id: TopicPartition) -> bool {
+        let image = self.context().newest_image();
+        let leader = image.partition(id).and_then(|state| state.leader);
+        image.level() >= ClusterLevel::LossReports
+            || leader.is_none_or(|leader| leader == self.context().me())
+    }
+}

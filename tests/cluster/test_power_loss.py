@@ -1,0 +1,238 @@
+"""Volumes that drop out and are mounted again without a reboot, and what the coordinators do about lost records. Needs root or sudo."""
+
+import os
+import signal
+import sys
+import time
+
+import pytest
+import release_data
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.local_cluster import WAIT_S, run, until
+from harness.replicated import Replicated
+from harness.schema_wire import SchemaWire
+from harness.share_wire import ACCEPT, Queue, ShareMember, deliveries
+from harness.suite import CHECKOUT
+
+AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
+CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
+# The records of such a topic stay in the ack buffer, so a remount loses them.
+NEVER_SYNCED = "flush.ms=3600000"
+# flush.ms, and then the time until the broker has stored how far it has synced.
+SYNCED_S = 4
+
+
+class Volume:
+    def __init__(self, path):
+        self.path, self.image = path, path.with_suffix(".img")
+        path.mkdir()
+        run("truncate", "--size", "1G", self.image)
+        run("mkfs.ext4", "-q", "-E", f"root_owner={os.getuid()}:{os.getgid()}", self.image)
+        self.mount()
+
+    @staticmethod
+    def _as_root(expression):
+        imports = "import pathlib; from fault_lab.loop_mount import LoopMount"
+        return run(*AS_ROOT, "env", f"PYTHONPATH={CHECKOUT / 'scripts'}", sys.executable, "-B", "-c", f"{imports}; print({expression})")
+
+    def mount(self):
+        self._mount = self._as_root(f"LoopMount.create({str(self.image)!r}, pathlib.Path({str(self.path)!r}))").strip()
+
+    def remove(self):
+        self._as_root(f"{self._mount}.remove()")
+
+    def drop_out(self, cluster, node):
+        os.kill(cluster.pids[node], signal.SIGKILL)
+        self._as_root(f"{self._mount}.shut_down()")
+        cluster.script("kill", node)
+        self.remove()
+        self.mount()
+
+
+@pytest.fixture(scope="class")
+def volume(folder):
+    """List it before `start_cluster`, so that the brokers stop before the volume is unmounted."""
+    mounted = Volume(folder / "volume-1")
+    yield mounted
+    mounted.remove()
+
+
+def restart(cluster, *nodes):
+    for node in nodes:
+        cluster.script("restart", node, "--no-wait")
+    for node in nodes:
+        until(f"node {node} is ready", lambda node=node: is_ready(cluster, node))
+
+
+def is_ready(cluster, node):
+    try:
+        return bool(cluster.page(node, "/readyz"))
+    except OSError:
+        return False
+
+
+def expect_no_damage(cluster, volume):
+    lines = cluster.path(1, "broker.log").read_text().splitlines()
+    assert not [line for line in lines if "ERROR" in line or "damage" in line]
+    assert not list(volume.path.glob("**/__set_aside"))
+
+
+def read_committed(cluster, topic):
+    return [record.value for record in release_data.consume(cluster.bootstrap, topic, 0)]
+
+
+def group_of(cluster, name):
+    return Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": name, "enable.auto.commit": False})
+
+
+def committed(cluster, group):
+    consumer = group_of(cluster, group)
+    (found,) = consumer.committed([TopicPartition("t", 0)], WAIT_S)
+    consumer.close()
+    return found.offset
+
+
+def begin_transfer(cluster):
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "transfer", "transaction.timeout.ms": 600_000})
+    producer.init_transactions(WAIT_S)
+    producer.begin_transaction()
+    for topic in ("debit", "credit"):
+        producer.produce(topic, f"the {topic}".encode())
+    assert producer.flush(WAIT_S) == 0
+    return producer
+
+
+@pytest.mark.parametrize(
+    ("brokers", "log_dirs"),
+    [
+        pytest.param(1, "volume-1/data", id="one directory"),
+        pytest.param(1, "home,volume-1/data", id="second directory", marks=pytest.mark.long),
+        pytest.param(3, "volume-{id}/data", id="coordinator on another broker", marks=pytest.mark.long),
+    ],
+)
+def test_after_a_remount_no_group_skips_a_new_record_and_a_transaction_commits_whole(volume, start_cluster, folder, brokers, log_dirs):
+    cluster = start_cluster(brokers, [*CONFIGS, f"log.dirs={','.join(str(folder / name) for name in log_dirs.split(','))}"])
+    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    for name in ("debit", "credit"):
+        Replicated(cluster, name, (1,))
+    if not (volume.path / "data/t-0").exists():
+        with SchemaWire(cluster.bootstrap) as wire:
+            wire.ask("AlterReplicaLogDirs", {"Dirs": [{"Path": str(volume.path / "data"), "Topics": [{"Name": "t", "Partitions": [0]}]}]})
+        until("the replica has moved", (volume.path / "data/t-0").exists)
+    topic.confirm(1, "abcde")
+    plain, end = group_of(cluster, "plain"), [TopicPartition("t", 0, 5)]
+    plain.commit(offsets=end, asynchronous=False)
+    plain.close()
+    producer, transactional = begin_transfer(cluster), group_of(cluster, "transactional")
+    producer.send_offsets_to_transaction(end, transactional.consumer_group_metadata(), WAIT_S)
+    transactional.close()
+    time.sleep(SYNCED_S)
+    volume.drop_out(cluster, 1)
+    run(cluster.binary, "log", "verify", volume.path / "data")
+    restart(cluster, 1)
+
+    producer.commit_transaction(WAIT_S)
+    topic.confirm(1, "0123456")
+    first_new = topic.shown(1).index("0")
+    assert first_new < 5, "the remount has lost records"
+    for _ in range(2):
+        assert [committed(cluster, group) for group in ("plain", "transactional")] == [first_new] * 2
+        cluster.script("kill", 1)
+        restart(cluster, 1)
+    for name in ("debit", "credit"):
+        until(f"the {name} is visible", lambda name=name: read_committed(cluster, name) == [f"the {name}".encode()])
+    expect_no_damage(cluster, volume)
+
+
+@pytest.mark.long
+def test_a_share_group_gets_the_new_records_after_a_remount(volume, start_cluster):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
+    with SchemaWire(cluster.bootstrap) as wire, ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs"), "before") as member:
+        run(cluster.binary, "config", "alter", "--topic", "jobs", "--set", NEVER_SYNCED, "-b", cluster.bootstrap)
+        queue.append(5)
+        assert member.join().acquire() == deliveries(range(5))
+        assert not member.acknowledge((0, 4, ACCEPT))
+        time.sleep(SYNCED_S)
+        volume.drop_out(cluster, 1)
+    restart(cluster, 1)
+    with SchemaWire(cluster.bootstrap) as queue.wire, ShareMember(cluster.bootstrap, queue, "after") as member:
+        queue.append(7)
+        until("the coordinator has loaded", lambda: not queue.describe()["ErrorCode"])
+        assert member.join().acquire() == deliveries(range(7))
+
+
+@pytest.mark.long
+def test_zeros_in_synced_records_after_the_last_checkpoint_are_damage(volume, start_cluster):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data", "log.ack.buffer.bytes=0"])
+    Replicated(cluster, "t", (1,))
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    for _ in range(5):
+        producer.produce("t", b"x" * 100_000)
+        assert producer.flush(WAIT_S) == 0
+    until("the synced end is stored", lambda: list(volume.path.glob("data/__journal/*.synced")))
+    time.sleep(SYNCED_S)
+    volume.drop_out(cluster, 1)
+    with next(volume.path.glob("data/t-0/*.log")).open("r+b") as segment:
+        segment.seek(36 * 4096)
+        segment.write(bytes(4096))
+    run(cluster.binary, "log", "verify", volume.path / "data", code=3)
+    restart(cluster, 1)
+    assert [record.offset for record in release_data.consume(cluster.bootstrap, "t", 0)] == [0, 2, 3, 4]
+    assert "records are lost to damage" in cluster.path(1, "broker.log").read_text()
+
+
+@pytest.mark.long
+def test_a_replica_whose_second_volume_was_remounted_is_not_eligible(volume, start_cluster, folder):
+    configs = [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data", f"metadata.log.dir={folder}/metadata-{{id}}"]
+    cluster = start_cluster(2, configs, controllers=1)
+    topic = Replicated(cluster, "t", (1, 2), [NEVER_SYNCED])
+    topic.confirm(1, "abc")
+    cluster.freeze(3)
+    for node in (3, 2):
+        os.kill(cluster.pids[node], signal.SIGKILL)
+    volume.drop_out(cluster, 1)
+    restart(cluster, 3, 1)
+    until("nobody leads", lambda: topic.state(1).leader == -1)
+    restart(cluster, 2)
+    assert topic.shown(topic.await_isr(1, 2)) == list("abc")
+    assert not list(volume.path.glob("**/__set_aside"))
+
+
+def overwrite_debit(data):
+    for path in [*data.glob("debit-0/*.log"), *data.glob("__journal/*")]:
+        with path.open("r+b") as file:
+            if (position := file.read(1 << 20).find(b"the debit")) >= 0:
+                file.seek(position)
+                file.write(b"garbage")
+
+
+def remove_journal(data):
+    for path in data.glob("__journal/*"):
+        path.unlink()
+
+
+@pytest.mark.parametrize(
+    ("brokers", "damage"),
+    [
+        pytest.param(1, overwrite_debit),
+        pytest.param(1, remove_journal, marks=pytest.mark.long),
+        pytest.param(3, overwrite_debit, marks=pytest.mark.long),
+    ],
+)
+def test_a_transaction_that_has_lost_a_batch_does_not_commit_and_the_next_one_does(start_cluster, brokers, damage):
+    cluster = start_cluster(brokers, CONFIGS)
+    Replicated(cluster, "debit", (brokers,))
+    Replicated(cluster, "credit", (1,))
+    producer = begin_transfer(cluster)
+    time.sleep(SYNCED_S)
+    cluster.script("kill", brokers)
+    damage(cluster.path(brokers, "data"))
+    # The second start no longer finds any damage.
+    for _ in range(2):
+        cluster.script("kill", brokers)
+        restart(cluster, brokers)
+    with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
+        producer.commit_transaction(WAIT_S)
+    begin_transfer(cluster).commit_transaction(WAIT_S)
+    for name in ("debit", "credit"):
+        until(f"one {name} is visible", lambda name=name: read_committed(cluster, name) == [f"the {name}".encode()])

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin::topic_name;
-use crate::committed::{Commits, SYNCED_AFTER, SentCommit, offsets_for};
+use crate::committed::{Commits, SYNCED_AFTER, SentCommit, counter_in, offsets_for};
 use crate::ledger::{Ending, Name, Place};
 use crate::load::Load;
 use crate::wire::{Client, Lost};
@@ -67,7 +67,7 @@ async fn commit(
     let of = OffsetCommitRequestPartition::default()
         .with_partition_index(partition)
         .with_committed_offset(offset)
-        .with_committed_metadata(Some(StrBytes::from_static_str("m")));
+        .with_committed_metadata(Some(StrBytes::from_string(offset.to_string())));
     let topics = OffsetCommitRequestTopic::default()
         .with_name(topic_name(topic))
         .with_partitions(vec![of]);
@@ -212,8 +212,8 @@ async fn fetch(
         let response = client.ask(8, &request).await?;
         let answer = &response.groups[0];
         if answer.error_code == 0 {
-            let offset = answer.topics[0].partitions[0].committed_offset;
-            return Ok((offset >= 0).then_some(offset));
+            let found = &answer.topics[0].partitions[0];
+            return Ok(counter_in(found.committed_offset, &found.metadata));
         }
         refusal = answer.error_code;
         corelog_io::executor::sleep(Duration::from_millis(100)).await;

@@ -2,10 +2,23 @@
 
 use std::time::Duration;
 
+use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 /// A write is synced within this time: `flush.ms`, plus one tick and one sync on a healthy disk.
 pub const SYNCED_AFTER: Duration = Duration::from_millis(1_500);
+
+/// The counter that a client has committed as both offset and metadata. It may lie beyond the log end, so after a crash the broker may return a
+/// lower offset. The metadata always stays. `lost_records.rs` checks the lowered offsets.
+pub fn counter_in(offset: i64, metadata: &Option<StrBytes>) -> Option<i64> {
+    let counter = metadata.as_ref().and_then(|text| text.parse().ok());
+    assert_eq!(counter.is_some(), offset >= 0, "{offset}, {metadata:?}");
+    assert!(
+        counter.is_none_or(|counter| offset <= counter),
+        "{offset}, {metadata:?}"
+    );
+    counter
+}
 
 /// A commit that was sent.
 #[derive(Clone, Copy, Debug)]

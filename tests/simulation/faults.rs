@@ -1,6 +1,6 @@
 //! The rates at which a disk fails, drawn from the seed.
 
-use corelog_io::simulation::DiskFaults;
+use corelog_io::simulation::{DiskFaults, NodeId, PowerLoss, World};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -50,4 +50,13 @@ pub fn of_unopened_partitions(rng: &mut StdRng) -> DiskFaults {
 
 fn sometimes(rng: &mut StdRng, chance: f64, share: f64) -> f64 {
     if rng.random_bool(chance) { share } else { 0.0 }
+}
+
+/// One power loss in three is a remount instead: the disks lose their unsynced writes, and the boot id stays.
+pub fn lose_power_or_remount(world: &World, node: NodeId, loss: PowerLoss) {
+    if world.event_count().is_multiple_of(3) {
+        world.remount_disks(node, loss);
+    } else {
+        world.lose_power(node, loss);
+    }
 }

@@ -3,18 +3,39 @@
 use std::cell::RefCell;
 use std::fmt::{self, Write};
 
-use corelog_io::simulation::trace_line;
+use corelog_io::simulation::{are_disks_untouched, trace_line};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
+/// A warning or an error with one of these phrases reports damage on the broker's own disks.
+const DAMAGE_PHRASES: [&str; 8] = [
+    "is damaged",
+    "damaged data",
+    "damaged batch",
+    "lost to damage",
+    "records were lost",
+    "the journal has lost records",
+    "marker may be lost",
+    "recovery truncated the log",
+];
+
+/// These lines are about the remote store, or about bytes that are set aside although a crash explains them.
+const OTHER_PHRASES: [&str; 2] = ["remote store", "the crash may have interrupted a write"];
+
 thread_local! {
+    static FALSE_ALARM: RefCell<Option<String>> = const { RefCell::new(None) };
     static DAMAGED_READ: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// The first line since the last call in which a broker of this thread reports a damaged batch. Clients see only a retriable error.
 pub fn take_damaged_read() -> Option<String> {
     DAMAGED_READ.take()
+}
+
+/// The first line since the last call in which a broker of this thread reports damage, although none was injected into its disks.
+pub fn take_false_alarm() -> Option<String> {
+    FALSE_ALARM.take()
 }
 
 /// Captures all levels down to debug.
@@ -49,6 +70,14 @@ impl Subscriber for LogLines {
         let mut line = Line(String::new());
         event.record(&mut line);
         trace_line(format_args!("{} {}", event.metadata().level(), line.0));
+        let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| line.0.contains(phrase));
+        if *event.metadata().level() <= Level::WARN
+            && has_any(&DAMAGE_PHRASES)
+            && !has_any(&OTHER_PHRASES)
+            && are_disks_untouched()
+        {
+            FALSE_ALARM.with_borrow_mut(|first| _ = first.get_or_insert_with(|| line.0.clone()));
+        }
         if line.0.starts_with("read failed") && line.0.ends_with("is damaged") {
             DAMAGED_READ.with_borrow_mut(|first| _ = first.get_or_insert(line.0));
         }

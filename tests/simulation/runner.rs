@@ -19,7 +19,7 @@ use crate::counts::Counts;
 use crate::killed_steps::KilledSteps;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::{cluster, copies, groups, pinned, replication_timing};
+use crate::{cluster, copies, groups, log_lines, pinned, replication_timing};
 
 /// Each planted fault must be detected within this many seeds.
 const PLANTED_WITHIN: u64 = 500;
@@ -68,7 +68,24 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
+/// Plays one seed, and checks the invariant that all scenarios share.
 fn play(
+    kind: Kind,
+    seed: u64,
+    keeps_trace: bool,
+    planted: Option<Planted>,
+    clients: Clients,
+) -> Report {
+    log_lines::take_false_alarm();
+    let mut report = play_scenario(kind, seed, keeps_trace, planted, clients);
+    if let Some(line) = log_lines::take_false_alarm().filter(|_| planted.is_none()) {
+        let failure = format!("damage is reported although none was injected: {line}");
+        report.failure.get_or_insert(failure);
+    }
+    report
+}
+
+fn play_scenario(
     kind: Kind,
     seed: u64,
     keeps_trace: bool,

@@ -521,7 +521,7 @@ impl Scenario {
         self.counts.power_losses += 1;
         let loss = PowerLoss::random(&mut self.rng);
         let at = self.unsynced_since.unwrap_or(self.load.now());
-        self.world.lose_power(self.node, loss);
+        faults::lose_power_or_remount(&self.world, self.node, loss);
         self.load.note_power_loss();
         self.ended(Ending::PowerLost { at });
     }

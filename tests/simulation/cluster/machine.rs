@@ -100,9 +100,17 @@ impl Machine {
             .retain(|(name, _)| names.contains(&name.as_str()));
     }
 
+    /// Kills the node. The disk that holds `path` loses its unsynced writes, and is mounted again.
+    pub fn remount_disk(&mut self, world: &World, path: &std::path::Path, loss: PowerLoss) {
+        self.kill(world);
+        world.disk_at(self.host, path).lose_unsynced(loss);
+        // The registration reports a remount only for the disk of the metadata log.
+        self.ending = None;
+    }
+
     pub fn lose_power(&mut self, world: &World, loss: PowerLoss) {
         self.kill(world);
-        world.lose_power(self.host, loss);
+        crate::faults::lose_power_or_remount(world, self.host, loss);
         if self.ending == Some(Ending::Killed) {
             self.ending = Some(Ending::PowerLost);
         }

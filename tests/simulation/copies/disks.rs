@@ -118,7 +118,7 @@ fn check_move(
     before: Option<(PathBuf, (i32, u32))>,
 ) -> Result<(PathBuf, (i32, u32)), String> {
     let host = Host(node.0 as u16);
-    let boot = (host.0, world.boot_count(host));
+    let boot = (host.0, world.loss_count(host));
     world.with_files(host, |files| {
         let (log_dir, rank) = (
             log_dir(&files, topic),
@@ -202,7 +202,7 @@ fn compare_from(
             it.header.base_offset
         })
         .0;
-    let boot = (host.0, world.boot_count(host));
+    let boot = (host.0, world.loss_count(host));
     let stored = world.with_files(host, |files| {
         let mut journals = load.journals.borrow_mut();
         let entries =

@@ -16,6 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::load::{Connection, Load, Topic, think};
 use crate::admin::{text, topic_name};
+use crate::committed::counter_in;
 
 pub struct Member {
     load: Rc<Load>,
@@ -103,7 +104,9 @@ impl Member {
         let topic = OffsetCommitRequestTopic::default()
             .with_name(topic_name(Topic::Kept.name()))
             .with_partitions(vec![
-                OffsetCommitRequestPartition::default().with_committed_offset(self.offset),
+                OffsetCommitRequestPartition::default()
+                    .with_committed_offset(self.offset)
+                    .with_committed_metadata(Some(text(&self.offset.to_string()))),
             ]);
         let request = OffsetCommitRequest::default()
             .with_group_id(self.group.clone())
@@ -149,7 +152,13 @@ impl Member {
         let found = response
             .topics
             .first()
-            .map_or(0, |it| it.partitions[0].committed_offset);
+            .and_then(|topic| {
+                counter_in(
+                    topic.partitions[0].committed_offset,
+                    &topic.partitions[0].metadata,
+                )
+            })
+            .unwrap_or(0);
         let acked = self
             .load
             .commits

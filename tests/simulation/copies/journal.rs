@@ -163,12 +163,12 @@ impl Journals {
         &mut self,
         files: &Files<'_>,
         log_dir: &Path,
-        (node, boot_count): (u16, u32),
+        (node, loss_count): (u16, u32),
         partition: TopicPartition,
         kind: RingKind,
     ) -> Option<PathBuf> {
         let ring = RingFile::of(files, log_dir, partition, kind)?;
-        let (version, tail) = ((ring.header.id, boot_count), ring.tail());
+        let (version, tail) = ((ring.header.id, loss_count), ring.tail());
         let unread = || ReadRing {
             version,
             next: tail,

@@ -19,6 +19,7 @@ use kafka_protocol::messages::{
 
 use super::load::{Connection, Load, Topic, think};
 use crate::admin::{text, topic_name};
+use crate::committed::counter_in;
 
 /// The offset that OffsetFetch returns if nothing is committed.
 const NO_OFFSET: i64 = -1;
@@ -42,7 +43,9 @@ impl Place {
 
     /// The error code. `None`: the connection ended, and the request may be executed at any later time.
     async fn commit(&self, connection: &mut Connection, offset: i64) -> Option<i16> {
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+        let partition = OffsetCommitRequestPartition::default()
+            .with_committed_offset(offset)
+            .with_committed_metadata(Some(text(&offset.to_string())));
         let topic = OffsetCommitRequestTopic::default()
             .with_name(topic_name(self.topic))
             .with_partitions(vec![partition]);
@@ -78,7 +81,8 @@ impl Place {
             .with_group_id(self.group.clone())
             .with_topics(Some(vec![topic]));
         let response = connection.ask(7, &request).await?;
-        (response.error_code == 0).then(|| response.topics[0].partitions[0].committed_offset)
+        let found = (response.error_code == 0).then(|| &response.topics[0].partitions[0])?;
+        Some(counter_in(found.committed_offset, &found.metadata).unwrap_or(NO_OFFSET))
     }
 }
 

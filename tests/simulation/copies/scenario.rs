@@ -38,6 +38,7 @@ mod journal_faults;
 mod lasting_faults;
 mod losses;
 mod lost_manifests;
+mod lost_records;
 mod majority_loss;
 mod moves;
 mod numbered_log;
@@ -196,7 +197,9 @@ pub fn run(
     let played = match workload {
         Workload::Plain => scenario.play(seed, planted),
         Workload::Transactions => scenario.play_transactions(seed, planted, mixes_flows),
-        Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
+        Workload::SingleBrokerTransactions => {
+            scenario.play_single_broker(seed, planted, mixes_flows)
+        }
         Workload::Tiered if is_drill => scenario.play_backup_drill(),
         Workload::Tiered => scenario.play_tiered(seed, planted),
         Workload::Shares => scenario.play_shares(),

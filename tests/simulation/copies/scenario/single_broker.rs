@@ -1,6 +1,7 @@
 //! One seed of `--transactions --single-broker`. No other replica can hide a mistake of recovery, and every kill hits the coordinators and
 //! the partitions together.
 
+use corelog_io::planted::Planted;
 use rand::RngExt;
 
 use super::{DISK_ERRORS, HARMLESS_FAULT_KIND_COUNT, Scenario};
@@ -10,8 +11,14 @@ use crate::{faults, killed_steps};
 const BROKER: usize = 0;
 
 impl Scenario {
-    pub(super) fn play_single_broker(&mut self, mixes_flows: bool) -> Option<()> {
+    pub(super) fn play_single_broker(
+        &mut self,
+        seed: u64,
+        planted: Option<Planted>,
+        mixes_flows: bool,
+    ) -> Option<()> {
         self.create_transaction_topics()?;
+        self.lose_records_of_only_replica(seed, planted)?;
         let clients = self.start_transactions(mixes_flows)?;
         for _ in 0..self.stage.rng.random_range(3..8) {
             self.inject_single_broker_fault()?;

@@ -39,6 +39,7 @@ impl Scenario {
         if tombstones::is_used(seed, planted) {
             self.compact_with_lagging_cleaner(tombstones::Removal::AbortMarker)?;
         }
+        self.lose_records_of_only_replica(seed, planted)?;
         let clients = self.start_transactions(mixes_flows)?;
         self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;

@@ -1,0 +1,223 @@
+//! An only replica loses records that a coordinator refers to: those below a committed offset, or a batch of an open transaction.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::{Attributes, CRC_COVERS_FROM};
+use corelog_io::clock::Clock;
+use corelog_io::planted::Planted;
+use corelog_io::simulation::{NodeId, PowerLoss};
+use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{
+    AddPartitionsToTxnRequest, EndTxnRequest, GroupId, InitProducerIdRequest, OffsetCommitRequest,
+    OffsetFetchRequest, TransactionalId,
+};
+
+use super::{Scenario, side_topic};
+use crate::admin::{text, topic_name};
+use crate::cluster::stage::RECOVERS_WITHIN_MS;
+use crate::committed::SYNCED_AFTER;
+use crate::copies::load::Load;
+use crate::copies::transactions::coordinator::Coordinator;
+use crate::disk_set::replica_path;
+
+/// The name of the topic, the group and the transactional id.
+const NAME: &str = "lost-records";
+const DIRECTORY: &str = "lost-records-0";
+const RECORD_COUNT: i64 = 8;
+
+type Producer = (ProducerId, ProducerEpoch);
+
+impl Scenario {
+    /// Two seeds in five. The seeds that are pinned for planted faults run without this step.
+    pub(super) fn lose_records_of_only_replica(
+        &mut self,
+        seed: u64,
+        planted: Option<Planted>,
+    ) -> Option<()> {
+        let step = match (planted, seed % 5) {
+            (None, 2) => Self::lose_records_below_commit,
+            (None, 3) => Self::lose_batch_of_transaction,
+            _ => return Some(()),
+        };
+        let never_synced = [("flush.ms", "3600000"), ("flush.messages", "1000000")];
+        self.create_side_topic(NAME, 1, &never_synced)?;
+        let image = self.load.image();
+        step(
+            self,
+            image.topic(NAME)?.partitions[0].replicas[0].0 as usize,
+        )?;
+        self.delete_side_topic(NAME)
+    }
+
+    /// The commit is synced and the records are not. The group must continue with the first new record.
+    fn lose_records_below_commit(&mut self, at: usize) -> Option<()> {
+        let written = self.spawn(|load| async move {
+            while append(&load).await < RECORD_COUNT - 1 {}
+            commit_offset(&load, RECORD_COUNT).await;
+        });
+        self.finish("a group has consumed the log", vec![written])?;
+        self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
+        self.harmed.borrow_mut().insert(at);
+        self.stage.lose_power(at);
+        self.heal()?;
+        let checked = self.spawn(|load| async move {
+            let first_new = append(&load).await.min(RECORD_COUNT);
+            while append(&load).await < RECORD_COUNT {}
+            assert_eq!(
+                fetch_offset(&load).await,
+                first_new,
+                "a group skips or repeats records"
+            );
+            commit_offset(&load, RECORD_COUNT).await;
+            assert_eq!(
+                fetch_offset(&load).await,
+                RECORD_COUNT,
+                "a new commit is lowered"
+            );
+        });
+        self.finish("the group continues", vec![checked])
+    }
+
+    /// A transaction outlasts a remount, but must not commit after a salvage.
+    fn lose_batch_of_transaction(&mut self, at: usize) -> Option<()> {
+        let host = self.stage.machines[at].host;
+        let producer = self.begin_transaction()?;
+        self.harmed.borrow_mut().insert(at);
+        let (directory, loss) = (
+            self.directory_on(host),
+            PowerLoss::random(&mut self.stage.rng),
+        );
+        self.stage.machines[at].remount_disk(&self.stage.world, &directory, loss);
+        self.heal()?;
+        self.expect_commit(producer, Ok(()))?;
+
+        let producer = self.begin_transaction()?;
+        let point = Cell::new(None);
+        self.stage
+            .expect("a checkpoint covers the log", RECOVERS_WITHIN_MS, |stage| {
+                let file = stage.world.with_files(host, |files| {
+                    files.read_all(&replica_path(&files, DIRECTORY).join(CHECKPOINT_FILE))
+                });
+                let stored = file.and_then(|file| PartitionCheckpoint::decode(&file).ok());
+                point.set(stored.map(|stored| stored.recovery_point));
+                point.get().is_some_and(|point| point.offset.0 >= 3)
+            })?;
+        self.stage.kill(at);
+        let (directory, point) = (self.directory_on(host), point.get()?);
+        self.stage.world.with_files(host, |mut files| {
+            let segment = directory.join(format!("{:020}.log", point.segment.0));
+            files.flip_bit(&segment, point.position.0 - CRC_COVERS_FROM as u64);
+            files.remove(&directory.join(CHECKPOINT_FILE));
+        });
+        self.heal()?;
+        self.expect_commit(producer, Err(ResponseError::ProducerFenced))?;
+
+        let producer = self.begin_transaction()?;
+        self.expect_commit(producer, Ok(()))
+    }
+
+    fn directory_on(&self, host: NodeId) -> PathBuf {
+        (self.stage.world).with_files(host, |files| replica_path(&files, DIRECTORY))
+    }
+
+    fn begin_transaction(&mut self) -> Option<Producer> {
+        let producer = Rc::new(Cell::new(None));
+        let result = producer.clone();
+        let begun = self.spawn(|load| async move { result.set(Some(begin(&load).await)) });
+        self.finish("a transaction begins", vec![begun])?;
+        producer.get()
+    }
+
+    fn expect_commit(
+        &mut self,
+        (id, epoch): Producer,
+        expected: Result<(), ResponseError>,
+    ) -> Option<()> {
+        let ended = self.spawn(move |load| async move {
+            let request = EndTxnRequest::default()
+                .with_transactional_id(TransactionalId(text(NAME)))
+                .with_producer_id(id.0.into())
+                .with_producer_epoch(epoch.0)
+                .with_committed(true);
+            let mut coordinator = Coordinator::of_transactions(text(NAME));
+            let ended = coordinator.insist(&load, 3, &request, |response| response.error_code);
+            assert_eq!(ended.await.map(drop), expected, "the outcome of a commit");
+        });
+        self.finish("a transaction ends", vec![ended])
+    }
+}
+
+fn one_record() -> BatchBuilder {
+    BatchBuilder::new().record(Clock::system().now(), None, Some(&[7; 100]))
+}
+
+async fn append(load: &Load) -> i64 {
+    side_topic::produce(load, NAME, None, one_record()).await
+}
+
+async fn begin(load: &Load) -> Producer {
+    let (name, mut coordinator) = (
+        TransactionalId(text(NAME)),
+        Coordinator::of_transactions(text(NAME)),
+    );
+    let request = InitProducerIdRequest::default()
+        .with_transactional_id(Some(name.clone()))
+        .with_transaction_timeout_ms(600_000);
+    let granted = coordinator.insist(load, 4, &request, |response| response.error_code);
+    let granted = granted.await.expect("a new producer starts");
+    let topic = AddPartitionsToTxnTopic::default()
+        .with_name(topic_name(NAME))
+        .with_partitions(vec![0]);
+    let request = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(name.clone())
+        .with_v3_and_below_producer_id(granted.producer_id)
+        .with_v3_and_below_producer_epoch(granted.producer_epoch)
+        .with_v3_and_below_topics(vec![topic]);
+    let added = coordinator.insist(load, 3, &request, |response| {
+        response.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+    });
+    added.await.expect("the partition is added");
+    let (id, epoch) = (
+        ProducerId(granted.producer_id.0),
+        ProducerEpoch(granted.producer_epoch),
+    );
+    let batch = one_record()
+        .producer(id, epoch, Sequence::FIRST)
+        .attributes(Attributes(0).with_transactional());
+    side_topic::produce(load, NAME, Some(name), batch).await;
+    (id, epoch)
+}
+
+async fn commit_offset(load: &Load, offset: i64) {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(topic_name(NAME))
+        .with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(text(NAME)))
+        .with_generation_id_or_member_epoch(-1)
+        .with_topics(vec![topic]);
+    let mut coordinator = Coordinator::of_group(text(NAME));
+    let committed = coordinator.insist(load, 8, &request, |response| {
+        response.topics[0].partitions[0].error_code
+    });
+    committed.await.expect("the offset is committed");
+}
+
+async fn fetch_offset(load: &Load) -> i64 {
+    let request = OffsetFetchRequest::default()
+        .with_group_id(GroupId(text(NAME)))
+        .with_topics(None);
+    let mut coordinator = Coordinator::of_group(text(NAME));
+    let fetched = coordinator.insist(load, 7, &request, |response| response.error_code);
+    fetched.await.expect("the group answers").topics[0].partitions[0].committed_offset
+}

@@ -346,6 +346,14 @@ class Checker:
             last = max(durable, key=lambda commit: commit.began_s, default=None)
             replaced_s = last.began_s if last else -math.inf
             allowed = {commit.offset for commit in commits if commit.began_s < read.ended_s and (commit.acked_s or math.inf) >= replaced_s}
+            # A commit beyond the records that survived the power cut reads back as their end.
+            replicas = [replica for replica in self.history.all(Replica) if is_after_cut and replica.partition == read.partition]
+            if replicas and read.offset > max(replica.high_watermark for replica in replicas):
+                detail = f"{read.group} read offset {read.offset} for {read.partition}, which lies beyond the log end"
+                yield Anomaly("lost-commit", f"{read.group} {read.partition} {read.offset}", detail)
+            last_offsets = [record.offset for replica in replicas for record in replica.records[-1:]]
+            if replicas and max(last_offsets, default=-1) < read.offset < max(allowed, default=-1):
+                continue
             if read.offset not in allowed and (last or read.offset >= 0):
                 detail = f"{read.group} read offset {read.offset} for {read.partition} after it committed {last.offset if last else 'none'}"
                 yield Anomaly("lost-commit", f"{read.group} {read.partition} {read.offset}", detail)

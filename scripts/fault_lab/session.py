@@ -9,7 +9,7 @@ import random
 import time
 from collections.abc import Iterator
 
-from . import rig
+from . import false_alarms, rig
 from .failure import ClusterFailure
 from .faults import FAULTS
 from .report import AUDIT, Report, Step
@@ -107,6 +107,9 @@ class Session:
             try:
                 FAULTS[name](current)
                 current.recover()
+                of_round = {earlier.name for earlier in self._report.timeline if earlier.round == self._round_number}
+                if false_alarms.DAMAGING_FAULTS.isdisjoint({name, *of_round}):
+                    false_alarms.check(current.rig)
             finally:
                 step.outage_s = round(current.outage_s(began_s), 1)
                 for verdict in current.verdicts:

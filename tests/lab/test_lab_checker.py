@@ -337,6 +337,15 @@ def test_a_power_cut_of_all_brokers_may_take_only_the_newest_unsynced_records(pa
     assert run.verdict().lost_in_flush_window == (not kinds)
 
 
+@pytest.mark.parametrize(("offset", "kinds"), [(100, set()), (150, {"lost-commit"}), (1, {"lost-commit"})])
+def test_after_a_power_cut_of_all_brokers_a_commit_beyond_the_log_reads_back_as_its_end(offset, kinds):
+    run = Run()
+    run.add(Commit("ahead", PLAIN, 150, run.now_s, run.now_s + 1))
+    run.power_cut_s = run.now_s + 2
+    run.add(CommittedOffset("ahead", PLAIN, offset, run.now_s + 3, run.now_s + 4))
+    assert run.kinds() == kinds
+
+
 def test_a_power_cut_of_all_brokers_may_take_a_transaction_only_whole():
     run = Run()
     run.add(Transaction("newest", 2, run.now_s))

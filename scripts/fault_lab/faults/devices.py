@@ -5,9 +5,11 @@ import errno
 import time
 from collections.abc import Iterator, Sequence
 
+from ..checker import POWER_CUT_WINDOW_S
 from ..failure import ClusterFailure
 from ..rig import BROKERS
 from ..rounds import Round
+from .script import Script
 
 SLOW_BYTES_PER_S = 2_000_000
 # Three times the default of log.dirs.hang.timeout.ms.
@@ -139,14 +141,37 @@ def failed_volume(lab: Round) -> None:
     lab.rig.start(broker)
 
 
-def power_cut_all(lab: Round) -> None:
-    """all brokers and clients lose power, which ends the round"""
+def cut_all(lab: Round, reboots: bool) -> None:
     lab.administrator.stop()
     with lab.clients.paused():
         lab.history.power_cut_s = time.monotonic()
-        cut_power(lab, *BROKERS)
+        cut_power(lab, *BROKERS, reboots=reboots)
         lab.clients.kill()
     lab.rig.start(*lab.choices.sample(BROKERS, len(BROKERS)))
+
+
+def power_cut_all(lab: Round) -> None:
+    """all brokers and clients lose power, which ends the round"""
+    cut_all(lab, reboots=True)
+
+
+def failed_volume_all(lab: Round) -> None:
+    """all volumes lose their newest writes and are mounted again without a reboot, which ends the round"""
+    cut_all(lab, reboots=False)
+
+
+def only_replica_failed_volume(lab: Round) -> None:
+    """the only replica's volume is mounted again without a reboot; the synced records must survive"""
+    (broker,) = lab.pick(1)
+    with lab.own_topic([broker]) as topic:
+        script = Script(lab, topic)
+        for _ in range(20):
+            script.write()
+        lab.rig.sleep(POWER_CUT_WINDOW_S)
+        script.history.destroyed = {script.write() for _ in range(20)}
+        cut_power(lab, broker, reboots=False)
+        lab.rig.start(broker)
+        lab.audit_own(script.history)
 
 
 FAULTS = [
@@ -161,4 +186,6 @@ FAULTS = [
     power_cut,
     failed_volume,
     power_cut_all,
+    failed_volume_all,
+    only_replica_failed_volume,
 ]

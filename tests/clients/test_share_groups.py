@@ -514,16 +514,6 @@ class TestCorelogShareGroups(BothBrokers):
                     assert not member.acknowledge(partitions=[])
         assert sorted(turns[-2 * len(busy) :]) == sorted(2 * busy)
 
-    def test_a_fetch_that_is_full_still_gives_a_new_topic_its_start_offset(self, admin, broker):
-        busy, new = Queue(admin, "busy", configs={}), Queue(admin, "beside-busy", 32, configs={})
-        with ShareMember(broker.bootstrap, busy, "member") as member:
-            member.join().start_offsets(0)
-            busy.append(1_000)
-            topics = [{"TopicId": new.topic_id, "Partitions": [{"PartitionIndex": index} for index in range(32)]}]
-            assert member.acquire(ShareAcquireMode=RECORD_LIMIT, MaxRecords=1)
-            assert acquired(member.fetch(Topics=topics, ShareAcquireMode=RECORD_LIMIT, MaxRecords=1))
-            until("all partitions have a start offset", lambda: len(busy.offsets()) == 32)
-
     def test_an_unknown_topic_id_gets_its_error(self, connect):
         """Kafka 4.4 answers UNKNOWN_SERVER_ERROR."""
         unknown = [{"TopicId": b"\x42" * 16, "Partitions": [{}]}]

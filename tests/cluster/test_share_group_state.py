@@ -1,5 +1,6 @@
 """What Corelog adds to share groups (KIP-932): the cluster level, the metrics, and a state that outlasts restarts and failovers."""
 
+import os
 import time
 
 import pytest
@@ -7,7 +8,7 @@ from confluent_kafka import AcknowledgeType, ShareConsumer
 from harness.local_cluster import until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire, error_codes
-from harness.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, acquired, deliveries
+from harness.share_wire import ACCEPT, RECORD_LIMIT, REJECT, RELEASE, Queue, ShareMember, acquired, acquired_by_partition, deliveries
 
 NOT_LEADER_OR_FOLLOWER, UNSUPPORTED_VERSION, SESSION_NOT_FOUND = 6, 35, 122
 SETTINGS = ["offsets.topic.num.partitions=1"]
@@ -74,6 +75,19 @@ def test_a_partition_that_is_added_between_two_kills_starts_at_offset_0(start_cl
     kill_and_restart()
     with SchemaWire(cluster.bootstrap) as queue.wire, ShareMember(cluster.bootstrap, queue, "next") as member:
         assert member.join(3).start_offsets(0, 1, 2) == [0, 3, 0]
+
+
+def test_a_fetch_that_is_full_still_starts_the_group_in_its_other_partitions(start_cluster):
+    """With several shards, each fetch first looks at all partitions."""
+    cluster = start_cluster(1, [*SETTINGS, f"cores={min(os.sched_getaffinity(0))}"])
+    with SchemaWire(cluster.bootstrap) as wire, ShareMember(cluster.bootstrap, queue := Queue(wire, "jobs", 8, {}), "member") as member:
+        member.join(8).start_offsets(0, 1)
+        for partition in (0, 1):
+            queue.append(100, partition)
+        one_record = {"ShareAcquireMode": RECORD_LIMIT, "MaxRecords": 1}
+        until("partition 1 is next", lambda: 0 in acquired_by_partition(member.fetch(partitions=[], **one_record)))
+        assert acquired(member.fetch(partitions=range(8), **one_record))
+        until("all partitions have a start offset", lambda: len(queue.offsets()) == 8)
 
 
 @pytest.mark.parametrize("moved", ["jobs", "__consumer_offsets"])

@@ -46,16 +46,18 @@ fn a_retry_that_is_queued_when_the_disk_fills_gets_its_offset() {
 fn a_retry_on_a_full_disk_waits_until_its_original_is_committed() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
+        // The first batch waits for disk space, and later ones are appended at once.
+        shard.append(&partition, sequenced(0, 10)).await.unwrap();
         shard.add_silent_follower(&partition).await;
-        let _original = shard.append(&partition, sequenced(0, 10));
+        let _original = shard.append(&partition, sequenced(1, 10));
         shard.set_room(Room::Reserve);
-        let mut retry = Box::pin(shard.append(&partition, sequenced(0, 10)));
+        let mut retry = Box::pin(shard.append(&partition, sequenced(1, 10)));
         let early = executor::timeout(Duration::from_millis(100), &mut retry).await;
         assert!(early.is_err(), "{early:?}");
         shard
             .change_partition(&partition, |state| state.isr.truncate(1))
             .await;
-        assert_eq!(retry.await.unwrap(), Offset(0));
+        assert_eq!(retry.await.unwrap(), Offset(1));
     });
 }
 

@@ -2,10 +2,9 @@
 //!
 //! | After | A gap beyond the recovery point that unwritten sectors explain |
 //! |---|---|
-//! | A kill | Is rare, so the rest of the log is set aside. |
+//! | A kill, or an unknown crash | May be an interrupted write or damage. The rest of the log is set aside, but no loss is reported. |
 //! | A power loss, below the synced end | Is damage. |
 //! | A power loss, from the synced end on | Ends the log. The rest was never synced, and is dropped without a report. |
-//! | An unknown crash | May be either of those. The rest is set aside, but no loss is reported. |
 
 use std::ops::Range;
 

@@ -33,9 +33,9 @@ pub enum Repair {
 pub(super) enum Tail {
     /// The remains of unsynced writes, after a power loss.
     Unsynced,
-    /// They look like that, but no power loss is known.
+    /// They look like that, but no power loss is known. A kill can also leave a gap between concurrent writes.
     Unexplained,
-    /// They follow a kill, which leaves at most an interrupted write.
+    /// They look damaged after a kill, where journal replay into an interrupted write can look the same.
     Suspect,
     Damaged,
 }
@@ -125,18 +125,16 @@ impl Recovery<'_> {
         replay: &Replay,
         has_data_after: bool,
     ) -> Result<Tail, FileError> {
-        if self.crash == Crash::Kill {
-            return Ok(Tail::Suspect);
-        }
         let (log, end) = (self.as_found(checkpoint, None), end_of(replay));
         let has_tail = has_data_after || !replay.unreachable.is_empty();
-        if log.synced_end() > end.next_offset || has_tail && log.is_damaged_after(end)? {
-            Ok(Tail::Damaged)
-        } else if self.crash.is_power_loss() {
-            Ok(Tail::Unsynced)
-        } else {
-            Ok(Tail::Unexplained)
-        }
+        let is_damaged =
+            log.synced_end() > end.next_offset || has_tail && log.is_damaged_after(end)?;
+        Ok(match self.crash {
+            Crash::Kill if is_damaged => Tail::Suspect,
+            _ if is_damaged => Tail::Damaged,
+            Crash::PowerLoss { .. } => Tail::Unsynced,
+            Crash::Kill | Crash::Unknown => Tail::Unexplained,
+        })
     }
 
     /// Whether the last segment has more data after a long range of zeros at the log end. Checked only for a partition without other replicas.

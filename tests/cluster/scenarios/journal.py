@@ -77,7 +77,8 @@ def records_in_the_journal_survive_a_kill_and_another_number_of_cores(binary: st
             with open(cluster.path(1, "server.properties"), "a") as properties:
                 properties.write(f"cores={','.join(cores)}\n")
             cluster.script("restart", 1)
-            assert len(list(ring(cluster, 1).parent.iterdir())) == len(RING_CONFIGS) * len(cores)
+            rings = [path for path in ring(cluster, 1).parent.iterdir() if path.suffix != ".synced"]
+            assert len(rings) == len(RING_CONFIGS) * len(cores)
             for p0 in topics:
                 expect_served(p0, 1, values)
         assert "ERROR" not in cluster.path(1, "broker.log").read_text()

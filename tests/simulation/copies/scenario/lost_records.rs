@@ -116,7 +116,8 @@ impl Scenario {
         self.stage.world.with_files(host, |mut files| {
             let segment = directory.join(format!("{:020}.log", point.segment.0));
             files.flip_bit(&segment, point.position.0 - CRC_COVERS_FROM as u64);
-            files.remove(&directory.join(CHECKPOINT_FILE));
+            // Without the producer snapshot, recovery reads the whole log. The checkpoint stays, or the journal would repair the batch.
+            files.remove(&directory.join(format!("{:020}.producers", point.offset.0)));
         });
         self.heal()?;
         self.expect_commit(producer, Err(ResponseError::ProducerFenced))?;

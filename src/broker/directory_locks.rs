@@ -16,18 +16,22 @@ pub struct DirectoryLocks {
 }
 
 impl DirectoryLocks {
-    /// Finds the home directory (the one with the metadata log), and locks it and every log directory that is already formatted. Creates nothing
-    /// in an unformatted log directory, because that may be the mount point of an unmounted disk.
+    /// Finds or moves the home directory (the one with the metadata log), and locks it and every log directory that is already formatted. Creates
+    /// nothing in an unformatted log directory, because that may be the mount point of an unmounted disk.
     pub fn of_existing(config: &mut BrokerConfig) -> Result<Self, StartError> {
         let mut all = config.log_dirs();
         all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));
         if let Some(overlap) = find_overlap(&all, follow_links) {
             return Err(LogDirsError::Overlap(overlap).into());
         }
-        config.log_dir = log_dirs::find_home(config)?;
-        dir::create_dir_all(&config.log_dir)?;
+        let home = log_dirs::find_home(config)?;
+        let source = home.source.as_ref().filter(|source| **source != home.path);
+        let source_lock = source.map(|source| DirLock::acquire(source)).transpose()?;
+        dir::create_dir_all(&home.path)?;
         let mut locks = Self::default();
-        locks.add(&config.log_dir)?;
+        locks.add(&home.path)?;
+        config.log_dir = log_dirs::settle_home(config)?;
+        drop(source_lock);
         for path in all.iter().filter(|path| **path != config.log_dir) {
             if log_dirs::is_formatted(path).unwrap_or(false) {
                 match locks.add(path) {

@@ -13,11 +13,11 @@ use corelog_base::model::TopicPartition;
 use corelog_io::clock::Clock;
 use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
-use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
-use corelog_shard::lifecycle::opening;
+use corelog_shard::lifecycle::created_replicas::{self, CreatedReplicas};
 use corelog_shard::lifecycle::recovered_set::RecoveredSet;
+use corelog_shard::lifecycle::{missing, opening};
 use corelog_shard::log_dir::LogDir;
-use corelog_shard::log_dirs::{self, LogDirs, LogDirsError, StartedLogDirs};
+use corelog_shard::log_dirs::{self, GivenUp, LogDirs, LogDirsError, StartedLogDirs};
 use corelog_shard::upkeep::strays::log_stray_directories;
 use corelog_storage::journal::rings::PreparedJournal;
 use corelog_storage::journal::stored::StoredJournal;
@@ -56,7 +56,7 @@ impl LogStart<'_> {
             ..
         } = *self;
         let shard_count = u16::try_from(parts.shard_cores.len()).expect("cores are bounded");
-        let started = (self.has_table)
+        let started = (self.has_table && log_dirs::keeps_table(config)?)
             .then(|| log_dirs::start(config, image, clock.monotonic()))
             .transpose()?;
         let mut strays = self.clear_leftovers(started.as_ref());
@@ -79,6 +79,8 @@ impl LogStart<'_> {
             offline_if_failed(&log_dirs, log_dir, loaded)?;
         }
 
+        missing::hold_at_start(&log_dirs, config, image, &created, &started.given_up);
+
         let threads = usize::from(shard_count);
         let opened = RecoveredSet::new(
             parts.cache.size_bytes(),
@@ -99,7 +101,14 @@ impl LogStart<'_> {
         log_stray_directories(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
         sync_opened(&log_dirs, &mut recovered)?;
-        CreatedReplicas::write_at_start(config, image, shard_count)?;
+        let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
+        log_dirs.mark_uncreated(unopened.filter(|id| !created.may_include(*id)));
+        created_replicas::record_at_start(
+            &config.log_dir,
+            image,
+            shard_count,
+            log_dirs.uncreated(),
+        )?;
         let journals = restart_journals(&log_dirs, &recovered, config, shard_count)?;
         recovered.close_offline(&log_dirs);
         if log_dirs.in_use().next().is_none() {
@@ -170,6 +179,7 @@ fn only_directory(config: &BrokerConfig) -> Result<StartedLogDirs, StartError> {
         log_dirs: LogDirs::only(LogDir::with_journal(config.log_dir.clone(), journal)),
         doubtful: Vec::new(),
         surplus: Vec::new(),
+        given_up: GivenUp::NONE,
     })
 }
 

@@ -125,7 +125,7 @@ type SocketsByShard = Vec<Vec<BoundListener>>;
 impl JoiningNode {
     /// Opens the metadata log and starts the controller. This process must have exclusive use of the data directory.
     pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
-        parts.config.log_dir = log_dirs::find_home(&parts.config)?;
+        parts.config.log_dir = log_dirs::settle_home(&parts.config)?;
         let (mut log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
         if parts.config.has_several_directories() && parts.config.cluster.roles.is_broker() {
             log_dirs::check(&parts.config, image.as_ref().map(MetadataImage::cluster_id))?;

@@ -23,8 +23,8 @@ use corelog_io::executor;
 use corelog_io::mesh::{ForeignReceiver, ForeignSender};
 use corelog_io::planted::Planted;
 use corelog_metadata::{
-    Acl, Loss, MetadataImage, Partition, PartitionRequest, Registration, RequestedChange,
-    SecurityRecord,
+    Acl, ClusterLevel, Loss, MetadataImage, Partition, PartitionRequest, Registration,
+    RequestedChange, SecurityRecord,
 };
 use corelog_peer::ShardStream;
 use corelog_shard::call::ReplyTo;
@@ -50,6 +50,9 @@ const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 /// How long a broker that was just unfenced delays accepting clients while its shards create the directories of new topics. The wait is
 /// short, because the broker already leads other partitions.
 const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
+
+/// How long a starting broker stays fenced until the metadata lists its offline replicas, so that they are not elected or shown as healthy.
+const REPORT_AWAITED: Duration = Duration::from_secs(2);
 
 /// How long a starting node waits for the cluster to store its initial SCRAM users. After that, it lets them log in based on
 /// `sasl.scram.initial.users.file`, and keeps trying to store them in the background.
@@ -223,6 +226,10 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     // Let the shards create the directories for lost replicas and for topics created during recovery now, while the broker is still fenced and
     // no client or leader election waits for it.
     publish(&publisher, &withdrawn).await;
+    let reported = controller.until(|state, now| {
+        (state.view(now)).is_some_and(|view| lists_offline_replicas(&view, &shards.log_dirs))
+    });
+    let _late = executor::timeout(REPORT_AWAITED, reported).await;
     controller.update(|it, now| it.offer_to_serve(now));
     let unfenced = controller
         .find(|it, now| {
@@ -248,6 +255,18 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     for queue in shards.queues.iter() {
         queue.send(Message::Start).await;
     }
+}
+
+/// Whether the metadata lists all offline replicas of this broker, or is at a cluster level that cannot list them.
+fn lists_offline_replicas(view: &ClusterView, log_dirs: &LogDirs) -> bool {
+    let nodes = view.image.nodes();
+    let is_unlisted = |id: TopicPartition| {
+        let state = view.image.partition(id);
+        state.is_some_and(|state| state.replicas.contains(&view.node))
+            && !nodes.is_replica_offline(view.node, id)
+    };
+    nodes.level() < ClusterLevel::StoreIdentity
+        || !log_dirs.offline_replicas().into_iter().any(is_unlisted)
 }
 
 /// Sends the metadata `image` to the shards. Completes when they have all applied it, or when the wait for a slow shard times out.

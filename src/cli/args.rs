@@ -169,11 +169,15 @@ pub(super) enum LogCommand {
     },
     /// Declare that an empty directory replaces a lost disk of a broker with several directories.
     ///
-    /// At its next start, the broker creates the lost replicas again. Partitions without another replica lose their local records.
+    /// At its next start, the broker creates the lost replicas again. Partitions without another replica lose their local records. The
+    /// declaration holds only for that start.
     ReplaceDir {
         /// The empty directory on the new disk. The broker's user must be able to write to it.
         #[arg(value_name = "DIR")]
         directory: PathBuf,
+        /// Give up no records: a partition without another replica stays offline until `corelog cluster elect --unclean`.
+        #[arg(long)]
+        keep_offline: bool,
         /// Print JSON.
         #[arg(long)]
         json: bool,

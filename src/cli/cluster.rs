@@ -37,7 +37,8 @@ pub(super) enum ClusterCommand {
         topic: Option<String>,
         /// The partition number.
         partition: Option<i32>,
-        /// Allow an out-of-sync replica to become leader. Records that it lacks are lost permanently.
+        /// Allow an out-of-sync replica to become leader. Records that it lacks are lost permanently. If the logs of all running replicas are
+        /// missing, the partition starts empty.
         #[arg(long, requires = "topic")]
         unclean: bool,
         /// Print JSON.

@@ -12,25 +12,27 @@ use corelog_base::config::log_dirs::absolute_path;
 use corelog_controller::{METADATA_DIRECTORY, evidence_of_use};
 use corelog_io::atomic_file;
 use corelog_metadata::health::shell_word;
-use corelog_shard::log_dirs::{REPLACED_FILE, is_formatted};
+use corelog_shard::log_dirs::{KEEP_OFFLINE, REPLACED_FILE, is_formatted};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Declaration {
     directory: PathBuf,
     /// The marker file that records the declaration. Removing it before the broker's next start withdraws the declaration.
     file: PathBuf,
+    /// Whether the partitions without another replica stay offline, instead of starting empty.
+    keep_offline: bool,
     pub warnings: Vec<String>,
 }
 
-pub(super) fn declare(directory: &Path) -> Result<Declaration, CliError> {
+pub(super) fn declare(directory: &Path, keep_offline: bool) -> Result<Declaration, CliError> {
     let directory = absolute_path(directory);
-    try_declare(&directory).map_err(|reason| {
+    try_declare(&directory, keep_offline).map_err(|reason| {
         let directory = directory.display();
         CliError::Input(format!("cannot declare {directory} replaced: {reason}"))
     })
 }
 
-fn try_declare(directory: &Path) -> Result<Declaration, String> {
+fn try_declare(directory: &Path, keep_offline: bool) -> Result<Declaration, String> {
     let found = fs::metadata(directory).map_err(|error| {
         format!("{error}; mount the new disk, and create the directory for the broker's user")
     })?;
@@ -39,7 +41,8 @@ fn try_declare(directory: &Path) -> Result<Declaration, String> {
     }
     check_unused(directory)?;
     let file = directory.join(REPLACED_FILE);
-    atomic_file::replace(&file, &[]).map_err(|error| error.to_string())?;
+    let content = if keep_offline { KEEP_OFFLINE } else { &[] };
+    atomic_file::replace(&file, content).map_err(|error| error.to_string())?;
     // Give the file to the directory's owner. Ignore errors: only root can do this, and it matters only in a directory with the sticky bit,
     // where the broker can remove only its own files.
     let _ = chown(&file, Some(found.uid()), Some(found.gid()));
@@ -63,6 +66,7 @@ fn try_declare(directory: &Path) -> Result<Declaration, String> {
     Ok(Declaration {
         directory: directory.to_owned(),
         file,
+        keep_offline,
         warnings,
     })
 }
@@ -94,11 +98,16 @@ fn mount_point(directory: &Path, device: u64) -> PathBuf {
 
 impl fmt::Display for Declaration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let outcome = if self.keep_offline {
+            "stays offline until an unclean election"
+        } else {
+            "loses its local records"
+        };
         write!(
             f,
             "{} is declared to replace a lost disk.\n\
              At its next start, the broker formats it, and copies the lost replicas from other brokers.\n\
-             A partition whose only replica was on the lost disk loses its local records. The broker logs their names.\n\
+             A partition whose only replica was on the lost disk {outcome}. The broker logs their names.\n\
              If that disk held the metadata log of a single node, all topics are lost.\n\
              To withdraw this before the start, remove {}.",
             self.directory.display(),
@@ -116,7 +125,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         fs::create_dir(directory.path().join("lost+found")).unwrap();
         for _ in 0..2 {
-            let warnings = declare(directory.path()).unwrap().warnings;
+            let warnings = declare(directory.path(), false).unwrap().warnings;
             assert!(warnings[0].contains("same file system as its parent"));
             assert!(directory.path().join(REPLACED_FILE).is_file());
         }
@@ -126,12 +135,12 @@ mod tests {
     fn a_missing_or_used_directory_is_refused_and_left_unchanged() {
         let parent = tempfile::tempdir().unwrap();
         let missing = parent.path().join("missing");
-        let refused = declare(&missing).unwrap_err().to_string();
+        let refused = declare(&missing, false).unwrap_err().to_string();
         assert!(refused.contains("mount the new disk") && !missing.exists());
         for entry in ["meta.properties", "t-0", "__metadata", "directory.stamp"] {
             let used = tempfile::tempdir().unwrap();
             fs::create_dir(used.path().join(entry)).unwrap();
-            let refused = declare(used.path()).unwrap_err().to_string();
+            let refused = declare(used.path(), false).unwrap_err().to_string();
             assert!(refused.contains("a broker has used it"), "{refused}");
             assert!(!used.path().join(REPLACED_FILE).exists());
         }

@@ -160,8 +160,12 @@ fn run_log(command: LogCommand) -> Result<Outcome, CliError> {
             })?;
             report.is_good()
         }
-        LogCommand::ReplaceDir { directory, json } => {
-            let declaration = log_replace_dir::declare(&directory)?;
+        LogCommand::ReplaceDir {
+            directory,
+            keep_offline,
+            json,
+        } => {
+            let declaration = log_replace_dir::declare(&directory, keep_offline)?;
             print(&if json {
                 to_json(&declaration)
             } else {

@@ -17,7 +17,7 @@ use super::log_dirs::DiskSpace;
 use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::config::log_dirs::absolute_path;
-use corelog_base::protocol::own_tags::{FILE_SYSTEM, RESERVED_BYTES};
+use corelog_base::protocol::own_tags::{FILE_SYSTEM, HOME_DIRECTORY, RESERVED_BYTES};
 
 /// The most partitions in one AlterReplicaLogDirs request. Longer lists are sent in several requests.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
@@ -26,6 +26,8 @@ const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
 pub struct Directory {
     pub path: String,
     pub is_offline: bool,
+    /// Whether the directory holds the broker's metadata log. Apache Kafka, and Corelog up to 0.3.0, do not report that.
+    pub is_home: bool,
     /// Whether `cordoned.log.dirs` covers this directory. Always false until [`mark_cordoned`] has been called.
     pub is_cordoned: bool,
     /// The space of the directory's file system. `None` if the broker does not report it.
@@ -55,6 +57,7 @@ impl Directory {
         let mut directory = Self {
             path: result.log_dir.to_string(),
             is_offline,
+            is_home: result.unknown_tagged_fields.contains_key(&HOME_DIRECTORY),
             space: known.map(|(total_bytes, usable_bytes)| DiskSpace {
                 total_bytes: total_bytes.saturating_sub(tagged(RESERVED_BYTES).unwrap_or(0)),
                 usable_bytes,
@@ -166,7 +169,9 @@ impl Cluster {
         broker: &Broker,
         request: DescribeLogDirsRequest,
     ) -> Result<Vec<DescribeLogDirsResult>, ClientError> {
-        let request = request.with_unknown_tagged_field(FILE_SYSTEM, Default::default());
+        let request = request
+            .with_unknown_tagged_field(FILE_SYSTEM, Default::default())
+            .with_unknown_tagged_field(HOME_DIRECTORY, Default::default());
         self.ask(&broker.address, |connection| {
             let response = connection.call(&request)?;
             let about = format!("broker {}", broker.node);

@@ -55,7 +55,7 @@ pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use level::{ClusterLevel, LevelSupport};
 pub use log_bounds::LogBounds;
 #[doc(hidden)]
-pub use log_dirs::{LogDirReport, ReportedLogDir};
+pub use log_dirs::{LogDirGap, LogDirReport, ReportedLogDir, give_up_missing_logs};
 pub use member::{DirectoryId, Member, QuorumRole};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};

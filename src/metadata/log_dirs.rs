@@ -1,7 +1,7 @@
 //! The metadata about a broker's log directories: which directories are offline or cordoned, and which replicas are offline as a result.
 //!
 //! The broker decides where its replicas are, and reports to the controller. A broker that has only ever had one directory reports nothing,
-//! unless its properties file cordons that directory.
+//! unless its properties file cordons that directory or logs are missing from it.
 //!
 //! - For its partition, an offline replica counts as a replica on a fenced broker: see [`Nodes::for_partition`].
 //! - A replica that goes offline may have lost unsynced records, so it moves to the last-known ELR (KIP-966), even if no other replica can lead.
@@ -36,6 +36,54 @@ pub struct ReportedLogDir {
     pub is_offline: bool,
     /// Whether `cordoned.log.dirs` in the broker's properties file cordons the directory. A dynamic value replaces that config.
     pub is_cordoned_in_file: bool,
+}
+
+/// Why logs are missing although no disk has failed. A report has an extra offline entry for each directory with a gap. The gap is a suffix of
+/// that entry's path, so that the record keeps its layout, and an older release shows it as part of the path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogDirGap {
+    /// The directory has replicas, and has left `log.dirs`.
+    Unlisted,
+    /// The directory is online, and lacks partition directories that it had.
+    LacksLogs,
+}
+
+impl LogDirGap {
+    fn suffix(self) -> &'static str {
+        match self {
+            Self::Unlisted => " (not in log.dirs)",
+            Self::LacksLogs => " (lacks logs)",
+        }
+    }
+
+    pub fn entry_for(self, path: &Path) -> ReportedLogDir {
+        ReportedLogDir {
+            path: format!("{}{}", path.display(), self.suffix()),
+            is_offline: true,
+            is_cordoned_in_file: false,
+        }
+    }
+
+    /// Splits the path of a report's entry into the gap and the directory's path. `None` for an ordinary entry.
+    pub fn parse(entry: &str) -> Option<(Self, &str)> {
+        let mut all = [Self::Unlisted, Self::LacksLogs].into_iter();
+        all.find_map(|gap| Some((gap, entry.strip_suffix(gap.suffix())?)))
+    }
+}
+
+/// The partition after an operator's unclean election that no online replica can win. It elects a replica whose log is missing, which tells
+/// that broker to start an empty log. `None` if there is no such replica. A broker with a failed or unmounted disk is passed over, because its
+/// report does not say which of its offline replicas are on that disk.
+pub fn give_up_missing_logs(image: &MetadataImage, id: TopicPartition) -> Option<Partition> {
+    let mut nodes = image.nodes().clone();
+    for report in image.nodes().log_dir_reports() {
+        let has_failed =
+            |dir: &ReportedLogDir| dir.is_offline && LogDirGap::parse(&dir.path).is_none();
+        if report.directories.iter().any(has_failed) {
+            nodes.show_as_fenced(report.node);
+        }
+    }
+    image.partition(id)?.after_unclean_election(&nodes)
 }
 
 impl LogDirReport {

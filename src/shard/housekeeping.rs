@@ -202,7 +202,7 @@ fn publish_transaction_gauges(parts: &Parts) {
 
 fn offline_count(context: &ShardContext) -> usize {
     let all = context.log_dirs().all().iter();
-    all.filter(|log_dir| log_dir.failure().is_some()).count()
+    all.filter(|log_dir| log_dir.failure().is_some()).count() + context.log_dirs().unlisted().len()
 }
 
 fn publish_gauges(parts: &Parts) {

@@ -34,6 +34,12 @@ pub struct DiskSet {
     has_separate_home: bool,
     /// The order of `log.dirs` at the last start.
     listed: Vec<&'static str>,
+    /// Left out of `log.dirs` by mistake.
+    pub omitted: Option<&'static Path>,
+    /// Overrides `metadata.log.dir`.
+    pub configured_home: Option<&'static str>,
+    /// No directory is added, and no mounts are swapped.
+    pub keeps_layout: bool,
 }
 
 impl DiskSet {
@@ -53,6 +59,9 @@ impl DiskSet {
             listed_count: rng.random_range(2 * usize::from(has_separate_home)..=MOUNT_POINTS.len()),
             has_separate_home,
             listed: Vec::new(),
+            omitted: None,
+            configured_home: None,
+            keeps_layout: false,
         }
     }
 
@@ -60,12 +69,14 @@ impl DiskSet {
     pub fn rearrange(&mut self, world: &World, rng: &mut StdRng) {
         let exists = |path| world.with_files(self.host, |files| exists(&files, Path::new(path)));
         let is_settled = exists(TABLE) || exists(METADATA) && self.listed_count == 0;
-        let may_change = is_settled && !exists(AWAY);
+        let may_change = is_settled && !exists(AWAY) && !self.keeps_layout;
         if may_change && rng.random_bool(if self.listed_count == 0 { 0.7 } else { 0.2 }) {
             self.listed_count = MOUNT_POINTS.len().min(self.listed_count + 1);
         }
         let first = usize::from(self.has_separate_home);
         self.listed = LOG_DIRS[first..=self.listed_count].to_vec();
+        self.listed
+            .retain(|path| Some(Path::new(path)) != self.omitted);
         if may_change && rng.random_bool(0.5) {
             self.listed.shuffle(rng);
         }
@@ -87,8 +98,8 @@ impl DiskSet {
     /// The configs of the next start.
     pub fn settings(&self, rng: &mut StdRng) -> Vec<(String, String)> {
         let mut settings = vec![("log.dirs".to_owned(), self.listed.join(","))];
-        if self.has_separate_home {
-            settings.push(("metadata.log.dir".into(), DATA.into()));
+        if let Some(home) = (self.configured_home).or(self.has_separate_home.then_some(DATA)) {
+            settings.push(("metadata.log.dir".into(), home.into()));
         }
         if let Some(rate) = [None, None, Some("1000000"), Some("5000000")][rng.random_range(0..4)] {
             let name = "replica.alter.log.dirs.io.max.bytes.per.second";
@@ -147,12 +158,17 @@ pub fn check_missing(world: &World, host: NodeId, path: &Path, names: &[String])
 /// Puts an empty disk at `path`, and does what `corelog log replace-dir` does. The node has no process.
 pub fn replace(world: &World, host: NodeId, path: &Path) {
     world.disk_at(host, path).erase();
+    declare_replaced(world, host, path);
+}
+
+/// Does what `corelog log replace-dir` does.
+pub fn declare_replaced(world: &World, host: NodeId, path: &Path) {
     world.with_files(host, |mut files| {
         if !exists(&files, path) {
             files.create_directory(path);
         }
-        files.create_file(&path.join(REPLACED_FILE));
     });
+    world.touch(host, &path.join(REPLACED_FILE));
 }
 
 /// The directory of the replica with this name, such as `kept-0`. Of several copies, the newest one.

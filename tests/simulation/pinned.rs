@@ -278,7 +278,9 @@ pub fn kind_of(planted: Planted) -> Kind {
         Planted::MovedReplicaNotRevoked
         | Planted::MovedCopyUnsynced
         | Planted::StaleDiskTrusted
-        | Planted::MissingDiskFormatted => Kind::Disks,
+        | Planted::MissingDiskFormatted
+        | Planted::MissingLogRecreated
+        | Planted::OutdatedMarkerTrusted => Kind::Disks,
         Planted::AcceptanceNotStored
         | Planted::LockedRecordFinished
         | Planted::LockExpiresEarly => Kind::Shares,
@@ -372,6 +374,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::MovedCopyUnsynced => (4, LOSS),
         Planted::StaleDiskTrusted => (5, ELIGIBLE_AFTER_LOSS),
         Planted::MissingDiskFormatted => (3, &["a missing disk"]),
+        Planted::MissingLogRecreated | Planted::OutdatedMarkerTrusted => (
+            0,
+            &["an empty replica replaces a missing log", "a missing disk"],
+        ),
         Planted::AcceptanceNotStored => (0, &["an accepted record is delivered again"]),
         Planted::LockedRecordFinished => (
             0,

@@ -29,6 +29,7 @@ write_initial_users() {
 }
 
 # A broker with several directories takes an empty one for an unmounted disk. But a container starts only with all its volumes mounted.
+# The volume may still be the wrong one, so no records are given up.
 declare_replaced_volumes() {
     local directory empty=() is_used=false
     for directory in ${LOG_DIRS//,/ }; do
@@ -43,7 +44,7 @@ declare_replaced_volumes() {
     [[ $VOTERS != 1 || $id != 0 || ${empty[0]:-} != "${LOG_DIRS%%,*}" ]] || return 0
     for directory in "${empty[@]}"; do
         # The broker reports a volume that is not writable, and runs on the others.
-        corelog log replace-dir "$directory" || true
+        corelog log replace-dir --keep-offline "$directory" || true
     done
 }
 

@@ -17,7 +17,9 @@ use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
-use corelog_base::protocol::own_tags::{FILE_SYSTEM, REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT};
+use corelog_base::protocol::own_tags::{
+    FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT,
+};
 use corelog_metadata::Topic;
 use corelog_metadata::health::detailed::StoreFault;
 use corelog_shard::command::{Command, LogSize, Tiers};
@@ -53,13 +55,16 @@ pub fn dispatch(
         }
         let (log_dirs, config) = (context.shard.log_dirs(), context.config());
         let (mut results, mut cordons) = (Vec::new(), Vec::new());
-        for (log_dir, topics) in log_dirs
-            .all()
-            .iter()
-            .zip(topics(&context, &request, &sizes))
-        {
+        let listed = (log_dirs.all().iter()).zip(topics(&context, &request, &sizes));
+        let unlisted = (log_dirs.unlisted().into_iter()).map(|(_, log_dir)| (log_dir, Vec::new()));
+        let wants_home = request.unknown_tagged_fields.contains_key(&HOME_DIRECTORY);
+        for (log_dir, topics) in listed.chain(unlisted) {
             let path = absolute_path(log_dir.path()).display().to_string();
-            let result = DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path));
+            let mut result =
+                DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(path));
+            if wants_home && log_dir.path() == log_dirs.home() {
+                result = result.with_unknown_tagged_field(HOME_DIRECTORY, Bytes::new());
+            }
             let is_online = log_dir.failure().is_none();
             cordons.push(is_online && config.is_log_dir_cordoned(log_dir.path()));
             results.push(if is_online {

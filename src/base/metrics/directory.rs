@@ -23,6 +23,8 @@ pub struct LogDirStatus {
     /// Why the directory is offline, if it is.
     pub failure: Option<Arc<str>>,
     pub is_cordoned: bool,
+    /// Whether the directory holds the metadata log.
+    pub is_home: bool,
     /// The space of the directory's file system. All zero before the first measurement, and for a directory that was offline at startup.
     pub space: DirectorySpace,
     pub replica_count: usize,

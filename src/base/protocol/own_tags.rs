@@ -28,6 +28,9 @@ pub const REMOTE_BYTES: i32 = 10_011;
 #[doc(hidden)]
 pub const FILE_SYSTEM: i32 = 10_012;
 
+/// An empty field of a DescribeLogDirs request. In the response, the directory that holds the metadata log then has an empty field with this tag.
+pub const HOME_DIRECTORY: i32 = 10_013;
+
 /// An empty field of a DescribeLogDirs request. If the cluster needs a remote store, the response then has a field with this tag. Its value
 /// is empty, or says why this broker cannot use the store.
 #[doc(hidden)]

@@ -12,7 +12,7 @@ use super::data_directory::{self, nearest_existing};
 use super::report::{Finding, Status};
 use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::{absolute_path, find_overlap};
-use corelog_shard::log_dirs::{LogDirsError, find_home, offline_at_start};
+use corelog_shard::log_dirs::{Home, LogDirsError, find_home, offline_at_start};
 
 /// The name of the check that looks at all log directories together. A starting broker repeats that check once it has locked the directories.
 pub(in crate::cli) const LOG_DIRS: &str = "log directories";
@@ -25,20 +25,28 @@ pub(super) fn checks(
     check_log_file: impl Fn(&Path) -> Finding,
 ) -> Vec<Finding> {
     let mut config = config.clone();
-    let offline = match survey(&mut config) {
-        Ok(offline) => offline,
+    let (Home { source, .. }, offline) = match survey(&mut config) {
+        Ok(surveyed) => surveyed,
         Err(error) => {
             let fix = "check log.dirs, metadata.log.dir and the mounts: findmnt";
             return vec![Finding::fail(LOG_DIRS, error.to_string(), fix)];
         }
     };
     let (log_dirs, home) = (config.log_dirs(), &config.log_dir);
-    let found = format!(
-        "{} in log.dirs; the metadata log is in {}",
-        log_dirs.len(),
-        home.display()
-    );
+    let place = match source {
+        Some(source) => format!("moves from {} to {}", source.display(), home.display()),
+        None => format!("is in {}", home.display()),
+    };
+    let found = format!("{} in log.dirs; the metadata log {place}", log_dirs.len());
     let mut findings = vec![Finding::ok(LOG_DIRS, found)];
+    for (path, why) in offline.iter().filter(|(path, _)| !log_dirs.contains(path)) {
+        let fix = "add it to log.dirs; without it, only the replicas that another broker has are created again";
+        findings.push(Finding::warn(
+            OFFLINE,
+            format!("{}: {why}", path.display()),
+            fix,
+        ));
+    }
     let separate_home = Some(home).filter(|home| !log_dirs.contains(home));
     for path in separate_home.into_iter().chain(&log_dirs) {
         if let Some(why) = offline.get(path) {
@@ -66,19 +74,24 @@ pub(super) fn checks(
 }
 
 /// Sets `config.log_dir` to the directory of the metadata log. Returns the directories that will be offline at startup, each with the reason.
-fn survey(config: &mut BrokerConfig) -> Result<BTreeMap<PathBuf, String>, LogDirsError> {
+/// They are not known while the metadata log has yet to move.
+fn survey(config: &mut BrokerConfig) -> Result<(Home, BTreeMap<PathBuf, String>), LogDirsError> {
     let mut all = config.log_dirs();
     all.extend(config.metadata_log_dir().filter(|home| !all.contains(home)));
     let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| absolute_path(path));
     if let Some(overlap) = find_overlap(&all, resolve) {
         return Err(LogDirsError::Overlap(overlap));
     }
-    config.log_dir = find_home(config)?;
-    let offline = offline_at_start(config)?;
-    if offline.len() == config.log_dirs().len() {
-        return Err(LogDirsError::AllOffline(offline));
+    let home = find_home(config)?;
+    config.log_dir.clone_from(&home.path);
+    if home.source.is_some() {
+        return Ok((home, BTreeMap::new()));
     }
-    Ok(offline.into_iter().collect())
+    let offline = BTreeMap::from_iter(offline_at_start(config)?);
+    if (config.log_dirs().iter()).all(|path| offline.contains_key(path)) {
+        return Err(LogDirsError::AllOffline(offline.into_iter().collect()));
+    }
+    Ok((home, offline))
 }
 
 fn shared_file_systems<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> Vec<Finding> {

@@ -3,7 +3,7 @@
 use crate::command::Election;
 use crate::error::ElectionError;
 use corelog_base::model::TopicPartition;
-use corelog_metadata::{MetadataImage, Partition};
+use corelog_metadata::{MetadataImage, Partition, give_up_missing_logs};
 
 /// Returns the state of the partition after the election.
 pub(super) fn plan(
@@ -28,6 +28,7 @@ pub(super) fn plan(
             .ok_or(ElectionError::NotNeeded),
         (Election::Unclean, None) => before
             .after_unclean_election(nodes)
+            .or_else(|| give_up_missing_logs(image, id))
             .ok_or(ElectionError::NoCandidate),
         (Election::Next, Some(leader)) => {
             let after = before.isr.iter().skip_while(|it| **it != leader).nth(1);

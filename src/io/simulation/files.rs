@@ -15,6 +15,19 @@ use super::node::{Node, ProcessState};
 use super::world::State;
 use crate::clock::Clock;
 
+impl super::World {
+    /// Creates an empty, synced file, like an operator's `touch`: its modification time is that of the node's clock.
+    #[doc(hidden)]
+    pub fn touch(&self, node: super::NodeId, path: &Path) {
+        let now_ms = self.clock(node).now().0;
+        self.with_files(node, |mut files| files.create_file(path));
+        let mut state = self.shared.state.borrow_mut();
+        let disk = state.node_mut(node).disks.of_mut(path);
+        let inode = disk.find(path).expect("it was created");
+        disk.resize(inode, 0, now_ms).expect("it needs no space");
+    }
+}
+
 /// The kind of a file operation, which decides the faults that can affect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {

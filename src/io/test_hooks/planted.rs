@@ -176,7 +176,14 @@ pub enum Planted {
     LockedRecordFinished,
     /// A share group releases every acquisition lock at its next tick, before the lock's timeout.
     LockExpiresEarly,
+    /// A replica whose log is missing is created again, although no other broker has that log.
+    MissingLogRecreated,
+    /// A `directory.replaced` from before the last start replaces a disk that is not mounted.
+    OutdatedMarkerTrusted,
 }
+
+/// The bugs that are in neither `Planted::ALL` nor `Planted::LATER`, whose lengths are public API.
+pub const NEWEST: &[Planted] = &[Planted::MissingLogRecreated, Planted::OutdatedMarkerTrusted];
 
 impl Planted {
     /// The bugs that were added after `ALL` became public API. They are listed separately, because adding them would change that array's type.

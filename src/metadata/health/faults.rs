@@ -11,7 +11,7 @@ use std::slice;
 use super::command::shell_word;
 use super::problem::{Problem, ProblemKind, Remedy, START_COMMAND, named};
 use super::verdict::{HealthReport, Verdict};
-use crate::BrokerFault;
+use crate::{BrokerFault, LogDirGap};
 use corelog_base::model::NodeId;
 
 /// The wire codes of the broker faults: a fault is encoded as its index in this array.
@@ -48,6 +48,10 @@ impl NodeFault {
     #[doc(hidden)]
     pub fn log_dir(&self) -> Option<&str> {
         self.directory.strip_prefix(LOG_DIR_PREFIX)
+    }
+
+    fn gap(&self) -> Option<(LogDirGap, &str)> {
+        LogDirGap::parse(self.log_dir()?)
     }
 
     pub fn encode_all(faults: &[Self]) -> Vec<u8> {
@@ -92,7 +96,13 @@ impl NodeFault {
         } = self;
         Some(Problem {
             kind: ProblemKind::DiskUnwritable,
-            summary: if self.log_dir().is_some() {
+            summary: if let Some((gap, path)) = self.gap() {
+                let state = match gap {
+                    LogDirGap::Unlisted => "is offline: it has replicas, but is not in log.dirs",
+                    LogDirGap::LacksLogs => "lacks the logs of replicas that the broker had",
+                };
+                format!("{LOG_DIR_PREFIX}{path} of node {node} {state}")
+            } else if self.log_dir().is_some() {
                 format!("{directory} of node {node} is offline")
             } else if directory.is_empty() {
                 format!("the disk of node {node} {state}")
@@ -119,6 +129,12 @@ pub(super) fn has_offline_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
     (faults.iter()).any(|entry| entry.node == node && entry.log_dir().is_some())
 }
 
+/// Whether a disk of `node` has failed or is not mounted, while the broker serves from its other disks.
+pub(super) fn has_failed_log_dir(node: NodeId, faults: &[NodeFault]) -> bool {
+    (faults.iter())
+        .any(|entry| entry.node == node && entry.log_dir().is_some() && entry.gap().is_none())
+}
+
 /// Corrects the remedies of a report that was built from the metadata of `node` itself. While its disk hangs, `node` sees no controller even
 /// if the other voters run, so the advice to start them is replaced with the advice to check the rest of the cluster.
 pub fn allow_for_own_fault(node: NodeId, faults: &[NodeFault], problems: &mut [Problem]) {
@@ -142,10 +158,21 @@ pub fn allow_for_own_fault(node: NodeId, faults: &[NodeFault], problems: &mut [P
 
 /// One remedy for each kind of disk fault among `nodes`, and one for each offline log directory.
 pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remedy> {
+    let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
+    let (gaps, faults): (Vec<_>, Vec<_>) = of_nodes.partition(|entry| entry.gap().is_some());
+    let gaps = gaps.into_iter().filter_map(|entry| {
+        let (node, (gap, path)) = (entry.node, entry.gap()?);
+        let action = match gap {
+            LogDirGap::Unlisted => format!("add {path} to log.dirs of node {node}"),
+            LogDirGap::LacksLogs => {
+                format!("correct log.dirs or the mounts of node {node}, or put the partition directories back into {path}")
+            }
+        };
+        let description = format!("{action}, and restart the broker; all records then return");
+        Some(Remedy::new(description, "systemctl restart corelog"))
+    });
     let with = |fault| {
-        let found = faults
-            .iter()
-            .filter(|entry| entry.fault == fault && nodes.contains(&entry.node));
+        let found = faults.iter().filter(|entry| entry.fault == fault);
         let found: BTreeSet<_> = found.map(|entry| entry.node).collect();
         (!found.is_empty()).then(|| named("node", &found))
     };
@@ -167,8 +194,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
             ),
         ))
     };
-    let of_nodes = faults.iter().filter(|entry| nodes.contains(&entry.node));
-    let replacements: Vec<_> = of_nodes.filter_map(replacement).collect();
+    let replacements: Vec<_> = faults.iter().copied().filter_map(replacement).collect();
     let offline = with(BrokerFault::DiskOffline).map(|nodes| {
         // If a log directory is offline, advise "mount" and not "replace": replacing it needs `corelog log replace-dir`, the next remedy.
         let action = if replacements.is_empty() {
@@ -181,7 +207,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
             "systemctl restart corelog",
         )
     });
-    (hangs.into_iter().chain(offline).chain(replacements)).collect()
+    (gaps.chain(hangs).chain(offline).chain(replacements)).collect()
 }
 
 impl HealthReport {

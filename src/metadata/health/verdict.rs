@@ -123,7 +123,7 @@ fn unclean_election(
     faults: &[NodeFault],
 ) -> Option<Remedy> {
     let is_serving = |&node: &i32| {
-        cluster.is_serving(NodeId(node)) && !faults::has_offline_log_dir(NodeId(node), faults)
+        cluster.is_serving(NodeId(node)) && !faults::has_failed_log_dir(NodeId(node), faults)
     };
     let first = offline
         .iter()

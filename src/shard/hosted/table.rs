@@ -1,7 +1,7 @@
 //! The table of the partitions that the metadata image assigns to this shard. A *pending* partition is not open, for one of these reasons:
 //! - Its directory could not be created or read, usually because the disk is full.
 //! - Its log is being truncated.
-//! - It has lost its log, and the cluster does not know that yet.
+//! - It has lost its log, and the cluster does not know that yet, or no other replica can supply the log.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -27,7 +27,7 @@ pub struct PartitionTable {
 pub enum OpenReason {
     Creation,
     Start,
-    /// The broker is starting, and had not finished creating this replica before it stopped.
+    /// The replica may have no directory: the broker had not finished creating it before it stopped, or its missing log may now be replaced.
     UnfinishedCreation,
     Truncation {
         /// The reopened log must start at or below this offset. Otherwise it has lost segments.
@@ -144,6 +144,13 @@ impl PartitionTable {
             loss,
         };
         self.pending.borrow_mut().insert(id, pending);
+    }
+
+    /// Changes how the next attempt opens a pending partition.
+    pub fn set_open_reason(&self, id: TopicPartition, open_reason: OpenReason) {
+        if let Some(pending) = self.pending.borrow_mut().get_mut(&id) {
+            pending.open_reason = open_reason;
+        }
     }
 
     pub fn pending(&self) -> Vec<(TopicPartition, OpenReason)> {

@@ -5,18 +5,18 @@
 //! created-replicas        written at each startup: all partitions of the startup image
 //! created-replicas.<N>    written by shard N after it has synced new directories and before it serves them
 //!
-//! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |
+//! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |        version 1
+//!                                     | the same | the replicas whose creation has failed |    version 2, only if there are any
 //! ```
 //!
-//! Listing too many replicas is safe: a listed replica without a directory counts as lost. So every replica counts as created if
-//! `created-replicas` is missing, as in the directory of an older release, or if any file is damaged. A node that runs alone keeps no list,
-//! because it has no other replicas to elect.
+//! Listing too many replicas loses nothing: a listed replica without a directory counts as lost. So every replica may have been created if
+//! `created-replicas` is missing, as in the directory of an older release, or if any file is damaged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::log_dirs::{CREATED_REPLICAS_FILE as FILE_NAME, reserve};
 use crate::placement;
-use corelog_base::config::BrokerConfig;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{ShardId, TopicId, TopicPartition};
 use corelog_io::checksum_frame::ChecksumFrame;
@@ -24,19 +24,29 @@ use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file, dir};
 use corelog_metadata::MetadataImage;
 
-const FILE_NAME: &str = "created-replicas";
-
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLCR",
     version: 1,
 };
 
-/// An upper bound on a file's size: twice the size of a list in which every partition is a topic of its own.
-const FILE_BYTES_MAX: u64 = 64 * PARTITIONS_PER_CLUSTER_MAX as u64;
+const FRAME_WITH_EXCEPTIONS: ChecksumFrame = ChecksumFrame {
+    version: 2,
+    ..FRAME
+};
+
+/// An upper bound on a file's size: twice the size of a list in which every partition is a topic of its own, and an exception.
+const FILE_BYTES_MAX: u64 = 128 * PARTITIONS_PER_CLUSTER_MAX as u64;
 
 /// The content of one `created-replicas` file.
 #[derive(Debug, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub(super) struct TopicList {
+    topics: Topics,
+    /// The partitions of `topics` that have not been created, sorted.
+    exceptions: Vec<TopicPartition>,
+}
+
+#[derive(Debug, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+struct Topics {
     /// The shard count of the process that wrote the file.
     shard_count: u16,
     partition_counts: BTreeMap<u128, i32>,
@@ -67,10 +77,12 @@ impl CreatedReplicas {
             return Ok(Self::Unknown);
         };
         let mut of_shards = BTreeMap::new();
-        for shard in 0..of_start.shard_count {
+        for shard in 0..of_start.topics.shard_count {
             match Stored::read(&shard_path(log_dir, ShardId(shard)))? {
                 Stored::Missing => {}
                 Stored::Damaged => return Ok(Self::Unknown),
+                // With another shard count, the file's exceptions are those of other partitions.
+                Stored::List(list) if list.topics.shard_count != of_start.topics.shard_count => {}
                 Stored::List(list) => drop(of_shards.insert(shard, list)),
             }
         }
@@ -85,41 +97,55 @@ impl CreatedReplicas {
         let Self::Listed(lists) = self else {
             return true;
         };
-        let owner = placement::owner_of(id, lists.of_start.shard_count);
+        let owner = placement::owner_of(id, lists.of_start.topics.shard_count);
         // A shard's file may predate the last startup. That is harmless: it then lists nothing that the startup file lacks.
         let of_owner = lists.of_shards.get(&owner.0);
         lists.of_start.includes(id) || of_owner.is_some_and(|list| list.includes(id))
     }
+}
 
-    /// Records all partitions of `image` as created. Call this once their directories are synced and before the shards start. Does blocking I/O.
-    pub fn write_at_start(
-        config: &BrokerConfig,
-        image: &MetadataImage,
-        shard_count: u16,
-    ) -> Result<(), FileError> {
-        let path = config.log_dir.join(FILE_NAME);
-        if let Some(list) = TopicList::of(config, image, shard_count) {
-            match list.write(&path) {
-                // The broker must start on a full disk. The old file would list too few replicas, so remove it: all replicas then count as created.
-                Err(error) if error.is_disk_full() => {}
-                written => return written,
-            }
-        }
-        atomic_file::remove(&path)?;
-        dir::sync_dir(&config.log_dir)
+/// Records all partitions of `image` as created, except those in `uncreated`. Call this once their directories are synced and before the shards
+/// start. Does blocking I/O.
+pub fn record_at_start(
+    home: &Path,
+    image: &MetadataImage,
+    shard_count: u16,
+    uncreated: BTreeSet<TopicPartition>,
+) -> Result<(), FileError> {
+    let path = home.join(FILE_NAME);
+    match TopicList::of(image, shard_count)
+        .without(uncreated)
+        .write(&path)
+    {
+        // The broker must start on a full disk. The old file would list too few replicas, so remove it: all replicas then count as created.
+        Err(error) if error.is_disk_full() => {}
+        written => return written,
     }
+    atomic_file::remove(&path)?;
+    dir::sync_dir(home)
 }
 
 impl TopicList {
-    /// The partition count of each topic in `image`. `None` on a single node, which keeps no `created-replicas` file.
-    pub fn of(config: &BrokerConfig, image: &MetadataImage, shard_count: u16) -> Option<Self> {
+    /// All partitions of `image`.
+    pub fn of(image: &MetadataImage, shard_count: u16) -> Self {
         let counts = image
             .topics()
             .map(|topic| (key(topic.id), topic.partition_count()));
-        (!config.cluster.is_single).then(|| Self {
+        let topics = Topics {
             shard_count,
             partition_counts: counts.collect(),
-        })
+        };
+        Self::all_of(topics)
+    }
+
+    fn all_of(topics: Topics) -> Self {
+        let exceptions = Vec::new();
+        Self { topics, exceptions }
+    }
+
+    pub fn without(self, uncreated: BTreeSet<TopicPartition>) -> Self {
+        let exceptions = uncreated.into_iter().collect();
+        Self { exceptions, ..self }
     }
 
     /// Writes the `created-replicas.<N>` file of `shard`, and syncs it. Does blocking I/O.
@@ -128,12 +154,19 @@ impl TopicList {
     }
 
     fn write(&self, path: &Path) -> Result<(), FileError> {
-        atomic_file::replace(path, &FRAME.wrap(&archive::encode(self)))
+        let file = if self.exceptions.is_empty() {
+            FRAME.wrap(&archive::encode(&self.topics))
+        } else {
+            FRAME_WITH_EXCEPTIONS.wrap(&archive::encode(self))
+        };
+        let home = path.parent().expect("it lies in the home directory");
+        reserve::draw_on(home, || atomic_file::replace(path, &file))
     }
 
     fn includes(&self, id: TopicPartition) -> bool {
-        let count = self.partition_counts.get(&key(id.topic));
+        let count = self.topics.partition_counts.get(&key(id.topic));
         count.is_some_and(|count| id.partition.0 < *count)
+            && self.exceptions.binary_search(&id).is_err()
     }
 }
 
@@ -142,9 +175,12 @@ impl Stored {
         let Some(file) = atomic_file::read(path, FILE_BYTES_MAX)? else {
             return Ok(Self::Missing);
         };
-        let body = FRAME.unwrap(&file).ok();
-        let list = body.and_then(|body| archive::decode::<TopicList>(&body).ok());
-        Ok(match list.filter(|list| list.shard_count > 0) {
+        let list = match (FRAME.unwrap(&file), FRAME_WITH_EXCEPTIONS.unwrap(&file)) {
+            (Ok(body), _) => archive::decode::<Topics>(&body).ok().map(TopicList::all_of),
+            (_, Ok(body)) => archive::decode::<TopicList>(&body).ok(),
+            (Err(_), Err(_)) => None,
+        };
+        Ok(match list.filter(|list| list.topics.shard_count > 0) {
             Some(list) => Self::List(list),
             None => {
                 tracing::warn!(path = %path.display(), "the file is damaged; every replica without a directory is treated as lost");
@@ -171,13 +207,6 @@ mod tests {
     /// With two shards, shard 0 owns this topic's even partitions.
     const TOPIC: u128 = 2;
 
-    fn config(log_dir: &Path) -> BrokerConfig {
-        let settings = [("node.id", "1")].into_iter().collect();
-        let mut config = BrokerConfig::from_file_settings(settings).unwrap();
-        (config.log_dir, config.cluster.is_single) = (log_dir.to_owned(), false);
-        config
-    }
-
     fn image(partition_count: usize) -> MetadataImage {
         let created = MetadataRecord::TopicCreated {
             topic_id: TOPIC,
@@ -189,31 +218,32 @@ mod tests {
         empty.apply(&[created]).unwrap()
     }
 
+    fn id(index: i32) -> TopicPartition {
+        TopicPartition {
+            topic: TopicId(uuid::Uuid::from_u128(TOPIC)),
+            partition: PartitionIndex(index),
+        }
+    }
+
     /// Returns those of partitions 0 to 5 that count as created.
     fn included(log_dir: &Path) -> Vec<i32> {
         let created = CreatedReplicas::read(log_dir).unwrap();
-        let id = |index| TopicPartition {
-            topic: TopicId(uuid::Uuid::from_u128(TOPIC)),
-            partition: PartitionIndex(index),
-        };
         (0..6).filter(|&at| created.may_include(id(at))).collect()
     }
 
     /// Simulates a startup with two partitions. The topic then grows to five, and only shard 0 of 2 has recorded that.
-    fn half_created(log_dir: &Path) -> BrokerConfig {
-        let config = config(log_dir);
-        CreatedReplicas::write_at_start(&config, &image(2), 2).unwrap();
-        let list = TopicList::of(&config, &image(5), 2).unwrap();
+    fn half_created(log_dir: &Path) {
+        record_at_start(log_dir, &image(2), 2, BTreeSet::new()).unwrap();
+        let list = TopicList::of(&image(5), 2);
         list.write_for_shard(log_dir, ShardId(0)).unwrap();
-        config
     }
 
     #[test]
     fn a_shard_lists_only_its_own_partitions_and_a_start_lists_all() {
         let dir = tempfile::tempdir().unwrap();
-        let config = half_created(dir.path());
+        half_created(dir.path());
         assert_eq!(included(dir.path()), [0, 1, 2, 4]);
-        CreatedReplicas::write_at_start(&config, &image(5), 3).unwrap();
+        record_at_start(dir.path(), &image(5), 3, BTreeSet::new()).unwrap();
         assert_eq!(included(dir.path()), [0, 1, 2, 3, 4]);
     }
 
@@ -229,11 +259,13 @@ mod tests {
     }
 
     #[test]
-    fn a_start_that_keeps_no_list_leaves_no_stale_one() {
+    fn a_replica_whose_creation_has_failed_is_not_listed_until_it_succeeds() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = half_created(dir.path());
-        config.cluster.is_single = true;
-        CreatedReplicas::write_at_start(&config, &image(5), 2).unwrap();
-        assert_eq!(included(dir.path()).len(), 6);
+        half_created(dir.path());
+        record_at_start(dir.path(), &image(6), 1, [id(2), id(5)].into()).unwrap();
+        assert_eq!(included(dir.path()), [0, 1, 3, 4]);
+        let list = TopicList::of(&image(6), 1).without([id(5)].into());
+        list.write_for_shard(dir.path(), ShardId(0)).unwrap();
+        assert_eq!(included(dir.path()), [0, 1, 2, 3, 4]);
     }
 }

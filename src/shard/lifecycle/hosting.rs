@@ -10,6 +10,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::TopicList;
+use crate::lifecycle::missing;
 use crate::lifecycle::open_batch::{Opened, open_all};
 use crate::lifecycle::opening::{
     OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas,
@@ -105,6 +106,8 @@ impl Hosting {
         let (config, image) = (self.context.config(), self.context.image());
         let newest_image = self.context.newest_image();
         let log_dirs = self.context.log_dirs().clone();
+        let is_new = |wanted: &&PartitionToOpen| matches!(wanted.open_reason, OpenReason::Creation);
+        log_dirs.mark_uncreated(wanted.iter().filter(is_new).map(|new| new.partition));
         log_dirs.place(
             &Vec::from_iter(wanted.iter().map(PartitionToOpen::placing)),
             &config,
@@ -132,10 +135,8 @@ impl Hosting {
             // Build the `created-replicas` list here and not on the shard's thread, because it has every topic of the cluster.
             let created = wanted
                 .iter()
-                .any(|(wanted, _)| matches!(wanted.open_reason, OpenReason::Creation))
-                .then(|| TopicList::of(&config, &image, shard_count))
-                .flatten()
-                .map(|list| (shard, list));
+                .any(|(wanted, _)| log_dirs.is_uncreated(wanted.partition))
+                .then(|| (shard, TopicList::of(&image, shard_count)));
             open_all(wanted, created, &log_dirs, now_ns)
         });
         let Opened {
@@ -197,14 +198,19 @@ impl Hosting {
 
     /// Retries the partitions that could not be opened. Skips replicas that have lost their logs while the controller could still elect them.
     pub async fn open_pending(&self) {
+        missing::release_due(&self.context, &self.table).await;
         self.open_pending_if(|it| !(self.is_lost(it) && it.is_counted_on()))
             .await;
     }
 
-    /// Opens the replicas that have lost their logs, once the controller has recorded the loss and so cannot elect them.
+    /// Opens the replicas that have lost their logs, once the controller has recorded the loss and so cannot elect them, or an
+    /// operator has given their records up.
     pub async fn open_lost_replicas(&self) {
-        self.open_pending_if(|it| self.is_lost(it) && !it.is_counted_on())
-            .await;
+        let released = missing::release_due(&self.context, &self.table).await;
+        self.open_pending_if(|it| {
+            self.is_lost(it) && !it.is_counted_on() || released.contains(&it.partition)
+        })
+        .await;
     }
 
     fn is_lost(&self, pending: &PartitionToOpen) -> bool {

@@ -11,6 +11,7 @@ pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
 mod losses;
+pub mod missing;
 pub(super) mod moving;
 mod open_batch;
 pub mod opening;

@@ -56,15 +56,24 @@ pub(super) fn open_all(
             None => has_changed |= opened.open_in(log_dir, wanted, now_ns),
         }
     }
-    if let Some((shard, list)) = created.filter(|_| has_changed)
-        && let Err(error) = list.write_for_shard(log_dirs.home(), shard)
-    {
-        let home = log_dirs
-            .all()
-            .iter()
-            .find(|dir| dir.path() == log_dirs.home());
-        let hosted = std::mem::take(&mut opened.hosted);
-        opened.fail_unsynced(hosted.into_iter().map(|(wanted, _)| wanted), &error, home);
+    if let Some((shard, list)) = created.filter(|_| has_changed) {
+        let hosted = opened.hosted.iter().map(|(wanted, _)| wanted.partition);
+        let hosted: Vec<_> = hosted.collect();
+        let mut uncreated = log_dirs.uncreated();
+        for id in &hosted {
+            uncreated.remove(id);
+        }
+        match list
+            .without(uncreated)
+            .write_for_shard(log_dirs.home(), shard)
+        {
+            Ok(()) => log_dirs.mark_created(&hosted),
+            Err(error) => {
+                let home = (log_dirs.all().iter()).find(|dir| dir.path() == log_dirs.home());
+                let hosted = std::mem::take(&mut opened.hosted);
+                opened.fail_unsynced(hosted.into_iter().map(|(wanted, _)| wanted), &error, home);
+            }
+        }
     }
     opened
 }

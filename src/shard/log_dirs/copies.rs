@@ -8,13 +8,16 @@ use super::table::{Location, LogDirIndex, Rank};
 use corelog_base::model::{TopicName, TopicPartition};
 use corelog_io::file_error::FileError;
 use corelog_io::reached::Reached;
-use corelog_io::{dir, fs};
+use corelog_io::{atomic_file, dir, fs};
 use corelog_metadata::MetadataImage;
 use corelog_storage::directory::future_directory::{self, FutureDirectory};
 use corelog_storage::directory::move_count;
 use corelog_storage::directory::partition_dir::{FutureDirName, PartitionDirName};
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
+
+/// An empty file in a stray directory whose replica was created again from another broker. The stray is deleted once that replica is in sync.
+pub const REPLACED_COPY_FILE: &str = "copy.replaced";
 
 /// The existing partitions for which one log directory has a subdirectory with their name.
 #[derive(Default)]
@@ -133,22 +136,53 @@ pub struct Surplus {
     pub id: TopicPartition,
     pub log_dir: LogDirIndex,
     pub(super) directory: PartitionDirectory,
-    /// Whether a move or a reassignment has left this copy over, so it can be deleted. Other copies may have records that the replica lacks,
-    /// and are kept.
-    pub(super) is_superseded: bool,
+    pub(super) fate: Fate,
+}
+
+/// What happens to an extra copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// A move or a reassignment has left the copy over, so it is deleted.
+    Superseded,
+    /// The replica was created again from another broker while the copy's directory was not in `log.dirs`. The copy is kept until the replica is
+    /// in sync.
+    Replaced,
+    /// The copy may have records that the replica lacks.
+    Kept,
+}
+
+impl Fate {
+    /// `is_known`: the location table lists the log directory of `copy`.
+    pub fn of(copy: &Candidate, is_known: bool, location: &Location, all: &[Candidate]) -> Self {
+        let Some(rank) = copy.rank.filter(|rank| *rank < location.rank) else {
+            return Self::Kept;
+        };
+        let live = all.iter().find(|live| live.directory == location.directory);
+        // A move stores its count in the replica's directory. A replica that was created again has its count only in the table.
+        let was_moved = live.and_then(|live| live.rank) > Some(rank);
+        if rank.assignment_epoch == location.rank.assignment_epoch && !was_moved {
+            Self::Replaced
+        } else if is_known {
+            Self::Superseded
+        } else {
+            Self::Kept
+        }
+    }
 }
 
 impl Surplus {
     /// Renames the copy, either for deletion (if superseded) or as a stray directory, and returns the new path. Call this only once the replica
     /// is open. Does blocking I/O.
     pub fn remove(&self) -> Result<Option<PathBuf>, FileError> {
-        let renamed = if self.is_superseded {
-            self.directory.set_aside_reassigned()?
-        } else {
-            Some(self.directory.displace()?)
+        let renamed = match self.fate {
+            Fate::Superseded => self.directory.set_aside_reassigned()?,
+            Fate::Replaced | Fate::Kept => Some(self.directory.displace()?),
         };
         let log_dir = self.directory.path().parent();
         dir::sync_dir(log_dir.expect("it lies in a log directory"))?;
+        if let (Fate::Replaced, Some(stray)) = (self.fate, &renamed) {
+            atomic_file::replace(&stray.join(REPLACED_COPY_FILE), &[])?;
+        }
         Ok(renamed)
     }
 }

@@ -17,13 +17,23 @@ pub enum LogDirsError {
     #[error("{} and {} both hold a metadata log, so one of them is a copy or belongs to another node", first.display(), second.display())]
     TwoHomes { first: PathBuf, second: PathBuf },
     #[error(
-        "metadata.log.dir is {0}, but the metadata log is in {1}: correct the config, or move {1}/__metadata into {0}",
-        configured.display(), found.display()
+        "cannot move the metadata log from {} to {}, which {reason}: check metadata.log.dir and the mounts",
+        found.display(), target.display()
     )]
-    HomeElsewhere { configured: PathBuf, found: PathBuf },
+    UnfitHome {
+        found: PathBuf,
+        target: PathBuf,
+        reason: &'static str,
+    },
     #[error(
-        "no directory holds the metadata log, but {} has been in use: mount the disk that has __metadata, and check log.dirs and \
-         metadata.log.dir. If that disk is lost, run `corelog log replace-dir` on the empty directory that replaces it",
+        "{0} holds the metadata log and {1}, but is not in log.dirs: add it again. To remove it, first run `corelog cluster drain ID \
+         --log-dir {0}`",
+        home.display(), counted(*replica_count, "replica")
+    )]
+    HomeNotDrained { home: PathBuf, replica_count: usize },
+    #[error(
+        "no directory holds the metadata log, but {} has been in use: mount the disk that has __metadata, even if it is \
+         drained, and check log.dirs and metadata.log.dir. If that disk is lost, run `corelog log replace-dir` on the empty directory that replaces it",
         used.display()
     )]
     HomeMissing { used: PathBuf },

@@ -8,7 +8,8 @@ use super::survey::Survey;
 use corelog_base::config::BrokerConfig;
 use corelog_io::file_error::FileError;
 
-/// The log directories that startup would leave offline and untouched, each with the reason. `config.log_dir` must hold the metadata log.
+/// The log directories that startup would leave offline and untouched, each with the reason, including those that have replicas and are not in
+/// `log.dirs`. `config.log_dir` must hold the metadata log.
 pub fn offline_at_start(config: &BrokerConfig) -> Result<Vec<(PathBuf, String)>, LogDirsError> {
     let survey = Survey::take(config, None)?;
     let all = survey.directories.iter();

@@ -8,8 +8,11 @@
 mod copies;
 mod error;
 mod home;
+mod home_move;
 mod inspect;
+mod last_start;
 mod placement;
+pub(crate) mod reserve;
 mod shared;
 mod stamp;
 mod start;
@@ -18,10 +21,12 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use copies::REPLACED_COPY_FILE;
 pub use error::{LogDirsError, is_process_shortage};
-pub use home::find_home;
+pub use home::{Home, find_home, keeps_table, settle_home};
+pub(crate) use home_move::CREATED_REPLICAS_FILE;
 pub use inspect::{damaged_stamp, offline_at_start};
 pub use shared::{LogDirs, MoveProgress, MoveRefusal, Placing, ReplicaMove};
-pub use stamp::{REPLACED_FILE, is_formatted};
-pub use start::{StartedLogDirs, check, start};
+pub use stamp::{KEEP_OFFLINE, REPLACED_FILE, is_formatted};
+pub use start::{GivenUp, StartedLogDirs, check, start};
 pub use table::LogDirIndex;

@@ -1,6 +1,6 @@
 //! The broker's log directories, and the table that records which directory holds each replica. All shards share them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,8 +20,10 @@ use corelog_metadata::{Loss, Partition};
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
+mod absences;
 mod moves;
 
+use absences::Absences;
 pub use moves::{MoveProgress, MoveRefusal, ReplicaMove};
 
 /// The most directory preferences (from AlterReplicaLogDirs) to remember for replicas that are not on this broker yet. Further ones are ignored.
@@ -32,7 +34,9 @@ const PREFERENCES_MAX: usize = PARTITIONS_PER_CLUSTER_MAX;
 pub struct LogDirs(Arc<Shared>);
 
 struct Shared {
+    /// The directories in `log.dirs`, followed by the unlisted ones: those that have left `log.dirs` while they had replicas.
     directories: Vec<LogDir>,
+    listed_count: usize,
     home: PathBuf,
     /// The table of replica locations. `None` on a broker that has only ever had one directory, which needs no table.
     state: Option<Mutex<State>>,
@@ -40,6 +44,7 @@ struct Shared {
     sharer_counts: Vec<u64>,
     /// Held while the table's file is written.
     saves: Pool,
+    absences: Mutex<Absences>,
 }
 
 #[derive(Default)]
@@ -105,12 +110,15 @@ impl LogDirs {
         Self(Arc::new(Shared {
             home: log_dir.path().to_owned(),
             directories: vec![log_dir],
+            listed_count: 1,
             state: None,
             sharer_counts: vec![1],
             saves: Pool::default(),
+            absences: Mutex::default(),
         }))
     }
 
+    /// `devices` has an entry for each directory in `log.dirs`.
     pub(super) fn with_table(
         directories: Vec<LogDir>,
         devices: &[Option<u64>],
@@ -126,16 +134,18 @@ impl LogDirs {
         let sharer_count = |device| devices.iter().filter(|other| *other == device).count() as u64;
         Self(Arc::new(Shared {
             directories,
+            listed_count: devices.len(),
             home: home.to_owned(),
             state: Some(Mutex::new(state)),
             sharer_counts: devices.iter().map(sharer_count).collect(),
             saves: Pool::default(),
+            absences: Mutex::default(),
         }))
     }
 
     /// In the order of `log.dirs`.
     pub fn all(&self) -> &[LogDir] {
-        &self.0.directories
+        &self.0.directories[..self.0.listed_count]
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (LogDirIndex, &LogDir)> {
@@ -143,7 +153,7 @@ impl LogDirs {
     }
 
     pub fn get(&self, index: LogDirIndex) -> &LogDir {
-        &self.all()[index.position()]
+        &self.0.directories[index.position()]
     }
 
     /// The directory of the metadata log. It need not be a log directory.
@@ -212,27 +222,32 @@ impl LogDirs {
         self.0.sharer_counts[index.position()]
     }
 
-    /// The replicas in offline directories, sorted. Empty on a broker without a table.
+    /// The replicas whose log is missing, and on a broker with a table those in offline directories. They are sorted.
     pub fn offline_replicas(&self) -> Vec<TopicPartition> {
         let is_offline = |dir: &LogDir| dir.failure().is_some();
-        let Some(state) = self.lock().filter(|_| self.all().iter().any(is_offline)) else {
-            return Vec::new();
-        };
-        let all = state.table.replicas.iter();
-        let offline = all.filter(|(_, location)| is_offline(self.get(location.directory)));
-        offline.map(|(id, _)| *id).collect()
+        let mut offline = BTreeSet::from_iter(self.missing());
+        if let Some(state) = self
+            .lock()
+            .filter(|_| self.0.directories.iter().any(is_offline))
+        {
+            let all = state.table.replicas.iter();
+            let stranded = all.filter(|(_, location)| is_offline(self.get(location.directory)));
+            offline.extend(stranded.map(|(id, _)| *id));
+        }
+        offline.into_iter().collect()
     }
 
-    /// The status of each log directory. On a broker without a table, the replica counts are 0.
+    /// The status of each log directory, also of an unlisted one while it has replicas. On a broker without a table, the replica counts are 0.
     pub fn statuses(&self, config: &BrokerConfig) -> Vec<LogDirStatus> {
         let status = |dir: &LogDir| LogDirStatus {
             path: absolute_path(dir.path()).display().to_string(),
             failure: dir.failure(),
             is_cordoned: config.is_log_dir_cordoned(dir.path()),
+            is_home: dir.path() == self.home(),
             space: dir.space(),
             ..LogDirStatus::default()
         };
-        let mut statuses: Vec<_> = self.all().iter().map(status).collect();
+        let mut statuses: Vec<_> = self.0.directories.iter().map(status).collect();
         if let Some(state) = self.lock() {
             for location in state.table.replicas.values() {
                 statuses[location.directory.position()].replica_count += 1;
@@ -241,6 +256,8 @@ impl LogDirs {
                 statuses[target.position()].incoming_count += 1;
             }
         }
+        let unlisted = statuses.split_off(self.0.listed_count).into_iter();
+        statuses.extend(unlisted.filter(|status| status.replica_count > 0));
         statuses
     }
 
@@ -304,9 +321,10 @@ impl LogDirs {
             choice.topic_count += 1;
             choice.replica_count += 1;
         }
+        let before = state.table.replicas.get(&replica.id);
         let rank = Rank {
             assignment_epoch: replica.assignment_epoch,
-            move_count: replica.move_count,
+            move_count: before.map_or(replica.move_count, |before| before.rank.move_count),
         };
         let location = Location {
             directory,
@@ -327,7 +345,7 @@ impl LogDirs {
             .map(|(index, dir)| (kind(dir), index))
             .collect();
         let best = kinds.iter().map(|(kind, _)| *kind).min();
-        let mut counts = vec![0; self.all().len()];
+        let mut counts = vec![0; self.0.directories.len()];
         for location in table.replicas.values() {
             counts[location.directory.position()] += 1;
         }
@@ -351,13 +369,19 @@ impl LogDirs {
         let log_dir = self.get(index);
         match log_dir.failure().filter(|_| self.has_table()) {
             Some(why) => Err(format!("{} is offline: {why}", log_dir.path().display()).into()),
+            None if self.is_missing(id) => {
+                Err(format!("its log is missing from {}", log_dir.path().display()).into())
+            }
             None if self.is_saved(id) => Ok(index),
             None => Err(format!("cannot store its location in {}", self.home().display()).into()),
         }
     }
 
-    /// Whether the replica is tied to an offline directory, and so cannot be opened before the broker restarts.
+    /// Whether the replica's log is missing or tied to an offline directory, so that an attempt to open it would fail.
     pub fn is_stranded(&self, replica: &Placing<'_>) -> bool {
+        if self.is_missing(replica.id) {
+            return true;
+        }
         let Some(state) = self.lock() else {
             return self.all()[0].failure().is_some();
         };
@@ -372,6 +396,8 @@ impl LogDirs {
 
     /// Removes a replica that has left this broker from the table.
     pub fn forget(&self, id: TopicPartition) {
+        self.release_missing(id);
+        self.mark_created(&[id]);
         if let Some(mut state) = self.lock() {
             state.table.remove(id);
             state.progress.remove(&id);

@@ -8,6 +8,7 @@
 
 use std::path::Path;
 
+use super::reserve;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, fs};
@@ -17,6 +18,9 @@ pub(super) const FILE_NAME: &str = "directory.stamp";
 
 /// An operator puts this file into an empty directory to declare that the directory replaces a lost disk.
 pub const REPLACED_FILE: &str = "directory.replaced";
+
+/// The content of a `REPLACED_FILE` that gives up no records. Otherwise the file is empty.
+pub const KEEP_OFFLINE: &[u8] = b"keep-offline\n";
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLDS",
@@ -48,7 +52,8 @@ impl Stamp {
 
     /// Writes the stamp file atomically. Does blocking I/O.
     pub fn create(self, log_dir: &Path) -> Result<(), FileError> {
-        atomic_file::replace(&log_dir.join(FILE_NAME), &self.encode())
+        let path = log_dir.join(FILE_NAME);
+        reserve::draw_on(log_dir, || atomic_file::replace(&path, &self.encode()))
     }
 
     /// Overwrites an intact stamp file in place. The write lies within one sector, and needs no free disk space. Does blocking I/O.
@@ -63,13 +68,12 @@ impl Stamp {
 
 /// Whether a broker with several directories has formatted `log_dir`. Does blocking I/O.
 pub fn is_formatted(log_dir: &Path) -> Result<bool, FileError> {
-    exists(&log_dir.join(FILE_NAME))
+    let path = log_dir.join(FILE_NAME);
+    fs::try_exists(&path).map_err(FileError::of("look up", &path))
 }
 
-pub(super) fn is_declared_replaced(log_dir: &Path) -> Result<bool, FileError> {
-    exists(&log_dir.join(REPLACED_FILE))
-}
-
-fn exists(path: &Path) -> Result<bool, FileError> {
-    fs::try_exists(path).map_err(FileError::of("look up", path))
+/// Whether the `REPLACED_FILE` in `log_dir` also gives up the records that no other broker has. Does blocking I/O.
+pub(super) fn gives_up_records(log_dir: &Path) -> Result<bool, FileError> {
+    let content = atomic_file::read(&log_dir.join(REPLACED_FILE), FILE_BYTES_MAX)?;
+    Ok(content.is_some_and(|content| content.is_empty()))
 }

@@ -7,15 +7,16 @@
 //! The table is the table of replica locations, and a stamp is the counter in each directory's `directory.stamp`. The table is saved before
 //! the stamps are raised, because a raised stamp no longer shows that its directory was restored from an older state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::copies::{self, Candidate, Listing, Surplus};
+use super::copies::{self, Candidate, Fate, Listing, Surplus};
 use super::error::{LogDirsError, is_process_shortage};
 use super::shared::{LogDirs, Placing};
-use super::stamp::{REPLACED_FILE, Stamp};
+use super::stamp::{self, REPLACED_FILE, Stamp};
 use super::survey::{Found, Survey};
 use super::table::{Directory, Location, LogDirIndex, Table};
+use super::{last_start, reserve};
 use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{TopicName, TopicPartition};
@@ -39,6 +40,44 @@ pub struct StartedLogDirs {
     /// The replicas that may have lost records. They must not be elected leader just because they were in sync before this startup.
     pub doubtful: Vec<(TopicPartition, Loss)>,
     pub surplus: Vec<Surplus>,
+    pub given_up: GivenUp,
+}
+
+/// The replicas whose records an operator has given up with `corelog log replace-dir`.
+#[derive(Debug)]
+pub enum GivenUp {
+    Listed(BTreeSet<TopicPartition>),
+    /// The home directory was replaced, and with it the list of its replicas.
+    AllMissing,
+}
+
+impl GivenUp {
+    pub const NONE: Self = Self::Listed(BTreeSet::new());
+
+    fn of(survey: &Survey, home: &Path) -> Result<Self, LogDirsError> {
+        let is_home_replaced = survey.is_home_replaced(home)?;
+        let declared = (survey.directories.iter()).filter(|at| at.found == Found::DECLARED);
+        let declared = declared.map(|at| at.path.as_path());
+        for path in declared.chain(is_home_replaced.then_some(home)) {
+            if !stamp::gives_up_records(path)? {
+                return Ok(Self::NONE);
+            }
+        }
+        if is_home_replaced {
+            return Ok(Self::AllMissing);
+        }
+        let replicas = survey.table.replicas.iter();
+        let replaced = replicas.filter(|(_, at)| survey.replaced.contains(&at.directory));
+        Ok(Self::Listed(replaced.map(|(id, _)| *id).collect()))
+    }
+
+    /// Whether the replica may be created again if its log is missing.
+    pub fn includes(&self, id: TopicPartition) -> bool {
+        match self {
+            Self::Listed(ids) => ids.contains(&id),
+            Self::AllMissing => true,
+        }
+    }
 }
 
 /// One of this broker's replicas in the image.
@@ -53,8 +92,9 @@ struct Start<'a> {
     config: &'a BrokerConfig,
     image: &'a MetadataImage,
     survey: Survey,
-    /// The new location table. Its directories and `failures` are in the order of `log.dirs`.
+    /// The new location table. Its directories and `failures` are in the order of `Survey::directories`.
     table: Table,
+    given_up: GivenUp,
     failures: Vec<Option<String>>,
     doubtful: Vec<(TopicPartition, Loss)>,
     surplus: Vec<Surplus>,
@@ -78,6 +118,7 @@ pub fn start(
         image,
         table: reordered_table(&survey),
         failures: survey.failures(),
+        given_up: GivenUp::of(&survey, &config.log_dir)?,
         survey,
         doubtful: Vec::new(),
         surplus: Vec::new(),
@@ -89,7 +130,7 @@ pub fn start(
         match start.table.write(&config.log_dir) {
             // Ignore a full disk, on which the broker must still start. No replica's location has changed, so the stored table is still usable.
             Err(error)
-                if error.is_disk_full() && start.table.has_same_locations(&start.survey.table) => {}
+                if error.is_disk_full() && start.table.is_covered_by(&start.survey.table) => {}
             written => written?,
         }
     }
@@ -100,7 +141,8 @@ pub fn start(
     start.finish(now)
 }
 
-/// The stored location table in the order of `log.dirs`, without the replicas and moves of directories that were removed from `log.dirs`.
+/// The stored location table in the order of `log.dirs`, without the replicas of replaced directories, and without the moves to or from
+/// directories that have left `log.dirs`.
 fn reordered_table(survey: &Survey) -> Table {
     let directories = survey.directories.iter().map(|directory| {
         let entry = survey.entry(directory);
@@ -122,8 +164,12 @@ fn reordered_table(survey: &Survey) -> Table {
         Some((*id, location))
     });
     let replicas: BTreeMap<_, _> = replicas.collect();
-    let moves = (survey.table.moves.iter()).filter(|(id, _)| replicas.contains_key(id));
-    let moves = moves.filter_map(|(id, target)| Some((*id, survey.place_of(*target)?)));
+    let is_listed =
+        |index: LogDirIndex| survey.directories[index.position()].found != Found::Unlisted;
+    let moves = survey.table.moves.iter().filter_map(|(id, target)| {
+        let (source, target) = (replicas.get(id)?.directory, survey.place_of(*target)?);
+        (is_listed(source) && is_listed(target)).then_some((*id, target))
+    });
     Table {
         directories: directories.collect(),
         moves: moves.collect(),
@@ -214,12 +260,24 @@ impl<'a> Start<'a> {
                     of_former.push((own, found));
                 }
                 self.choose_among(own, &candidates);
+            } else if self.was_copied_from_unlisted(own.id, &candidates) {
+                self.choose_among(own, &candidates);
             }
         }
         for (former, replicas) in moved_by_hand {
             self.check_not_journaled(former, &replicas)?;
         }
         Ok(())
+    }
+
+    /// Whether an operator has put the current files of a replica into another log directory, and has removed their directory from `log.dirs`.
+    fn was_copied_from_unlisted(&self, id: TopicPartition, candidates: &[Candidate]) -> bool {
+        let surveyed = |index: LogDirIndex| &self.survey.directories[index.position()];
+        let location = self.table.replicas[&id];
+        let is_current = |copy: &Candidate| {
+            copy.rank >= Some(location.rank) && !self.survey.is_stale(surveyed(copy.directory))
+        };
+        surveyed(location.directory).found == Found::Unlisted && candidates.iter().any(is_current)
     }
 
     /// Fails if the journal (write-ahead log) of `former` has entries of a replica that was moved out by hand. A journal is replayed only into
@@ -249,7 +307,7 @@ impl<'a> Start<'a> {
             rank: Some(rank),
         }) = copies::successor(before.as_ref(), candidates, is_in_table)
         {
-            // If the new location table lacks the replica, use the stored one, which also has the replicas of directories removed from `log.dirs`.
+            // If the new location table lacks the replica, use the stored one, which also has the replicas of replaced directories.
             let before = before.or(self.survey.table.replicas.get(&own.id).copied());
             let is_older = before.is_some_and(|before| before.is_stale || rank < before.rank);
             let surveyed = &self.survey.directories[directory.position()];
@@ -272,30 +330,27 @@ impl<'a> Start<'a> {
         for copy in candidates {
             if location.is_none_or(|location| location.directory != copy.directory) {
                 let surveyed = &self.survey.directories[copy.directory.position()];
-                let is_older = |rank| location.is_some_and(|location| rank < location.rank);
+                let fate = |at| Fate::of(copy, surveyed.known.is_some(), at, candidates);
                 Reached::SurplusCopyFound.count();
                 self.surplus.push(Surplus {
                     id: own.id,
                     log_dir: copy.directory,
                     directory: PartitionDirectory::new(&surveyed.path, own.topic, own.id),
-                    is_superseded: surveyed.known.is_some() && copy.rank.is_some_and(is_older),
+                    fate: location.as_ref().map_or(Fate::Kept, fate),
                 });
             }
         }
     }
 
     fn report_losses(&self) {
-        for (stored, entry) in self.survey.table.directories.iter().enumerate() {
-            if self.survey.place_of(LogDirIndex::new(stored)).is_none() {
-                tracing::warn!(
-                    directory = entry.path,
-                    "a log directory was removed or replaced; its replicas are created again, and catch up"
-                );
-            }
+        for stored in &self.survey.replaced {
+            tracing::warn!(
+                directory = self.survey.table.directories[stored.position()].path,
+                "a log directory was replaced; its replicas are created again, and catch up"
+            );
         }
         let is_lost = |own: &Assigned| {
-            (self.survey.is_table_lost || self.survey.table.replicas.contains_key(&own.id))
-                && !self.table.replicas.contains_key(&own.id)
+            self.given_up.includes(own.id) && !self.table.replicas.contains_key(&own.id)
         };
         let only = || self.assigned().filter(|own| !own.state.is_replicated());
         log_names(
@@ -337,6 +392,7 @@ impl<'a> Start<'a> {
         if *path != self.config.log_dir {
             write_meta_properties(path, self.image.cluster_id(), self.config.node_id, stamp.id)?;
         }
+        last_start::record(path, &self.config.log_dir)?;
         self.table.directories[index.position()].stamp_number = stamp.number;
         Ok(remove_declaration(path)?)
     }
@@ -354,10 +410,17 @@ impl<'a> Start<'a> {
     }
 
     fn finish(mut self, now: Monotonic) -> Result<StartedLogDirs, LogDirsError> {
-        remove_declaration(&self.config.log_dir)?;
+        let (home, listed) = (&self.config.log_dir, self.config.log_dirs());
+        if !listed.contains(home) {
+            last_start::record(home, home)?;
+            remove_declaration(home)?;
+            // No disk guard watches this directory, so its reserve is restored only here. The broker starts without one if that fails.
+            let _unreserved =
+                FileSystemSpace::of(home).map(|space| reserve::restore(home, space, true));
+        }
         let mut directories = Vec::new();
         let mut devices = Vec::new();
-        for index in (0..self.failures.len()).map(LogDirIndex::new) {
+        for index in (0..listed.len()).map(LogDirIndex::new) {
             let path = self.path(index).to_owned();
             let mut journal = None;
             if self.is_online(index) {
@@ -367,7 +430,9 @@ impl<'a> Start<'a> {
             devices.push(metadata.flatten().map(|metadata| metadata.device()));
             directories.push((path, journal.unwrap_or_default()));
         }
-        let directories = LogDir::of_broker(directories);
+        let mut directories = LogDir::of_broker(directories);
+        let unlisted = &self.survey.directories[listed.len()..];
+        directories.extend(unlisted.iter().map(|found| LogDir::new(found.path.clone())));
         for (log_dir, failure) in directories.iter().zip(&self.failures) {
             if let Some(why) = failure {
                 log_dir.fail(why);
@@ -405,6 +470,7 @@ impl<'a> Start<'a> {
             log_dirs,
             doubtful: self.doubtful,
             surplus: self.surplus,
+            given_up: self.given_up,
         })
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::error::{LogDirsError, is_process_shortage};
-use super::stamp::{self, Stamp};
+use super::last_start::{Declaration, LastStart};
+use super::stamp::Stamp;
 use super::table::{Directory, LogDirIndex, Table};
 use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::absolute_path;
@@ -15,11 +16,14 @@ use corelog_metadata::{ClusterId, DirectoryId};
 use corelog_storage::journal::guard::META_PROPERTIES;
 
 pub(super) struct Survey {
-    /// In the order of `log.dirs`.
+    /// In the order of `log.dirs`, followed by the unlisted directories.
     pub directories: Vec<Surveyed>,
     /// The location table as the last process left it. Empty if there is none.
     pub table: Table,
     pub is_table_lost: bool,
+    /// The directories of the stored location table that an operator has replaced with `corelog log replace-dir`.
+    pub replaced: Vec<LogDirIndex>,
+    last_start: LastStart,
 }
 
 pub(super) struct Surveyed {
@@ -33,11 +37,21 @@ pub(super) struct Surveyed {
 pub(super) enum Found {
     /// The directory belongs to this node. It has no `directory.stamp` file if it has been the node's only directory, or if that file is lost.
     Own(Option<Stamp>),
-    /// The directory is empty or missing. `is_declared`: an operator has run `corelog log replace-dir` on it.
-    Blank {
-        is_declared: bool,
-    },
+    /// The directory is empty or missing.
+    Blank(Declaration),
     Unreadable(String),
+    /// The directory has replicas, and has left `log.dirs`. Its path is not touched, because its disk may hang.
+    Unlisted,
+}
+
+/// The log directories, and `metadata.log.dir` if that is separate.
+pub(super) fn all_paths(config: &BrokerConfig) -> Vec<PathBuf> {
+    let mut all = config.log_dirs();
+    let separate = config
+        .metadata_log_dir()
+        .filter(|_| config.has_several_directories());
+    all.extend(separate.filter(|home| !all.contains(home)));
+    all
 }
 
 impl Survey {
@@ -49,6 +63,8 @@ impl Survey {
             directories: Vec::new(),
             table: stored.unwrap_or_default(),
             is_table_lost: false,
+            replaced: Vec::new(),
+            last_start: LastStart::among(&all_paths(config)),
         };
         for path in config.log_dirs() {
             let found = survey.look_at(&path, config, cluster)?;
@@ -56,7 +72,7 @@ impl Survey {
         }
         let mut all = survey.directories.iter();
         survey.is_table_lost = !has_table && all.any(|directory| directory.stamp().is_some());
-        let is_undeclared = |directory: &&Surveyed| directory.found == Found::UNDECLARED;
+        let is_undeclared = |directory: &&Surveyed| directory.found.is_undeclared();
         if survey.is_table_lost
             && let Some(blank) = survey.directories.iter().find(is_undeclared)
         {
@@ -65,8 +81,13 @@ impl Survey {
         }
         survey.match_missing();
         survey.check_all_listed(&survey.failures())?;
-        survey.check_removals()?;
+        survey.settle_removals()?;
         Ok(survey)
+    }
+
+    /// Whether an operator has declared that `home` replaces a lost home directory, and the other directories confirm that loss.
+    pub fn is_home_replaced(&self, home: &Path) -> Result<bool, LogDirsError> {
+        Ok(self.is_table_lost && self.last_start.declaration_in(home)? == Declaration::Current)
     }
 
     /// Fails if the location table is lost and a directory is offline. That directory's replicas are then unknown, and would be created again
@@ -80,33 +101,44 @@ impl Survey {
         }
     }
 
-    /// Fails if a directory with replicas has left `log.dirs` while an empty or unreadable one was added. A mistyped path looks like that, and
-    /// so does a new mount point whose disk is not mounted. Each directory that is declared replaced accounts for one removal.
-    fn check_removals(&self) -> Result<(), LogDirsError> {
-        let new = || self.directories.iter().filter(|at| at.known.is_none());
-        let is_unexplained =
-            |at: &&Surveyed| matches!(at.found, Found::UNDECLARED | Found::Unreadable(_));
-        let Some(added) = new().find(is_unexplained) else {
-            return Ok(());
-        };
-        let mut replica_counts = BTreeMap::<_, usize>::new();
+    /// Handles the directories with replicas that have left `log.dirs`. They count as replaced if each has a new directory that is declared
+    /// replaced. Otherwise they stay in the table as unlisted directories.
+    ///
+    /// Fails if an empty or unreadable directory was added at the same time. A mistyped path looks like that, and so does a new mount point whose
+    /// disk is not mounted.
+    fn settle_removals(&mut self) -> Result<(), LogDirsError> {
+        let mut removed = BTreeMap::<_, usize>::new();
         for location in self.table.replicas.values() {
-            *replica_counts.entry(location.directory).or_default() += 1;
+            *removed.entry(location.directory).or_default() += 1;
         }
-        replica_counts.retain(|stored, _| self.place_of(*stored).is_none());
-        let path_of = |stored: LogDirIndex| &self.table.directories[stored.position()].path;
-        let mut removed = Vec::from_iter(replica_counts);
-        let declared = new().filter(|at| at.found == Found::DECLARED);
-        let declared: Vec<_> = declared.map(|at| absolute_path(&at.path)).collect();
-        removed.sort_by_key(|(stored, _)| !declared.contains(&path_of(*stored).into()));
-        match removed.get(declared.len()) {
-            Some(&(stored, replica_count)) => Err(LogDirsError::Mistyped {
-                added: added.path.clone(),
-                removed: path_of(stored).into(),
-                replica_count,
-            }),
-            None => Ok(()),
+        removed.retain(|stored, _| {
+            self.place_of(*stored).is_none() && !self.replaced.contains(stored)
+        });
+        let new = || self.directories.iter().filter(|at| at.known.is_none());
+        let declared_count = new().filter(|at| at.found == Found::DECLARED).count();
+        if removed.len() + self.replaced.len() <= declared_count {
+            self.replaced.extend(removed.keys());
+            return Ok(());
         }
+        let is_unexplained =
+            |at: &&Surveyed| at.found.is_undeclared() || matches!(at.found, Found::Unreadable(_));
+        let added = new().find(is_unexplained).map(|added| added.path.clone());
+        for (stored, replica_count) in removed {
+            let path = PathBuf::from(&self.table.directories[stored.position()].path);
+            if let Some(added) = added {
+                return Err(LogDirsError::Mistyped {
+                    added,
+                    removed: path,
+                    replica_count,
+                });
+            }
+            self.directories.push(Surveyed {
+                path,
+                found: Found::Unlisted,
+                known: Some(stored),
+            });
+        }
+        Ok(())
     }
 
     /// The stored location table's entry for a surveyed directory.
@@ -114,7 +146,8 @@ impl Survey {
         Some(&self.table.directories[directory.known?.position()])
     }
 
-    /// Maps a directory's index in the stored location table to its index in `log.dirs`. `None` if the directory was removed or replaced.
+    /// Maps a directory's index in the stored location table to its index in `directories`. `None` if the directory was replaced, or removed
+    /// without replicas.
     pub fn place_of(&self, stored: LogDirIndex) -> Option<LogDirIndex> {
         let mut all = self.directories.iter();
         let place = all.position(|directory| directory.known == Some(stored));
@@ -129,11 +162,11 @@ impl Survey {
                 number < entry.stamp_number && !Planted::StaleDiskTrusted.is_here()
             }
             (Found::Own(stamp), None) => stamp.is_some() && !self.table.directories.is_empty(),
-            (Found::Blank { .. } | Found::Unreadable(_), _) => false,
+            (Found::Blank(_) | Found::Unreadable(_) | Found::Unlisted, _) => false,
         }
     }
 
-    /// For each directory in the order of `log.dirs`: why it must stay offline, if it must.
+    /// For each of `directories`: why it must stay offline, if it must.
     pub fn failures(&self) -> Vec<Option<String>> {
         let all = self.directories.iter();
         all.map(|directory| self.failure(directory)).collect()
@@ -144,13 +177,21 @@ impl Survey {
         let was_formatted = (self.entry(directory)).is_some_and(|entry| entry.stamp_number > 0);
         match &directory.found {
             Found::Unreadable(why) => Some(why.clone()),
-            Found::Blank { .. } if was_formatted && !Planted::MissingDiskFormatted.is_here() => {
+            Found::Blank(declaration)
+                if was_formatted && !Planted::MissingDiskFormatted.is_here() =>
+            {
+                let note = if *declaration == Declaration::Outdated {
+                    " again (its directory.replaced is older than the last start)"
+                } else {
+                    ""
+                };
                 Some(format!(
-                    "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`",
+                    "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`{note}",
                     directory.path.display()
                 ))
             }
-            Found::Blank { .. } | Found::Own(_) => None,
+            Found::Unlisted => Some("it has replicas, but is not in log.dirs".to_owned()),
+            Found::Blank(_) | Found::Own(_) => None,
         }
     }
 
@@ -189,9 +230,7 @@ impl Survey {
         }
         match evidence_of_use(path)? {
             _ if is_listed => Ok(Found::Own(stamp)),
-            None => Ok(Found::Blank {
-                is_declared: stamp::is_declared_replaced(path)?,
-            }),
+            None => Ok(Found::Blank(self.last_start.declaration_in(path)?)),
             Some(_) if fs::metadata(path.join(META_PROPERTIES)).is_ok() => Ok(Found::Own(stamp)),
             Some(evidence) => Err(LogDirsError::Foreign {
                 path: path.to_owned(),
@@ -246,7 +285,7 @@ impl Survey {
         }
         for directory in &mut self.directories {
             if directory.found == Found::DECLARED {
-                directory.known = None;
+                self.replaced.extend(directory.known.take());
             }
         }
     }
@@ -260,15 +299,21 @@ impl Survey {
 }
 
 impl Found {
-    pub const DECLARED: Self = Self::Blank { is_declared: true };
-    pub const UNDECLARED: Self = Self::Blank { is_declared: false };
+    pub const DECLARED: Self = Self::Blank(Declaration::Current);
+
+    fn is_undeclared(&self) -> bool {
+        matches!(
+            self,
+            Self::Blank(Declaration::Absent | Declaration::Outdated)
+        )
+    }
 }
 
 impl Surveyed {
     pub fn stamp(&self) -> Option<Stamp> {
         match self.found {
             Found::Own(stamp) => stamp,
-            Found::Blank { .. } | Found::Unreadable(_) => None,
+            Found::Blank(_) | Found::Unreadable(_) | Found::Unlisted => None,
         }
     }
 }

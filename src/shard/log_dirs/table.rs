@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::error::LogDirsError;
+use super::reserve;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_controller::METADATA_DIRECTORY;
@@ -24,7 +25,7 @@ const FRAME: ChecksumFrame = ChecksumFrame {
 /// An upper bound on the file's size. It is enough even if every partition of the cluster is moving.
 const FILE_BYTES_MAX: u64 = 256 * PARTITIONS_PER_CLUSTER_MAX as u64;
 
-/// An index into `Table::directories`. While the broker runs, that is also the index in `log.dirs`.
+/// An index into `Table::directories`. While the broker runs, that is also the index in `log.dirs`, and the unlisted directories follow.
 #[derive(
     Clone,
     Copy,
@@ -136,20 +137,22 @@ impl Table {
             replicas: self.replicas.clone().into_iter().collect(),
             moves: self.moves.clone().into_iter().collect(),
         };
-        atomic_file::replace(&path(home), &FRAME.wrap(&archive::encode(&stored)))
+        let file = FRAME.wrap(&archive::encode(&stored));
+        reserve::draw_on(home, || atomic_file::replace(&path(home), &file))
     }
 
-    /// Whether the tables differ at most in the directories' order and paths, and in the moves.
-    pub fn has_same_locations(&self, other: &Self) -> bool {
-        let content = |table: &Self| {
-            let ids = BTreeSet::from_iter(table.directories.iter().map(|entry| entry.id.0));
+    /// Whether `stored` can stand in for this table: it has all of its directories, and the same replicas in the same places.
+    pub fn is_covered_by(&self, stored: &Self) -> bool {
+        let ids =
+            |table: &Self| BTreeSet::from_iter(table.directories.iter().map(|entry| entry.id.0));
+        let places = |table: &Self| {
             let replicas = table.replicas.iter().map(|(id, at)| {
                 let directory = table.directories[at.directory.position()].id;
                 (*id, directory, at.rank, at.is_stale)
             });
-            (ids, Vec::from_iter(replicas))
+            Vec::from_iter(replicas)
         };
-        content(self) == content(other)
+        ids(self).is_subset(&ids(stored)) && places(self) == places(stored)
     }
 
     pub fn remove(&mut self, id: TopicPartition) {

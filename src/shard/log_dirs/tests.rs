@@ -21,6 +21,7 @@ struct Node {
     root: tempfile::TempDir,
     image: MetadataImage,
     is_single: bool,
+    metadata_log_dir: Option<&'static str>,
 }
 
 fn id(index: i32) -> TopicPartition {
@@ -50,6 +51,7 @@ impl Node {
             root: tempfile::tempdir().unwrap(),
             image: MetadataImage::new(cluster()).apply(&[created]).unwrap(),
             is_single: false,
+            metadata_log_dir: None,
         };
         assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b"]);
         node.create_replica("a", 0);
@@ -66,15 +68,26 @@ impl Node {
         directory.claim(Expected::Nothing, &mut Vec::new()).unwrap();
     }
 
-    fn start(&self, names: &str) -> Result<StartedLogDirs, LogDirsError> {
+    fn config(&self, names: &str) -> BrokerConfig {
         let paths = names
             .split(' ')
             .map(|name| self.path(name).display().to_string());
         let dirs = paths.collect::<Vec<_>>().join(",");
-        let settings = [("node.id", "1"), ("log.dirs", &dirs)];
+        let home = (self.metadata_log_dir).map(|name| self.path(name).display().to_string());
+        let home = home.unwrap_or_default();
+        let settings = [
+            ("node.id", "1"),
+            ("log.dirs", &dirs),
+            ("metadata.log.dir", &home),
+        ];
         let mut config = BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap();
         config.cluster.is_single = self.is_single;
-        config.log_dir = find_home(&config)?;
+        config
+    }
+
+    fn start(&self, names: &str) -> Result<StartedLogDirs, LogDirsError> {
+        let mut config = self.config(names);
+        config.log_dir = settle_home(&config)?;
         fs::create_dir_all(config.log_dir.join(METADATA_DIRECTORY)).unwrap();
         write_meta_properties(&config.log_dir, cluster(), NODE, DirectoryId(1)).unwrap();
         start(&config, &self.image, Monotonic::ZERO)
@@ -113,6 +126,20 @@ impl Node {
     fn declare_replaced(&self, name: &str) {
         fs::create_dir_all(self.path(name)).unwrap();
         fs::write(self.path(name).join(REPLACED_FILE), "").unwrap();
+    }
+
+    /// Starts without the directory `b`, and creates its replica again in `a`, as after `release_missing`.
+    fn recreate_in_a(&self, is_from_leader: bool) {
+        let log_dirs = self.start("a").unwrap().log_dirs;
+        if is_from_leader {
+            log_dirs.outdate_unlisted_copy(id(1));
+        }
+        let (topic, state) = (topic(), self.image.partition(id(1)).unwrap());
+        let placing = Placing::of(&topic, id(1), state, NODE).never_served(true);
+        log_dirs.place(&[placing], &self.config("a"));
+        assert!(log_dirs.unlisted().is_empty());
+        log_dirs.save_at_start().unwrap();
+        self.create_replica("a", 1);
     }
 
     /// Writes the `-future` directory of a move of partition 1 to `a`, as it is just before the location table records the move.
@@ -183,8 +210,7 @@ fn a_removed_disk_that_returns_does_not_win_with_its_move_count() {
     let mut table = table::Table::read(&node.path("a")).unwrap().unwrap();
     table.replicas.get_mut(&id(1)).unwrap().rank.move_count = 1;
     table.write(&node.path("a")).unwrap();
-    assert_eq!(node.places(&node.start("a").unwrap()), ["a", "a"]);
-    node.create_replica("a", 1);
+    node.recreate_in_a(false);
     let started = node.start("a b").unwrap();
     assert_eq!(node.places(&started), ["a", "a"]);
     let kept = started.surplus[0].remove().unwrap().unwrap();
@@ -192,13 +218,12 @@ fn a_removed_disk_that_returns_does_not_win_with_its_move_count() {
 }
 
 #[test]
-fn the_source_of_a_move_is_doubtful_after_the_target_is_removed() {
+fn the_source_of_a_move_does_not_stand_in_for_a_target_that_is_removed() {
     let node = Node::new();
     node.copy("a/t-0", "b/t-0");
     move_count::write(&node.path("b/t-0"), 1).unwrap();
     assert_eq!(node.places(&node.start("a b").unwrap()), ["b", "b"]);
-    let started = node.start("a").unwrap();
-    assert!(started.doubtful.contains(&(id(0), Loss::Everything)));
+    assert_eq!(node.places(&node.start("a").unwrap()), ["b!", "b!"]);
 }
 
 #[test]
@@ -256,8 +281,10 @@ fn a_single_node_without_its_home_founds_no_cluster_beside_its_old_logs() {
     let mut node = Node::new();
     node.is_single = true;
     let refused = node.start("b");
-    assert!(matches!(refused, Err(LogDirsError::HomeMissing { .. })));
+    assert!(matches!(refused, Err(LogDirsError::HomeNotDrained { .. })));
     node.rename("a", "lost");
+    let refused = node.start("b");
+    assert!(matches!(refused, Err(LogDirsError::HomeMissing { .. })));
     node.declare_replaced("a");
     let refused = node.start("a b");
     assert!(matches!(refused, Err(LogDirsError::TopicsLost { .. })));
@@ -372,8 +399,8 @@ fn a_replica_that_an_operator_has_moved_is_found() {
 #[test]
 fn a_copy_in_a_returning_directory_never_outranks_the_replica() {
     let node = Node::new();
+    node.recreate_in_a(false);
     node.start("a").unwrap();
-    node.create_replica("a", 1);
     move_count::write(&node.path("b/t-1"), 5).unwrap();
     assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "a"]);
 }
@@ -383,4 +410,135 @@ fn reordered_paths_start_on_a_full_disk() {
     let node = Node::new();
     let (started, _) = planned::with(0, Fault::DiskFull, || node.start("b a"));
     assert_eq!(node.places(&started.unwrap()), ["a", "b"]);
+}
+
+#[test]
+fn a_removed_directory_keeps_its_replicas_until_it_returns() {
+    let node = Node::new();
+    for _ in 0..2 {
+        let started = node.start("a").unwrap();
+        assert_eq!(node.places(&started), ["a", "b!"]);
+        assert_eq!(started.log_dirs.offline_replicas(), [id(1)]);
+    }
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["a", "b"]);
+    assert!(started.doubtful.is_empty() && started.surplus.is_empty());
+}
+
+#[test]
+fn a_replica_that_an_operator_has_copied_out_of_a_removed_directory_is_found() {
+    let node = Node::new();
+    node.copy("b/t-1", "a/t-1");
+    assert_eq!(node.places(&node.start("a").unwrap()), ["a", "a"]);
+}
+
+#[test]
+fn only_the_old_copy_of_a_replica_that_came_from_its_leader_is_marked_for_deletion() {
+    for is_from_leader in [false, true] {
+        let node = Node::new();
+        node.recreate_in_a(is_from_leader);
+        let started = node.start("a b").unwrap();
+        let stray = started.surplus[0].remove().unwrap().unwrap();
+        assert!(stray.to_str().unwrap().ends_with("-stray"));
+        assert_eq!(stray.join(REPLACED_COPY_FILE).exists(), is_from_leader);
+    }
+}
+
+#[test]
+fn one_declared_directory_gives_up_neither_of_two_removed_ones() {
+    let node = Node::new();
+    node.rename("a/t-0", "c-0");
+    node.start("a b c").unwrap();
+    node.rename("c-0", "c/t-0");
+    assert_eq!(node.places(&node.start("a b c").unwrap()), ["c", "b"]);
+    node.declare_replaced("d");
+    let started = node.start("a d").unwrap();
+    assert_eq!(node.places(&started), ["c!", "b!"]);
+    assert!(!started.given_up.includes(id(0)) && !started.given_up.includes(id(1)));
+}
+
+#[test]
+fn a_declaration_from_before_the_last_start_replaces_no_disk() {
+    for lost in ["a", "b"] {
+        let node = Node::new();
+        node.rename(lost, "unmounted");
+        node.declare_replaced(lost);
+        let marker = fs::File::open(node.path(lost).join(REPLACED_FILE)).unwrap();
+        marker.set_modified(std::time::UNIX_EPOCH).unwrap();
+        match node.start("a b") {
+            Ok(started) => assert_eq!(node.places(&started), ["a", "b!"]),
+            Err(error) => assert!(lost == "a" && matches!(error, LogDirsError::HomeMissing { .. })),
+        }
+        assert_eq!(fs::read_dir(node.path(lost)).unwrap().count(), 1);
+        node.declare_replaced(lost);
+        let started = node.start("a b").unwrap();
+        assert_eq!(started.log_dirs.in_use().count(), 2);
+        assert!(started.given_up.includes(id(1)));
+    }
+}
+
+#[test]
+fn an_interrupted_move_of_the_metadata_log_leaves_one_whole_log_for_either_config() {
+    for afterwards in ["a", "m"] {
+        let change_count = planned::for_each_change(|at| {
+            let mut node = Node::new();
+            fs::write(node.path("a/created-replicas"), "list").unwrap();
+            node.metadata_log_dir = Some("m");
+            let fault = Fault::Fails(std::io::ErrorKind::Other);
+            let (started, is_met) = planned::with(at, fault, || node.start("a b"));
+            // The log directories learn of a separate home only when a start completes.
+            if started.is_err() && node.path("m/__metadata").exists() {
+                node.start("a b").unwrap();
+            }
+            node.metadata_log_dir = Some(afterwards);
+            let started = node.start("a b").unwrap();
+            assert_eq!(node.places(&started), ["a", "b"], "change {at}");
+            for name in ["a", "m"] {
+                for file in ["__metadata/log-directories", "created-replicas"] {
+                    let exists = node.path(name).join(file).exists();
+                    assert_eq!(exists, name == afterwards, "change {at}: {name}/{file}");
+                }
+            }
+            is_met
+        });
+        assert!(change_count > 0);
+    }
+}
+
+#[test]
+fn the_metadata_log_moves_neither_to_an_unmounted_disk_nor_to_another_node() {
+    let mut node = Node::new();
+    node.rename("b", "unmounted");
+    fs::create_dir(node.path("other")).unwrap();
+    write_meta_properties(&node.path("other"), cluster(), NodeId(2), DirectoryId(5)).unwrap();
+    for target in ["b", "other"] {
+        node.metadata_log_dir = Some(target);
+        let refused = node.start("a b");
+        assert!(matches!(refused, Err(LogDirsError::UnfitHome { .. })));
+    }
+}
+
+#[test]
+fn a_copy_of_a_log_directory_does_not_take_the_metadata_log_of_a_drained_home() {
+    let node = Node::new();
+    node.rename("a/t-0", "b/t-0");
+    node.start("a b").unwrap();
+    node.copy("b", "copy");
+    let refused = node.start("copy");
+    assert!(matches!(refused, Err(LogDirsError::HomeMissing { .. })));
+    assert_eq!(node.places(&node.start("b").unwrap()), ["b", "b"]);
+    assert!(!node.path("a/__metadata").exists());
+}
+
+#[test]
+fn a_disk_that_is_replaced_with_keep_offline_is_formatted_and_gives_up_no_records() {
+    for lost in ["a", "b"] {
+        let node = Node::new();
+        node.rename(lost, "lost");
+        node.declare_replaced(lost);
+        fs::write(node.path(lost).join(REPLACED_FILE), KEEP_OFFLINE).unwrap();
+        let started = node.start("a b").unwrap();
+        assert_eq!(started.log_dirs.in_use().count(), 2);
+        assert!(!started.given_up.includes(id(0)) && !started.given_up.includes(id(1)));
+    }
 }

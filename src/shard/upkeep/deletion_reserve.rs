@@ -1,44 +1,26 @@
 //! Finds disk space for the checkpoint that must precede a deletion, when the file system has no free block.
 //!
-//! The space comes first from the indexes of the segments that are about to be deleted, and then from the reserve: a preallocated file without
-//! content in the log directory. The reserve is released in steps, because other checkpoints and other programs compete for the freed space.
+//! The space comes first from the indexes of the segments that are about to be deleted, and then from the log directory's reserve.
 
-use std::io;
-use std::path::Path;
 use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
+use crate::log_dirs::reserve;
 use corelog_base::model::Offset;
 use corelog_io::blocking;
 use corelog_io::disk::FileSystemSpace;
-use corelog_io::fs::File;
 use corelog_storage::directory::partition_files;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
-const RESERVE_FILE: &str = ".deletion-reserve";
-
-/// The full size of the reserve file. It is enough for the producer snapshot of a partition with the maximum number of producers.
-const RESERVE_BYTES_MAX: u64 = 4 << 20;
-
-/// On a small file system, the reserve file is limited to the file system's size divided by this number.
-const FILE_SYSTEM_DIVISOR: u64 = 256;
-
-const RELEASE_STEP_BYTES: u64 = 128 << 10;
-
-/// Creates the reserve, or restores its size. On a full disk the reserve grows only to half of the free space, because other checkpoints and
-/// the metadata log need the rest. After an error, the next call tries again.
+/// Creates the log directory's reserve, or restores its size. After an error, the next call tries again.
 pub async fn restore(log_dir: &LogDir, space: FileSystemSpace) {
-    let mut size_bytes = RESERVE_BYTES_MAX.min(space.total_bytes() / FILE_SYSTEM_DIVISOR);
-    if log_dir.room() == Room::Full {
-        size_bytes = size_bytes.min(space.free_bytes / 2 / RELEASE_STEP_BYTES * RELEASE_STEP_BYTES);
-    }
-    if size_bytes == 0 || log_dir.failure().is_some() {
+    if log_dir.failure().is_some() {
         return;
     }
-    let path = log_dir.path().join(RESERVE_FILE);
-    if let Err(error) = blocking::run(move || grow(&path, size_bytes)).await {
+    let (path, is_full) = (log_dir.path().to_owned(), log_dir.room() == Room::Full);
+    if let Err(error) = blocking::run(move || reserve::restore(&path, space, is_full)).await {
         tracing::debug!(%error, "cannot preallocate the space that deletions need on a full disk");
     }
 }
@@ -63,28 +45,10 @@ pub async fn checkpoint(
     }
 }
 
-/// Shrinks the reserve file in the partition's log directory by `RELEASE_STEP_BYTES`. Returns false if it had nothing left to free.
+/// Releases one step of the reserve in the partition's log directory. Returns false if it had nothing left to free.
 pub async fn release(partition: &HostedPartition) -> bool {
-    let path = partition.writer().log_dir().path().join(RESERVE_FILE);
-    matches!(blocking::run(move || release_step(&path)).await, Ok(true))
-}
-
-fn grow(path: &Path, size_bytes: u64) -> io::Result<()> {
-    let file = File::options().create(true).write(true).open(path)?;
-    if file.metadata()?.size_bytes() < size_bytes {
-        file.allocate(size_bytes)?;
-    }
-    Ok(())
-}
-
-/// Truncates the reserve file by `RELEASE_STEP_BYTES`. Returns false if it was already empty.
-fn release_step(path: &Path) -> io::Result<bool> {
-    let file = File::options().write(true).open(path)?;
-    let size_bytes = file.metadata()?.size_bytes();
-    if size_bytes > 0 {
-        file.set_len(size_bytes.saturating_sub(RELEASE_STEP_BYTES))?;
-    }
-    Ok(size_bytes > 0)
+    let path = partition.writer().log_dir().path().to_owned();
+    blocking::run(move || reserve::release(&path)).await
 }
 
 /// Frees space by removing the index files of the segments `bases`. Nothing is lost, because recovery would rebuild those indexes.
@@ -132,7 +96,7 @@ mod tests {
                     shard.parts.writers[0].check_space().await.unwrap(),
                 )
                 .await;
-                let path = context.log_dir().path().join(RESERVE_FILE);
+                let path = context.log_dir().path().join(reserve::FILE_NAME);
                 fs::metadata(path).unwrap().size_bytes()
             };
             assert!(delete().await.is_err(), "there is no reserve yet");
@@ -157,7 +121,7 @@ mod tests {
             let now = context.clock().monotonic();
             context.log_dir().guard().set_room(Room::Full, now);
             restore(context.log_dir(), space).await;
-            let path = context.log_dir().path().join(RESERVE_FILE);
+            let path = context.log_dir().path().join(reserve::FILE_NAME);
             assert_eq!(fs::metadata(path).unwrap().size_bytes(), 512 << 10);
         });
     }

@@ -1,6 +1,7 @@
 //! Reports this broker's offline log directories and replicas to the controller, whenever they differ from what the metadata says.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::context::ShardContext;
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_controller::ControllerCommand;
 use corelog_io::executor;
-use corelog_metadata::{LogDirReport, MetadataImage, ReportedLogDir};
+use corelog_metadata::{LogDirGap, LogDirReport, MetadataImage, ReportedLogDir};
 use corelog_writer::log_dir::LogDir;
 
 /// The pause after a report that the controller has not stored.
@@ -53,13 +54,26 @@ impl LogDirReporter {
         let (log_dirs, config) = (self.context.log_dirs(), self.context.config());
         let node = self.context.me();
         let is_cordoned_in_file = |dir: &LogDir| config.is_log_dir_cordoned_in_file(dir.path());
-        if !log_dirs.has_table() && !log_dirs.all().iter().any(is_cordoned_in_file) {
+        let missing = log_dirs.missing();
+        if !log_dirs.has_table()
+            && missing.is_empty()
+            && !log_dirs.all().iter().any(is_cordoned_in_file)
+        {
             return LogDirReport::empty(node);
         }
         let directories = log_dirs.all().iter().map(|dir| ReportedLogDir {
             path: absolute_path(dir.path()).display().to_string(),
             is_offline: log_dirs.is_abandoned(dir),
             is_cordoned_in_file: is_cordoned_in_file(dir),
+        });
+        let with_gaps = missing.iter().filter_map(|id| log_dirs.index_of(*id));
+        let gaps = BTreeSet::from_iter(with_gaps).into_iter().map(|index| {
+            let gap = if log_dirs.is_unlisted(index) {
+                LogDirGap::Unlisted
+            } else {
+                LogDirGap::LacksLogs
+            };
+            gap.entry_for(&absolute_path(log_dirs.get(index).path()))
         });
         let mut offline_replicas = log_dirs.offline_replicas();
         // Drop replicas that are no longer assigned here: the table of replica locations keeps a replica until its shard has deleted it.
@@ -68,7 +82,7 @@ impl LogDirReporter {
         });
         LogDirReport {
             node,
-            directories: directories.collect(),
+            directories: directories.chain(gaps).collect(),
             offline_replicas,
         }
     }

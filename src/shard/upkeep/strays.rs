@@ -1,5 +1,6 @@
 //! Removes stray directories: partition directories that belong to no topic and were renamed to `-stray`. A stray directory is removed
-//! after `file.delete.delay.ms`. It is kept if its topic id belongs to an existing topic, or if its identity is unclear.
+//! after `file.delete.delay.ms`. It is kept if its topic id belongs to an existing topic, or if its identity is unclear. The exception
+//! is the old copy of a replica that was created again from another broker: it is removed once that replica is in sync.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -7,16 +8,18 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
+use crate::log_dirs::REPLACED_COPY_FILE;
 use crate::upkeep::slow_removal;
 use corelog_base::config::Overrides;
+use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::file_error::FileError;
-use corelog_io::{blocking, executor};
+use corelog_io::{blocking, executor, fs};
 use corelog_metadata::MetadataImage;
 use corelog_storage::directory::partition_dir::{Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::Identity;
 
-/// How long to wait before checking a stray directory again after an I/O error.
+/// How long to wait before checking a stray directory again, after an I/O error or while its replica catches up.
 const STRAY_RETRY_MS: u64 = 10_000;
 
 /// The most stray directories that the log message names. It only counts the others.
@@ -81,14 +84,15 @@ impl Strays {
         executor::spawn_background(async move {
             for path in due {
                 let (stray, image) = (path.clone(), image.clone());
-                match blocking::run(move || belongs_to_no_topic(&stray, &image)).await {
-                    Ok(true) => slow_removal::remove_directory(path, &strays.context).await,
-                    Ok(false) => {
+                let (node, due) = (strays.context.me(), now + Duration::from_millis(STRAY_RETRY_MS));
+                match blocking::run(move || judge(&stray, &image, node)).await {
+                    Ok(Verdict::Remove) => slow_removal::remove_directory(path, &strays.context).await,
+                    Ok(Verdict::AwaitCatchUp) => strays.waiting.borrow_mut().push(due, path),
+                    Ok(Verdict::Keep) => {
                         tracing::warn!(path = %path.display(), "keeping a stray directory: it may hold records of an existing topic");
                     }
                     Err(error) => {
                         tracing::warn!(%error, "cannot check a stray directory; retrying later");
-                        let due = now + Duration::from_millis(STRAY_RETRY_MS);
                         strays.waiting.borrow_mut().push(due, path);
                     }
                 }
@@ -98,23 +102,48 @@ impl Strays {
     }
 }
 
-/// Whether the directory is safe to remove: it belongs to a deleted replica, or its topic id is missing or unknown. A directory that an operator
-/// has misplaced or renamed still has the id of an existing topic, and is kept.
-fn belongs_to_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError> {
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Remove,
+    AwaitCatchUp,
+    Keep,
+}
+
+/// A directory is safe to remove if it belongs to a deleted replica, or its topic id is missing or unknown. A directory that an operator has
+/// misplaced or renamed still has the id of an existing topic, and is kept.
+fn judge(stray: &Path, image: &MetadataImage, node: NodeId) -> Result<Verdict, FileError> {
     let name = stray.file_name().map(|name| name.to_string_lossy());
     let Some(name) = name.and_then(|name| RemovedDirName::parse(&name)) else {
-        return Ok(false);
+        return Ok(Verdict::Keep);
     };
     if name.removal == Removal::Deleted {
-        return Ok(true);
+        return Ok(Verdict::Remove);
     }
-    Ok(match Identity::of(stray, name.partition())? {
-        Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => {
-            image.topic_by_id(topic).is_none()
+    let partition = name.partition();
+    let topic = match Identity::of(stray, partition)? {
+        Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => topic,
+        Identity::Absent | Identity::Empty | Identity::WithoutId(None) => {
+            return Ok(Verdict::Remove);
         }
-        Identity::Absent | Identity::Empty | Identity::WithoutId(None) => true,
-        Identity::Contradictory | Identity::Foreign => false,
-    })
+        Identity::Contradictory | Identity::Foreign => return Ok(Verdict::Keep),
+    };
+    if image.topic_by_id(topic).is_none() {
+        return Ok(Verdict::Remove);
+    }
+    let marker = stray.join(REPLACED_COPY_FILE);
+    let is_replaced = fs::try_exists(&marker).map_err(FileError::of("look up", &marker))?;
+    Ok(
+        match image
+            .partition(TopicPartition { topic, partition })
+            .filter(|_| is_replaced)
+        {
+            None => Verdict::Keep,
+            Some(state) if state.isr.contains(&node) || !state.replicas.contains(&node) => {
+                Verdict::Remove
+            }
+            Some(_) => Verdict::AwaitCatchUp,
+        },
+    )
 }
 
 /// Logs one message that tells the operator which stray directories will be removed, and when.

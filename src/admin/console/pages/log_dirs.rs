@@ -24,6 +24,8 @@ const COLUMNS: [Column<'_>; 4] = [
 pub(super) struct LogDirRow {
     path: String,
     pub state: State,
+    /// Whether the directory holds the metadata log.
+    is_home: bool,
     /// As `df` counts it: the blocks that the file system reserves are neither used nor free. `null` if the directory is offline.
     pub used_ratio: Option<f64>,
     pub free_bytes: Option<u64>,
@@ -71,6 +73,7 @@ impl LogDirRow {
         let free_bytes = space.map(|space| space.usable_bytes);
         Self {
             path: directory.path.clone(),
+            is_home: directory.is_home,
             state: State::of(
                 directory.is_offline,
                 free_bytes == Some(0),
@@ -89,7 +92,7 @@ impl LogDirRow {
             State::Offline => (Tone::Bad, "offline"),
         };
         html! {
-            td { (parts::name(&self.path)) }
+            td { (parts::name(&self.path)) @if self.is_home { " " (badge(Tone::Plain, "home")) } }
             td { (badge(tone, state)) }
             td {
                 @match self.used_ratio {
@@ -117,6 +120,7 @@ pub(super) fn own_rows(context: &Context) -> Vec<OwnLogDirRow> {
             row: LogDirRow {
                 state: State::of(status.failure.is_some(), is_full, status.is_cordoned),
                 path: status.path,
+                is_home: status.is_home,
                 used_ratio: space.map(|space| space.used_ratio()),
                 free_bytes: space.map(|space| space.free_bytes),
             },

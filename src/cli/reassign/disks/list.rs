@@ -116,6 +116,7 @@ fn json(listing: &Listing) -> Vec<Value> {
                 "broker": node.0,
                 "path": directory.path,
                 "state": state(directory),
+                "is_home": directory.is_home,
                 "total_bytes": space.map(|space| space.total_bytes),
                 "free_bytes": space.map(|space| space.usable_bytes),
                 "used_ratio": directory.used_ratio(),
@@ -153,6 +154,11 @@ fn text(listing: &Listing, has_replicas: bool) -> String {
                 percent(directory.used_ratio()),
                 known((directory.space).map(|space| DecimalBytes(space.usable_bytes).to_string())),
             ]);
+            if directory.is_home && all.len() > 1 {
+                notes += &format!(
+                    "\non broker {node}, {path} is the home directory: it holds the metadata log"
+                );
+            }
             if let Some(first) = shared_with(directory, all) {
                 notes += &format!("\non broker {node}, {path} shares its file system with {first}");
             }
@@ -175,17 +181,18 @@ mod tests {
     use corelog_client::metadata::TopicPartition;
 
     #[test]
-    fn the_list_shows_states_shared_file_systems_and_moves() {
+    fn the_list_shows_states_the_home_shared_file_systems_and_moves() {
         let mut all = [("/a", 1, &[0][..]), ("/b", 1, &[]), ("/c", 2, &[])]
             .map(|(path, file_system, held)| directory(path, file_system, held));
         (all[0].is_cordoned, all[2].is_offline) = (true, true);
-        all[1].space = all[0].space;
+        (all[0].is_home, all[1].space) = (true, all[0].space);
         all[1].incoming.insert(TopicPartition::new("t", 0), 5_000);
         let expected = "\
 BROKER  DIRECTORY  STATE     REPLICAS     LOGS  USED     FREE
 1       /a         cordoned         1  1.00 GB  10 %  9.00 GB
 1       /b         online           0      0 B  10 %  9.00 GB
 1       /c         offline          -        -     -        -
+on broker 1, /a is the home directory: it holds the metadata log
 on broker 1, /b shares its file system with /a
 
 PARTITION  BROKER  FROM  TO                COPY

@@ -126,7 +126,15 @@ pub(in crate::cli) fn drain(
                     some_of(held.keys())
                 )));
             }
-            print_notice(&format!("{path} of broker {node} has no replicas"));
+            let home_note = if drained.is_home {
+                ", but is its home directory and still holds the metadata log. Keep the disk mounted, remove it from log.dirs or change \
+                 metadata.log.dir, and restart the broker, which then moves that log"
+            } else {
+                ""
+            };
+            print_notice(&format!(
+                "{path} of broker {node} has no replicas{home_note}"
+            ));
         }
         Ok(())
     };

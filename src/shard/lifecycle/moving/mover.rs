@@ -150,6 +150,10 @@ impl Mover {
                 return Ok(());
             }
             drop(lock);
+            if retry_pause == RETRY_PAUSE_MAX {
+                let (topic, partition) = (copy.partition.topic(), copy.partition.id().partition);
+                tracing::warn!(%topic, %partition, "a move between log directories cannot take its last step, which needs a synced log, and a new leader epoch for a leader; retrying");
+            }
             executor::sleep(retry_pause).await;
             retry_pause = RETRY_PAUSE_MAX.min(2 * retry_pause);
         }

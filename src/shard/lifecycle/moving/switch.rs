@@ -51,7 +51,7 @@ impl Switcher {
         }
         let lock = self.hosting.lock().await;
         // The replica is neither leader nor follower now, so nothing is appended and its high watermark does not move.
-        let is_synced = copy.check().is_ok() && partition.checkpoint().await.is_ok();
+        let is_synced = copy.check().is_ok() && sync_segments(&partition).await;
         if !is_synced || copy.check().is_err() {
             partition.switch().end();
             if !partition.is_gone() {
@@ -192,6 +192,16 @@ impl Switcher {
             let removal = async move { slow_removal::remove_directory(path, &context).await };
             executor::spawn_background(removal).detach();
         }
+    }
+}
+
+/// Writes the whole log into its segments and syncs them. Returns whether that succeeded. A full disk may refuse the checkpoint file, which is
+/// written last. The replica is then reopened from its previous checkpoint.
+async fn sync_segments(partition: &Rc<HostedPartition>) -> bool {
+    match partition.checkpoint().await {
+        Ok(()) => true,
+        Err(PartitionError::Checkpoint(error)) => error.is_disk_full(),
+        Err(_) => false,
     }
 }
 

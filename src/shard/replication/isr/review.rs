@@ -9,6 +9,7 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
+use crate::lifecycle::missing;
 use crate::replication::isr::alter_partition::AlterPartitionQueue;
 use crate::replication::isr::leaderless::LeaderlessPartitions;
 use crate::replication::isr::transfers::LeadershipTransfers;
@@ -143,8 +144,12 @@ impl IsrReview {
                     .filter(|_| is_dispensable && self.transfers.may_withdraw(&partition));
                 (requested_change, loss)
             }
-            None => match self.table.loss_of_pending(id) {
+            None => match self.loss_of_pending(id, state) {
                 loss if !state.counts_on(me, loss) => (None, None),
+                // The controller treats an offline replica like one on a fenced broker, which can only withdraw.
+                Loss::Everything if nodes.is_replica_offline(me, id) => {
+                    (None, Some(Loss::Everything))
+                }
                 Loss::Everything => (Some(RequestedChange::Forfeit), None),
                 loss => (None, is_dispensable.then_some(loss)),
             },
@@ -152,6 +157,16 @@ impl IsrReview {
         let withdrawal = loss.map(RequestedChange::Withdraw);
         self.alter_partition
             .set(id, state, nodes, withdrawal.or(requested_change));
+    }
+
+    /// How much data a replica that is not open may have lost. A missing log counts as lost only once another replica has the records.
+    fn loss_of_pending(&self, id: TopicPartition, state: &Partition) -> Loss {
+        if self.context.log_dirs().is_missing(id)
+            && missing::has_log_elsewhere(&self.context, id, state)
+        {
+            return Loss::Everything;
+        }
+        self.table.loss_of_pending(id)
     }
 
     /// How much data this replica may have lost, if it is damaged or cannot write and so must withdraw from the ISR, the ELR or `last_known`.

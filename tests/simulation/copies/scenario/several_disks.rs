@@ -19,6 +19,8 @@ use crate::copies::load::{Connection, Load, Topic, Work, think};
 use crate::disk_moves;
 use crate::disk_set::{self, DiskSet};
 
+mod mistakes;
+
 /// How long the other disks of a broker are watched while one of them has failed or is full.
 const WATCHED_FOR: Duration = Duration::from_secs(5);
 
@@ -360,10 +362,11 @@ impl Scenario {
         Some(())
     }
 
-    /// Without faults, each replica arrives where one request has sent it, and no other copy of it stays.
+    /// After the mistakes on all brokers, and without faults, each replica arrives where one request has sent it, and no other copy of it stays.
     pub(super) fn expect_moves_complete(&mut self) -> Option<()> {
         self.load.moves.pause_count.update(|count| count + 1);
         self.settle_stalls()?;
+        self.err_on_all_brokers()?;
         // A copy that a fault has left behind stays until the next start.
         for at in self.stage.first_broker..self.stage.machines.len() {
             if self.ever_harmed.contains(&at)

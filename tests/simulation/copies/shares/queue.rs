@@ -139,7 +139,7 @@ impl Queue {
 
     /// A member subscribes, fetches from one partition until the group has started there, and leaves.
     pub async fn start_in(self: &Rc<Self>, partition: i32) {
-        while !self.has_started(partition).await.unwrap_or(false) {
+        while !(self.start_offsets().await).is_some_and(|starts| starts.contains_key(&partition)) {
             if self.heartbeat("first", JOIN).await.is_some()
                 && let Some((broker, led)) = self.by_leader(&[partition]).await.pop_first()
             {
@@ -161,9 +161,20 @@ impl Queue {
                     session.accept(&jobs).await;
                 }
             }
+            self.check_nothing_skipped().await;
             think(500).await;
         }
         self.leave(member).await;
+    }
+
+    async fn check_nothing_skipped(&self) {
+        let starts = self.start_offsets().await.unwrap_or_default();
+        for (partition, offset) in self.due.borrow().difference(&self.delivered.borrow()) {
+            assert!(
+                starts.get(partition).is_none_or(|start| start <= offset),
+                "a job is skipped: {offset} of partition {partition}"
+            );
+        }
     }
 
     async fn leave(&self, member: &str) {
@@ -189,14 +200,15 @@ impl Queue {
         Some(topics.flat_map(|topic| topic.partitions).collect())
     }
 
-    async fn has_started(&self, partition: i32) -> Option<bool> {
+    async fn start_offsets(&self) -> Option<BTreeMap<i32, i64>> {
         let group = DescribeShareGroupOffsetsRequestGroup::default()
             .with_group_id(GroupId(text(GROUP)))
             .with_topics(None);
         let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
         let response = self.coordinator().await?.ask(0, &request).await?;
-        let mut described = response.groups[0].topics.first()?.partitions.iter();
-        Some(described.any(|offset| offset.partition_index == partition))
+        let described = response.groups[0].topics.first()?.partitions.iter();
+        let starts = described.map(|offset| (offset.partition_index, offset.start_offset));
+        Some(starts.collect())
     }
 
     async fn coordinator(&self) -> Option<Connection> {

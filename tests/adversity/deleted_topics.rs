@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{ApiKey, DeleteTopicsRequest, ProduceRequest};
+use kafka_protocol::messages::{ApiKey, DeleteTopicsRequest, ElectLeadersRequest, ProduceRequest};
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{
@@ -25,6 +26,22 @@ fn delete_request(topic: &str) -> DeleteTopicsRequest {
 fn delete_topic(client: &mut Client, topic: &str) {
     let answer = client.ask(DELETE_VERSION, &delete_request(topic));
     assert_eq!(answer.responses[0].error_code, 0);
+}
+
+/// Runs an unclean election, which succeeds only if the partition is offline.
+fn give_up_missing_log(client: &mut Client, topic: &str) {
+    let partitions = TopicPartitions::default()
+        .with_topic(topic_name(topic))
+        .with_partitions(vec![0]);
+    let request = ElectLeadersRequest::default()
+        .with_election_type(1)
+        .with_topic_partitions(Some(vec![partitions]))
+        .with_timeout_ms(30_000);
+    let answer = client.ask(2, &request);
+    assert_eq!(
+        answer.replica_election_results[0].partition_result[0].error_code,
+        0
+    );
 }
 
 fn copy_directory(from: &Path, to: &Path) {
@@ -130,6 +147,7 @@ fn a_directory_of_another_topic_is_displaced_at_start_and_at_creation() {
     copy_directory(aside.path(), &data.join("t-0"));
     let broker = Broker::start(data, &[]);
     let mut client = broker.client();
+    give_up_missing_log(&mut client, "t");
     assert_eq!(log_end(&mut client, "t"), 0);
     assert_eq!(log_end(&mut client, "other"), 2);
     assert_eq!(directories(data, "-stray").len(), 2, "{}", broker.log());
@@ -184,6 +202,8 @@ fn a_stray_directory_of_an_existing_topic_is_never_removed() {
     let aside = new_directory();
     copy_directory(&data.join("gone-0"), aside.path());
     let broker = Broker::start(data, &[]);
+    give_up_missing_log(&mut broker.client(), "a");
+    give_up_missing_log(&mut broker.client(), "b");
     delete_topic(&mut broker.client(), "gone");
     broker.stop();
     copy_directory(aside.path(), &data.join("gone-0"));
@@ -248,6 +268,16 @@ fn a_directory_that_a_crash_left_half_created_is_completed() {
     let broker = Broker::start(data.path(), &[]);
     create_topic(&mut broker.client(), "t", 3, &[]);
     broker.kill();
+    // The shards list their replicas as created only after the directories are complete.
+    for entry in fs::read_dir(data.path()).unwrap().map(Result::unwrap) {
+        if entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with("created-replicas.")
+        {
+            fs::remove_file(entry.path()).unwrap();
+        }
+    }
     // The directory is missing, is empty, or holds only a partial `partition.metadata.tmp`.
     for (partition, left) in [(0, None), (1, Some(None)), (2, Some(Some("version")))] {
         let directory = data.path().join(format!("t-{partition}"));

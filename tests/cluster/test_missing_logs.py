@@ -174,3 +174,21 @@ def test_a_marker_under_a_mount_point_does_not_replace_the_disk_when_its_mount_i
     disk.rename(path)
     brokers.start()
     brokers.expect_whole()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_partition_whose_segments_are_moved_away_everywhere_stays_offline_until_they_return(start_cluster, folder, count):
+    brokers = Brokers(start_cluster, folder, count, "a")
+    brokers.create("t", count)
+    brokers.stop()
+    segments = {segment: folder / f"saved-{number}" for number, segment in enumerate(folder.glob("disk-*/t-0/*.log"))}
+    for segment, saved in segments.items():
+        segment.rename(saved)
+    brokers.start()
+    until("the partition is offline", lambda: brokers.offline() == {("t", 0)})
+    brokers.stop()
+    for segment, saved in segments.items():
+        saved.rename(segment)
+    brokers.start()
+    brokers.expect_whole()

@@ -275,6 +275,7 @@ def test_a_log_that_has_lost_records_overwrites_no_backup(start_cluster, folder,
     shutil.rmtree(old.path(1, f"data/{TOPIC}-0"))
     away = store.rename(folder / "away")
     old.script("restart", 1)
+    CommandLine(old).run(f"cluster elect {TOPIC} 0 --unclean")
     write_topic(old, [schema_record(f"late{number}", 1, 3 + number, avro(f"L{number}")) for number in range(later_count)])
     away.rename(store)
     await_backup(store, later_count, history=2)

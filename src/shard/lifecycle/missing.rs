@@ -1,6 +1,6 @@
 //! Keeps an empty replica from replacing a log that had records.
 //!
-//! A log is *missing* if its log directory has left `log.dirs`, or if the broker once created the partition's directory and no longer finds it.
+//! A log is *missing* if its log directory has left `log.dirs`, or if the broker once created the partition's directory and no longer finds it, or none of its segments.
 //! The same mistake may have hit every broker. So the replica stays offline, and stays among the last-known replicas, until one of these happens:
 //!
 //! | Event | Result |
@@ -12,6 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::context::ShardContext;
@@ -21,9 +23,11 @@ use crate::log_dirs::{GivenUp, LogDirs};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{BrokerEpoch, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::planted::Planted;
-use corelog_io::{blocking, parallel};
+use corelog_io::{blocking, fs, parallel};
 use corelog_metadata::{Loss, MetadataImage, Partition};
+use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
+use corelog_storage::local_start::LOCAL_START_FILE;
 
 /// How many threads look for the partitions' directories at a start.
 const LOOKUP_THREADS: usize = 8;
@@ -98,9 +102,26 @@ pub fn hold_at_start(
 fn lacks_log(directory: &PartitionDirectory, id: TopicPartition) -> bool {
     match Identity::of(directory.path(), id.partition) {
         Ok(Identity::Absent | Identity::Empty | Identity::Contradictory) => true,
-        Ok(Identity::Topic(topic) | Identity::WithoutId(Some(topic))) => topic != id.topic,
+        Ok(Identity::Topic(topic) | Identity::WithoutId(Some(topic))) => {
+            topic != id.topic || lacks_all_segments(directory.path())
+        }
         Ok(Identity::WithoutId(None) | Identity::Foreign) | Err(_) => false,
     }
+}
+
+/// Whether the checkpoint vouches for local records, and no segment file is left. A tiered log may have evicted those records.
+fn lacks_all_segments(directory: &Path) -> bool {
+    let may_hold_records = |entry: io::Result<fs::DirEntry>| {
+        entry.map_or(true, |entry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            name.contains(".log") || name == LOCAL_START_FILE
+        })
+    };
+    fs::read_dir(directory).is_ok_and(|mut entries| !entries.any(may_hold_records))
+        && matches!(
+            PartitionCheckpoint::read(directory),
+            Ok(Ok(stored)) if stored.log_start_offset < stored.recovery_point.offset
+        )
 }
 
 fn log_missing(missing: &[(&TopicName, TopicPartition)]) {

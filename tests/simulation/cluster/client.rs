@@ -48,9 +48,18 @@ pub struct ClusterClients {
     topics: RefCell<BTreeMap<String, Vec<Option<Confirmed>>>>,
     producer_ids: RefCell<BTreeSet<i64>>,
     /// The broker of each lost disk. Such a disk held the only replica of some records.
-    lost_disks: RefCell<Vec<SocketAddr>>,
+    lost_disks: RefCell<Vec<(SocketAddr, Replacement)>>,
     is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
+}
+
+/// What a broker gets in place of its disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Replacement {
+    /// An empty disk, at a cluster level at which the broker reports its only replicas as offline.
+    Reported,
+    /// An older disk, whose logs the broker cannot tell from the current ones, or an empty one at a lower level.
+    Unnoticed,
 }
 
 /// A topic as the brokers have acknowledged it.
@@ -81,8 +90,8 @@ impl ClusterClients {
         })
     }
 
-    pub fn note_lost_disk(&self, broker: SocketAddr) {
-        self.lost_disks.borrow_mut().push(broker);
+    pub fn note_lost_disk(&self, broker: SocketAddr, replacement: Replacement) {
+        self.lost_disks.borrow_mut().push((broker, replacement));
     }
 
     pub fn end(&self) {
@@ -194,7 +203,10 @@ impl ClusterClients {
                 lost_disk_count,
             } in acked.clone().unwrap_or_default().batches
             {
-                if self.lost_disks.borrow()[lost_disk_count..].contains(&broker) {
+                if self.lost_disks.borrow()[lost_disk_count..]
+                    .iter()
+                    .any(|(lost, _)| *lost == broker)
+                {
                     continue;
                 }
                 let partition = FetchPartition::default()
@@ -242,7 +254,8 @@ impl ClusterClients {
             let acked = states.filter(|state| state.id == topic.id.0).take(1);
             for produced in acked.flat_map(|state| &state.batches) {
                 let partition = topic.partitions_from(0).nth(produced.partition as usize);
-                let is_excused = lost_disks[produced.lost_disk_count..].contains(&produced.broker);
+                let is_excused = lost_disks[produced.lost_disk_count..]
+                    .contains(&(produced.broker, Replacement::Unnoticed));
                 let Some((id, state)) = partition.filter(|_| !is_excused) else {
                     continue;
                 };

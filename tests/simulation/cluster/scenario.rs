@@ -8,10 +8,11 @@ use corelog_base::model::TimestampMs;
 use corelog_controller::ClusterView;
 use corelog_io::planted::Planted;
 use corelog_io::simulation::{DiskCopy, DiskFaults, NetworkFaults, Running};
+use corelog_metadata::ClusterLevel;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::client::ClusterClients;
+use super::client::{ClusterClients, Replacement};
 use super::creation;
 use super::health_audit::HealthAudit;
 use super::security;
@@ -216,7 +217,8 @@ impl Scenario {
 
     /// Gives a machine an empty disk or its previous disk. The cluster is healthy before the swap, and any fault may follow.
     fn swap_disk(&mut self, at: usize) -> Option<()> {
-        if self.settle()?.image.nodes().voters().count() >= 3 {
+        let view = self.settle()?;
+        if view.image.nodes().voters().count() >= 3 {
             self.stage.counts.swapped_disks += 1;
             let old = self.old_disk.take_if(|_| self.stage.rng.random_bool(0.7));
             let (at, disk) = old
@@ -226,8 +228,15 @@ impl Scenario {
                 "node {at} gets another disk; an old one: {}",
                 old.is_some()
             ));
+            let is_reported =
+                old.is_none() && view.image.nodes().level() >= ClusterLevel::StoreIdentity;
+            let replacement = if is_reported {
+                Replacement::Reported
+            } else {
+                Replacement::Unnoticed
+            };
             self.clients
-                .note_lost_disk(self.stage.machines[at].broker.address());
+                .note_lost_disk(self.stage.machines[at].broker.address(), replacement);
             self.old_disk = Some((
                 at,
                 self.stage.machines[at].swap_disk(&self.stage.world, disk),
@@ -251,8 +260,10 @@ impl Scenario {
             self.stage
                 .world
                 .trace_line(format_args!("node {at} gets an older copy of its disk"));
-            self.clients
-                .note_lost_disk(self.stage.machines[at].broker.address());
+            self.clients.note_lost_disk(
+                self.stage.machines[at].broker.address(),
+                Replacement::Unnoticed,
+            );
             self.stage.machines[at].swap_disk(&self.stage.world, &copy);
             self.stage.machines[at].allowed_exit_errors = &["outdated copy"];
             self.stage.watcher.forget(then.directory);

@@ -1,6 +1,6 @@
 //! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
-//! level 6 those of share groups, and from level 7 the one about losses. The enums here extend those of `transaction_message`, which as public API cannot get new variants, and
-//! keep their wire layout.
+//! level 6 those of share groups, and from level 7 those about losses and forced aborts. The enums here extend those of
+//! `transaction_message`, which as public API cannot get new variants, and keep their wire layout.
 
 use super::refusal::Refusal;
 use super::transaction_message::{
@@ -39,6 +39,26 @@ pub enum Request {
     HighWatermark(TopicPartition),
     /// From a coordinator to a partition's leader: report what the log has lost in crashes.
     Losses(TopicPartition),
+    /// From a partition's leader to every transaction coordinator: abort the transaction that an operator wants to abort in the partition.
+    ForcedAbort(Box<ForcedAbort>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct ForcedAbort {
+    /// The partition of `__transaction_state` that is asked.
+    pub coordinator: TopicPartition,
+    pub partition: TopicPartition,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+}
+
+/// What a coordinator knows about the transaction of a `ForcedAbort`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum Tracking {
+    Untracked,
+    Aborting,
+    Committing,
+    CoordinatorUnavailable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -59,6 +79,7 @@ pub enum Response {
     HighWatermark(Option<Box<Offset>>),
     /// `None` if the shard does not lead the partition.
     Losses(Option<Box<Losses>>),
+    ForcedAbort(Tracking),
 }
 
 impl Requests {
@@ -90,7 +111,7 @@ impl Request {
                 state.group.len() <= GROUP_ID_BYTES_MAX
                     && state.snapshot().is_none_or(ShareSnapshot::is_valid)
             }
-            Self::HighWatermark(_) | Self::Losses(_) => true,
+            Self::HighWatermark(_) | Self::Losses(_) | Self::ForcedAbort(_) => true,
         }
     }
 
@@ -106,6 +127,7 @@ impl Request {
                         + state.snapshot().map_or(0, snapshot_bytes)
                 }
                 Self::HighWatermark(_) | Self::Losses(_) => 0,
+                Self::ForcedAbort(_) => item_bytes::<ForcedAbort>(),
             }
     }
 }
@@ -115,7 +137,7 @@ impl Response {
     pub fn size_bytes_max(&self) -> usize {
         item_bytes::<Self>()
             + match self {
-                Self::Verify(_) => 0,
+                Self::Verify(_) | Self::ForcedAbort(_) => 0,
                 Self::WriteMarkers(results) => result_bytes(results),
                 Self::ShareState(response) => {
                     item_bytes::<StateResponse>()

@@ -27,6 +27,7 @@ use corelog_io::file_error::FileError;
 use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{NotLeader, ProducerRefusal};
+use corelog_peer::shard_call::{ForcedAbort, Tracking};
 use corelog_storage::producers::producer_state::ActiveProducer;
 use corelog_storage::reading::reader::ReadError;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
@@ -86,6 +87,12 @@ pub enum Command {
     /// Asks what the logs have lost in crashes. A reply is `None` unless the shard leads the partition and knows its log end.
     #[doc(hidden)]
     Losses(Vec<TopicPartition>, ReplyTo<Vec<Option<Losses>>>),
+    /// Precedes an operator's markers. A reply is true if a coordinator has aborted the whole transaction, so the marker is not needed.
+    #[doc(hidden)]
+    AbortIfTracked(Vec<MarkerItem>, ReplyTo<Vec<Result<bool, PartitionError>>>),
+    /// The part of `AbortIfTracked` that a transaction coordinator executes.
+    #[doc(hidden)]
+    ForcedAborts(Vec<ForcedAbort>, ReplyTo<Vec<Tracking>>),
 }
 
 /// Why the shard that owns a partition rejects a request.

@@ -257,6 +257,17 @@ impl Shard {
                 let epoch = partition.leader_epoch().ok()?;
                 (!partition.is_unverified_leader()).then(|| partition.replica().losses(epoch))
             }),
+            Command::AbortIfTracked(items, reply) => {
+                self.answer_each(items, reply, async |parts, item| {
+                    parts.table.led(item.partition)?;
+                    parts.transaction_calls.abort_if_tracked(item).await
+                })
+            }
+            Command::ForcedAborts(items, reply) => {
+                self.answer_each(items, reply, async |parts, item| {
+                    parts.transactions.force_abort(&item)
+                })
+            }
             Command::LogSizes(reply) => {
                 self.answer_each(parts.table.all(), reply, async |parts, partition| {
                     parts.lookups.log_size(&partition)

@@ -10,7 +10,7 @@ import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated
-from harness.schema_wire import SchemaWire
+from harness.schema_wire import SchemaWire, error_codes
 from harness.share_wire import ACCEPT, Queue, ShareMember, deliveries
 from harness.suite import CHECKOUT
 
@@ -233,6 +233,55 @@ def test_a_transaction_that_has_lost_a_batch_does_not_commit_and_the_next_one_do
         restart(cluster, brokers)
     with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
         producer.commit_transaction(WAIT_S)
-    begin_transfer(cluster).commit_transaction(WAIT_S)
+    producer = begin_transfer(cluster)
+    if brokers == 1:
+        # The earlier loss does not count against this transaction. A loss on another broker still may, because of clock skew.
+        cluster.script("stop", 1)
+        restart(cluster, 1)
+    producer.commit_transaction(WAIT_S)
+    expect_one_transfer(cluster)
+
+
+def expect_one_transfer(cluster):
     for name in ("debit", "credit"):
         until(f"one {name} is visible", lambda name=name: read_committed(cluster, name) == [f"the {name}".encode()])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("debit_leader", [1, 2])
+def test_a_forced_abort_in_one_partition_fails_the_commit(start_cluster, debit_leader):
+    cluster = start_cluster(2, CONFIGS, controllers=1)
+    Replicated(cluster, "debit", (debit_leader,))
+    Replicated(cluster, "credit", (1,))
+    producer = begin_transfer(cluster)
+    with SchemaWire(cluster.clients[debit_leader]) as wire:
+        topics = [{"Name": "debit", "PartitionIndexes": [0]}]
+        (active,) = wire.ask("DescribeProducers", {"Topics": topics}, 0)["Topics"][0]["Partitions"][0]["ActiveProducers"]
+        marker = {"ProducerId": active["ProducerId"], "ProducerEpoch": active["ProducerEpoch"], "Topics": topics}
+        assert not error_codes(wire.ask("WriteTxnMarkers", {"Markers": [marker]}, 1))
+    with pytest.raises(KafkaException, match="FENCED"):
+        producer.commit_transaction(WAIT_S)
+    begin_transfer(cluster).commit_transaction(WAIT_S)
+    expect_one_transfer(cluster)
+
+
+@pytest.mark.long
+def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volume, start_cluster, folder):
+    cluster = start_cluster(3, [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"])
+    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic.confirm(1, "abcde")
+    time.sleep(SYNCED_S)
+    volume.drop_out(cluster, 1)
+    restart(cluster, 1)
+    topic.confirm(1, "0123456")
+    first_new = topic.shown(1).index("0")
+    assert first_new < 5, "the remount has lost records"
+    late = group_of(cluster, "late")
+    late.commit(offsets=[TopicPartition("t", 0, 5, leader_epoch=0)], asynchronous=False)
+    late.close()
+    assert committed(cluster, "late") == first_new
+    with SchemaWire(cluster.clients[2]) as wire:
+        moved = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [3]}]}]
+        assert not error_codes(wire.ask("AlterPartitionReassignments", {"TimeoutMs": 30_000, "Topics": moved}, 0))
+    until("the partition has moved", lambda: all(topic.state(node).leader == 3 for node in (1, 2, 3)))
+    assert committed(cluster, "late") == first_new

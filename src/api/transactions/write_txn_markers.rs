@@ -26,13 +26,51 @@ pub fn dispatch(
     id: RequestId,
     request: WriteTxnMarkersRequest,
 ) -> PendingReply {
-    let mut questions = Questions::default();
+    let context = context.clone();
+    Box::pin(async move {
+        let codes = write(&context, &request).await;
+        let mut next_codes = codes.iter().copied();
+        let markers = request.markers.into_iter();
+        let markers = markers.map(|asked| result_of(asked, &mut next_codes));
+        let response = WriteTxnMarkersResponse::default().with_markers(markers.collect());
+        let errors: Vec<_> = codes.into_iter().filter(|code| *code != 0).collect();
+        Ok(Reply::of(&id, &response)?.with_error_codes(errors))
+    })
+}
+
+/// Returns an error code for each partition of the request. If a coordinator tracks a transaction, it aborts all of it instead.
+async fn write(context: &ApiContext, request: &WriteTxnMarkersRequest) -> Vec<i16> {
+    let shard = &context.shard;
+    let tracked = questions(context, request, &[])
+        .ask(|owner, items| shard.call(owner, |reply| Command::AbortIfTracked(items, reply)));
+    let tracked: Vec<_> = tracked.collect().await.collect();
+    let written = questions(context, request, &tracked)
+        .ask(|owner, items| shard.call(owner, |reply| Command::WriteMarkers(items, reply)));
+    let results = written.collect().await.zip(tracked);
+    let codes = results.map(|(written, tracked)| match (written, tracked) {
+        (Ok(_), _) | (_, Ok(true)) => 0,
+        (_, Err(error)) | (Err(error), _) => error.code(),
+    });
+    codes.collect()
+}
+
+/// One marker for each partition of the request, except those that `tracked` has settled.
+fn questions(
+    context: &ApiContext,
+    request: &WriteTxnMarkersRequest,
+    tracked: &[Result<bool, ResponseError>],
+) -> Questions<MarkerItem> {
+    let (mut questions, mut tracked) = (Questions::default(), tracked.iter());
     for asked in &request.markers {
         let marker = marker_of(context, asked);
         for topic in &asked.topics {
             let found = context.topic(&topic.name);
             for index in &topic.partition_indexes {
+                let is_settled = tracked.next().is_some_and(|it| !matches!(it, Ok(false)));
                 let item = |partition| {
+                    if is_settled {
+                        return Err(ResponseError::OperationNotAttempted);
+                    }
                     Ok(MarkerItem {
                         partition,
                         marker: marker?,
@@ -44,24 +82,7 @@ pub fn dispatch(
             }
         }
     }
-    let answers = questions.ask(|owner, items| {
-        context
-            .shard
-            .call(owner, |reply| Command::WriteMarkers(items, reply))
-    });
-    Box::pin(async move {
-        let codes: Vec<_> = answers
-            .collect()
-            .await
-            .map(|answer| answer.map_or_else(|error| error.code(), |_| 0))
-            .collect();
-        let mut next_codes = codes.iter().copied();
-        let markers = request.markers.into_iter();
-        let markers = markers.map(|asked| result_of(asked, &mut next_codes));
-        let response = WriteTxnMarkersResponse::default().with_markers(markers.collect());
-        let errors: Vec<_> = codes.into_iter().filter(|code| *code != 0).collect();
-        Ok(Reply::of(&id, &response)?.with_error_codes(errors))
-    })
+    questions
 }
 
 fn marker_of(context: &ApiContext, asked: &WritableTxnMarker) -> Result<Marker, ResponseError> {

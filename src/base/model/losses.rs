@@ -6,6 +6,10 @@ use super::{LeaderEpoch, Offset, TimestampMs};
 /// The most lost tails that a replica remembers. Older ones are forgotten.
 pub const LOST_TAILS_MAX: usize = 16;
 
+/// How long after a loss a commit can still refer to the lost records, if its leader epoch says so. It is the default `max.poll.interval.ms`.
+/// Without a limit, a client that repeats an old epoch in its commits would be rewound forever.
+const LATE_COMMIT_MS_MAX: i64 = 5 * 60 * 1000;
+
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -34,8 +38,10 @@ impl Losses {
         epoch: LeaderEpoch,
         committed_at: TimestampMs,
     ) -> Option<Offset> {
+        let late_ms = i64::from(epoch.is_known()) * LATE_COMMIT_MS_MAX;
+        let read_at = TimestampMs(committed_at.0.saturating_sub(late_ms));
         let tails = self.tails.iter();
-        let later = tails.filter(|tail| committed_at < tail.found_at && epoch <= tail.epoch);
+        let later = tails.filter(|tail| read_at < tail.found_at && epoch <= tail.epoch);
         later.map(|tail| tail.end).min().filter(|end| *end < offset)
     }
 }
@@ -64,6 +70,8 @@ mod tests {
         assert_eq!(rewound(15, -1, 150), None);
         assert_eq!(rewound(25, 2, 150), Some(20));
         assert_eq!(rewound(25, -1, 200), None);
+        assert_eq!(rewound(25, 3, 200), Some(20), "a late commit");
+        assert_eq!(rewound(25, 3, 200 + LATE_COMMIT_MS_MAX), None);
         assert_eq!(
             rewound(25, 4, 199),
             None,

@@ -1,13 +1,14 @@
 //! Caches what partitions have lost in crashes, so that OffsetFetch asks each leader only once per leader epoch.
 
 use std::cell::RefCell;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::transaction_calls::calls::TransactionCalls;
-use corelog_base::model::losses::Losses;
+use corelog_base::model::losses::{LOST_TAILS_MAX, Losses, LostTail};
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
@@ -23,7 +24,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Known {
-    /// The last report. It stays true in later epochs, which may only add to it.
+    /// The newest tails of all reports. A report stays true in later epochs, but a new leader may lack its marks.
     losses: Option<Rc<Losses>>,
     /// The leader epoch in which the leader was last asked, and for a silent leader the time at which to ask again.
     asked: Option<(LeaderEpoch, Option<Monotonic>)>,
@@ -80,9 +81,17 @@ impl KnownLosses {
             let ids: Vec<_> = unasked.iter().map(|(id, _)| *id).collect();
             let mut reports = self.calls.losses(&ids).await.into_iter();
             unasked.retain(|&(id, epoch)| {
-                let Some(losses) = reports.next().flatten() else {
+                let Some(mut losses) = reports.next().flatten() else {
                     return true;
                 };
+                if let Some(earlier) = self.get(id) {
+                    losses.tails.extend(&earlier.tails);
+                    // The sort is stable, so the new report of a tail replaces the earlier one.
+                    let key = |tail: &LostTail| Reverse((tail.found_at, tail.epoch));
+                    losses.tails.sort_by_key(key);
+                    losses.tails.dedup_by_key(|tail| key(tail));
+                    losses.tails.truncate(LOST_TAILS_MAX);
+                }
                 let known = Known {
                     losses: (!losses.tails.is_empty()).then(|| Rc::new(losses)),
                     asked: Some((epoch, None)),

@@ -23,7 +23,7 @@ use corelog_coordinator::transaction::{
 };
 use corelog_io::planted::Planted;
 use corelog_partition::replica::ProducerRefusal;
-use corelog_peer::shard_call::{Request, Response};
+use corelog_peer::shard_call::{Request, Response, Tracking};
 use corelog_peer::transaction_message::{MarkerResult, Verification, Verify, WriteMarkers};
 
 pub struct LocalShards {
@@ -43,6 +43,7 @@ pub enum LocalCall {
     ShareState(Call<Vec<GroupReply>>),
     HighWatermark(Call<Vec<ListOffsetsReply>>),
     Losses(Call<Vec<Option<Losses>>>),
+    ForcedAbort(Call<Vec<Tracking>>),
 }
 
 impl LocalShards {
@@ -82,6 +83,12 @@ impl LocalShards {
             }
             Request::Losses(partition) => {
                 LocalCall::Losses(self.call(shard, |reply| Command::Losses(vec![partition], reply)))
+            }
+            Request::ForcedAbort(abort) => {
+                let items = vec![*abort];
+                LocalCall::ForcedAbort(
+                    self.call(shard, |reply| Command::ForcedAborts(items, reply)),
+                )
             }
             Request::HighWatermark(partition) => {
                 let items = vec![ListOffsetsItem {
@@ -161,6 +168,7 @@ impl LocalCall {
                 Response::ShareState(Box::new(state_response_of(call.await.remove(0))))
             }
             Self::Losses(call) => Response::Losses(call.await.remove(0).map(Box::new)),
+            Self::ForcedAbort(call) => Response::ForcedAbort(call.await.remove(0)),
             Self::HighWatermark(call) => {
                 let listed = call.await.remove(0).ok().flatten();
                 Response::HighWatermark(listed.map(|listed| Box::new(listed.offset)))

@@ -18,7 +18,7 @@ impl TransactionCalls {
         for chunk in partitions.chunks(IN_FLIGHT_MAX) {
             let mut all_sent = Vec::new();
             for &id in chunk {
-                all_sent.push(if self.may_ask_for_losses(id) {
+                all_sent.push(if self.may_ask_leader(id) {
                     Some(self.send_to_leader(id, Request::Losses(id)).await)
                 } else {
                     None
@@ -39,7 +39,8 @@ impl TransactionCalls {
         all
     }
 
-    fn may_ask_for_losses(&self, id: TopicPartition) -> bool {
+    /// Whether the partition's leader can be sent the requests of `ClusterLevel::LossReports`.
+    pub(super) fn may_ask_leader(&self, id: TopicPartition) -> bool {
         let image = self.context().newest_image();
         let leader = image.partition(id).and_then(|state| state.leader);
         image.level() >= ClusterLevel::LossReports

@@ -9,6 +9,7 @@
 //! After a crash: nothing here survives. Producers repeat their batches, and the next coordinator sends the markers again.
 
 pub mod calls;
+mod forced_abort;
 mod link;
 mod local;
 pub mod losses;

@@ -16,6 +16,7 @@ use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_io::executor;
+use corelog_peer::shard_call::{ForcedAbort, Tracking};
 
 pub struct TransactionHost {
     context: Rc<ShardContext>,
@@ -61,6 +62,13 @@ impl TransactionHost {
 
     pub fn ask(&self, items: Vec<TransactionItem>, reply: ReplyTo<Vec<TransactionReply>>) {
         self.hosted.ask(items, reply);
+    }
+
+    pub fn force_abort(&self, abort: &ForcedAbort) -> Tracking {
+        match self.hosted.serving(abort.coordinator) {
+            Ok(hosted) => hosted.force_abort(abort),
+            Err(_) => Tracking::CoordinatorUnavailable,
+        }
     }
 
     pub fn publish_gauges(&self) {

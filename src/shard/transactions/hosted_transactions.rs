@@ -21,18 +21,19 @@ use crate::shared_budgets::Usage;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::metrics::Counter;
-use corelog_base::model::{BrokerEpoch, CoordinatorEpoch, Marker, TransactionOutcome};
+use corelog_base::model::{BrokerEpoch, CoordinatorEpoch, Marker, ProducerId, TransactionOutcome};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::Record;
 use corelog_coordinator::WriteOutcome;
 use corelog_coordinator::transaction::{
     Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
-    TransactionReply, TransactionRequest, TransactionWriteId,
+    TransactionReply, TransactionRequest, TransactionState, TransactionWriteId,
 };
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
+use corelog_peer::shard_call::{ForcedAbort, Tracking};
 
 /// How long a coordinator waits before it resends markers that were rejected for a stale coordinator epoch. Such a coordinator has been replaced,
 /// and usually resigns before the retry.
@@ -118,6 +119,27 @@ impl HostedTransactions {
             }
         }
         Ok(())
+    }
+
+    /// Aborts the ongoing transaction of which an operator wants to abort a part, and fences its producer.
+    pub fn force_abort(&self, abort: &ForcedAbort) -> Tracking {
+        apply_late_appends(self);
+        let producer_id = ProducerId(abort.producer_id);
+        let open = self.coordinator().open_in(producer_id, abort.partition);
+        let Some((id, transaction)) = open else {
+            return Tracking::Untracked;
+        };
+        match transaction.state {
+            TransactionState::Prepare(TransactionOutcome::Commit) => Tracking::Committing,
+            TransactionState::Prepare(TransactionOutcome::Abort) => Tracking::Aborting,
+            // The marker of an older producer epoch cannot end this transaction.
+            TransactionState::Ongoing if transaction.producer.epoch.0 <= abort.producer_epoch => {
+                tracing::warn!(transactional_id = ?id.as_str(), "aborting a whole transaction: an operator has asked to abort it in one partition");
+                self.run(|coordinator, time| coordinator.abort_incomplete(&id, time));
+                Tracking::Aborting
+            }
+            _ => Tracking::Untracked,
+        }
     }
 
     /// Runs `call` on the coordinator, unless it has resigned, and carries out the returned effects: answers, log writes and markers.

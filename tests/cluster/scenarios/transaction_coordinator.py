@@ -198,11 +198,13 @@ def a_forced_abort_with_too_high_a_coordinator_epoch_does_not_block_the_producer
         producer = Producer(topic, await_coordinator(topic, 1), "p")
         assert producer.init() == NONE
         producer.begin(1)
-        marker = {"ProducerId": producer.id, "ProducerEpoch": producer.epoch, "CoordinatorEpoch": 1000}
         topics = [{"Name": "t", "PartitionIndexes": [0]}]
-        assert not error_codes(wire.ask("WriteTxnMarkers", {"Markers": [{**marker, "Topics": topics}]}, 1))
-        assert last_stable_offset(topic, 1) == 2
-        assert producer.init() == NONE
+        # The coordinator executes the first abort. The second finds no transaction, so the partition gets the operator's marker.
+        for stable_offset in (2, 3):
+            marker = {"ProducerId": producer.id, "ProducerEpoch": producer.epoch, "CoordinatorEpoch": 1000}
+            assert not error_codes(wire.ask("WriteTxnMarkers", {"Markers": [{**marker, "Topics": topics}]}, 1))
+            assert last_stable_offset(topic, 1) == stable_offset
+            assert producer.init() == NONE
         producer.begin(1)
         assert producer.commit() == NONE
         until("the commit is written", lambda: marker_types(topic, 1) == [0, 0, 1])

@@ -3,7 +3,7 @@
 
 use super::{Coordinator, Time};
 use crate::transaction::{DescribedTransaction, Effects, Producer, TransactionState};
-use corelog_base::model::TransactionalId;
+use corelog_base::model::{ProducerId, TopicPartition, TransactionalId};
 
 impl<T> Coordinator<T> {
     /// Reports that a broker has restarted since the last request.
@@ -25,6 +25,20 @@ impl<T> Coordinator<T> {
         let entry = self.entries.get(id)?;
         (entry.spans_restart && entry.transaction.producer == producer)
             .then(|| entry.transaction.describe())
+    }
+
+    /// The open transaction of a producer id, if it includes `partition`.
+    #[doc(hidden)]
+    pub fn open_in(
+        &self,
+        producer_id: ProducerId,
+        partition: TopicPartition,
+    ) -> Option<(TransactionalId, DescribedTransaction)> {
+        self.open.keys().find_map(|id| {
+            let transaction = &self.entries.get(id)?.transaction;
+            (transaction.producer.id == producer_id && transaction.partitions.contains(&partition))
+                .then(|| (id.clone(), transaction.describe()))
+        })
     }
 
     /// Aborts an ongoing transaction of which a partition may have lost a part. Its producer is fenced as after a timeout.

@@ -9,8 +9,8 @@ use super::{HostedTransactions, Slot};
 use corelog_base::model::{TimestampMs, TopicPartition, TransactionOutcome, TransactionalId};
 use corelog_coordinator::transaction::{Producer, TransactionError, TransactionRequest};
 
-/// How long before a transaction's start a loss still counts against it. The two times may come from different clocks.
-const CLOCK_SKEW_MS_MAX: i64 = 15 * 60 * 1000;
+/// How long before a transaction's start a loss still counts against it, if the loss was timed by another broker's clock.
+const CLOCK_SKEW_MS_MAX: i64 = 5_000;
 
 pub(super) struct CommitCheck {
     id: TransactionalId,
@@ -56,6 +56,17 @@ impl HostedTransactions {
         })
     }
 
+    /// The time of the earliest loss in `partition` that counts against a transaction.
+    fn earliest_loss(&self, partition: TopicPartition, started: TimestampMs) -> TimestampMs {
+        let image = self.context().committed_image();
+        let leader = image.partition(partition).and_then(|state| state.leader);
+        if leader == Some(self.context().me()) {
+            started
+        } else {
+            TimestampMs(started.0.saturating_sub(CLOCK_SKEW_MS_MAX))
+        }
+    }
+
     pub(super) async fn commit_if_whole(
         self: Rc<Self>,
         check: CommitCheck,
@@ -74,10 +85,14 @@ impl HostedTransactions {
         let is_current = transaction
             .is_some_and(|transaction| transaction.started == check.started)
             && self.broker_epoch.get() == broker_epoch;
-        let earliest = TimestampMs(check.started.0.saturating_sub(CLOCK_SKEW_MS_MAX));
         // Without `transaction.flush.enable`, a power loss can take a transaction's batches like any others.
         let is_unsynced = !self.context().config().syncs_transactions();
-        let is_damaged = losses.iter().flatten().any(|losses| {
+        let mut reports = check.partitions.iter().zip(&losses);
+        let is_damaged = reports.any(|(partition, losses)| {
+            let Some(losses) = losses else {
+                return false;
+            };
+            let earliest = self.earliest_loss(*partition, check.started);
             losses.damaged_at >= Some(earliest)
                 || is_unsynced && losses.tails.iter().any(|tail| tail.found_at >= earliest)
         });

@@ -102,7 +102,9 @@ impl LogStart<'_> {
         strays.found.append(&mut recovered.displaced);
         sync_opened(&log_dirs, &mut recovered)?;
         let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
-        log_dirs.mark_uncreated(unopened.filter(|id| !created.may_include(*id)));
+        log_dirs.mark_uncreated(
+            unopened.filter(|id| !created.may_include(*id) && !log_dirs.is_missing(*id)),
+        );
         created_replicas::record_at_start(
             &config.log_dir,
             image,

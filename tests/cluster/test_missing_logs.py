@@ -146,8 +146,12 @@ def test_an_only_replica_waits_while_its_broker_runs_on_another_data_directory(s
         brokers.start("x", nodes=[3])
         until("the other replicas exist again", lambda: len(brokers.partitions_in(3, "x", "three")) == PARTITIONS)
         assert brokers.offline() == own and not brokers.partitions_in(3, "x", "one")
+    brokers.create("newer", 1)
+    newer = {("newer", index) for index in brokers.partitions_in(3, "x", "newer")}
     brokers.stop(nodes=[3])
     brokers.start("a", nodes=[3])
+    until("only the logs in the other directory are missing", lambda: brokers.offline() == newer)
+    brokers.corelog.run(f"topic delete {brokers.topics.pop()} --yes")
     brokers.expect_whole()
 
 

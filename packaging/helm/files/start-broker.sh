@@ -33,7 +33,7 @@ write_initial_users() {
 declare_replaced_volumes() {
     local directory empty=() is_used=false
     for directory in ${LOG_DIRS//,/ }; do
-        if [[ $(find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit) ]]; then
+        if [[ $(find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name directory.replaced -print -quit) ]]; then
             is_used=true
         else
             empty+=("$directory")

@@ -227,7 +227,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .doc("The data directory. Kafka's default is /tmp/kafka-logs."),
     Setting::string("metadata.log.dir", "").unset().high().doc(
         "The directory of the metadata log. If it is not in log.dirs, it holds no replicas. By default, the log directory that has the \
-         metadata log already, or else the first. After a change, the next start moves the metadata log there.",
+         metadata log already, or else the first. After a change, a broker's next start moves the metadata log there.",
     ),
     Setting::list("log.dirs", "")
         .unset()

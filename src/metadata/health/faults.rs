@@ -168,7 +168,7 @@ pub(super) fn disk_remedies(nodes: &[NodeId], faults: &[NodeFault]) -> Vec<Remed
                 format!("correct log.dirs or the mounts of node {node}, or put the partition directories back into {path}")
             }
         };
-        let description = format!("{action}, and restart the broker; all records then return");
+        let description = format!("{action}, and restart the broker");
         Some(Remedy::new(description, "systemctl restart corelog"))
     });
     let with = |fault| {

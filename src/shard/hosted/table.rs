@@ -27,8 +27,10 @@ pub struct PartitionTable {
 pub enum OpenReason {
     Creation,
     Start,
-    /// The replica may have no directory: the broker had not finished creating it before it stopped, or its missing log may now be replaced.
+    /// The replica may have no directory: the broker had not finished creating it before it stopped, or another broker will supply its log.
     UnfinishedCreation,
+    /// An operator has given up the replica's missing log.
+    GivenUp,
     Truncation {
         /// The reopened log must start at or below this offset. Otherwise it has lost segments.
         start: Offset,

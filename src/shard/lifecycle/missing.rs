@@ -21,10 +21,10 @@ use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::log_dirs::{GivenUp, LogDirs};
 use corelog_base::config::BrokerConfig;
-use corelog_base::model::{BrokerEpoch, NodeId, Offset, TopicName, TopicPartition};
+use corelog_base::model::{BrokerEpoch, NodeId, TopicName, TopicPartition};
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, fs, parallel};
-use corelog_metadata::{Loss, MetadataImage, Partition};
+use corelog_metadata::{Ending, Loss, MetadataImage, Partition};
 use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_storage::local_start::LOCAL_START_FILE;
@@ -56,14 +56,15 @@ pub fn hold_at_start(
     given_up: &GivenUp,
 ) {
     let node = config.node_id;
-    // A new data directory has no list of created replicas, and the directory that it replaces may have had any of them.
-    let is_new_directory = !config.cluster.is_single
-        && (image.nodes().broker(node)).is_some_and(|own| own.served_epoch == BrokerEpoch(0));
-    let is_expected = |id, state| match created {
-        // The controller already counts on none of these replicas, so they need not wait for proof that the leader runs.
-        CreatedReplicas::Unknown => is_new_directory && !shows_log_elsewhere(state, node),
-        CreatedReplicas::Listed(_) => created.may_include(id),
-    };
+    // The node may have had any replica in the data directory that it used last. If this is another one, or a backup, its list says nothing.
+    let has_changed_directory = !config.cluster.is_single
+        && (image.nodes().broker(node)).is_some_and(|own| {
+            own.served_epoch == BrokerEpoch(0) || own.ending == Ending::NewDirectory
+        });
+    let is_listed = |id| matches!(created, CreatedReplicas::Listed(_)) && created.may_include(id);
+    // After such a change the controller counts on none of the replicas, so they need not wait for proof that the leader runs.
+    let is_expected =
+        |id, state| is_listed(id) || has_changed_directory && !shows_log_elsewhere(state, node);
     let (mut missing, mut expected) = (Vec::new(), Vec::new());
     for topic in image.topics() {
         for (id, state) in topic.partitions_from(0) {
@@ -74,6 +75,8 @@ pub fn hold_at_start(
                 continue;
             };
             if log_dirs.is_unlisted(index) {
+                let is_uncreated = !created.may_include(id) && !has_changed_directory;
+                log_dirs.mark_uncreated(is_uncreated.then_some(id));
                 missing.push((&topic.name, id));
             } else if is_expected(id, state)
                 && !state.adding.contains(&node)
@@ -157,9 +160,7 @@ pub(crate) fn has_log_elsewhere(
 fn shows_log_elsewhere(state: &Partition, node: NodeId) -> bool {
     let mut candidates = state.candidates.iter().filter(|other| other.node != node);
     state.leader.is_some_and(|leader| leader != node)
-        || candidates.any(|other| {
-            other.end.offset > Offset::ZERO && state.counts_on(other.node, Loss::Everything)
-        })
+        || candidates.any(|other| state.counts_on(other.node, Loss::Everything))
 }
 
 /// Lets the shard create those of its missing replicas again that need not wait any longer. Returns them. They stay pending until they are opened.
@@ -196,17 +197,26 @@ pub(super) async fn release_due(
             continue;
         }
         for (id, release) in releases {
-            match release {
-                Release::NeverCreated => {}
-                Release::LogElsewhere => log_dirs.outdate_unlisted_copy(id),
+            let open_reason = match release {
+                Release::NeverCreated => OpenReason::UnfinishedCreation,
+                Release::LogElsewhere => {
+                    // After an unclean election, the old copy may have committed records that the leader lacks.
+                    if (image.partition(id))
+                        .is_some_and(|state| state.unclean_election_epoch().is_none())
+                    {
+                        log_dirs.outdate_unlisted_copy(id);
+                    }
+                    OpenReason::UnfinishedCreation
+                }
                 Release::GivenUp => {
                     let topic = image.topic_by_id(id.topic).map(|topic| topic.name.as_str());
                     tracing::warn!(topic, partition = %id.partition, "an unclean election has given up the records of a missing log");
+                    OpenReason::GivenUp
                 }
-            }
+            };
             log_dirs.get(index).high_watermarks().forget(id);
             log_dirs.release_missing(id);
-            table.set_open_reason(id, OpenReason::UnfinishedCreation);
+            table.set_open_reason(id, open_reason);
             released.insert(id);
         }
     }

@@ -191,7 +191,7 @@ impl PartitionToOpen {
     pub fn placing(&self) -> Placing<'_> {
         let is_new = matches!(
             self.open_reason,
-            OpenReason::Creation | OpenReason::UnfinishedCreation
+            OpenReason::Creation | OpenReason::UnfinishedCreation | OpenReason::GivenUp
         );
         Placing::of(&self.topic.name, self.partition, self.state(), self.node).never_served(is_new)
     }
@@ -225,7 +225,9 @@ impl PartitionToOpen {
     /// How the log's last writer ended. A log that this process has written was closed in order.
     fn crash(&self, journal: &StoredJournal) -> Crash {
         match self.open_reason {
-            OpenReason::Start | OpenReason::UnfinishedCreation => journal.crash_of(self.partition),
+            OpenReason::Start | OpenReason::UnfinishedCreation | OpenReason::GivenUp => {
+                journal.crash_of(self.partition)
+            }
             OpenReason::Creation | OpenReason::Truncation { .. } => Crash::Kill,
         }
     }
@@ -236,9 +238,10 @@ impl PartitionToOpen {
         let state = self.state();
         let start = match self.open_reason {
             OpenReason::Truncation { start, .. } => start.max(state.log_start),
-            OpenReason::Creation | OpenReason::Start | OpenReason::UnfinishedCreation => {
-                state.log_start
-            }
+            OpenReason::Creation
+            | OpenReason::Start
+            | OpenReason::UnfinishedCreation
+            | OpenReason::GivenUp => state.log_start,
         };
         (state.is_replicated() && state.has_log_start() && start < recovered.log_start_offset)
             .then_some(start)
@@ -285,7 +288,7 @@ impl PartitionToOpen {
         self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.open_reason {
             OpenReason::Creation => Expected::Nothing,
-            OpenReason::UnfinishedCreation => Expected::Anything,
+            OpenReason::UnfinishedCreation | OpenReason::GivenUp => Expected::Anything,
             _ if self.is_counted_on() => Expected::Directory,
             _ => Expected::Anything,
         };
@@ -350,12 +353,13 @@ impl PartitionToOpen {
         let findings = Findings {
             may_lack_unsynced: journal.may_lack_unsynced(*partition),
             lost_entries,
-            lacks_records: was_missing && !self.state().is_replicated(),
+            lacks_records: was_missing && !self.state().is_replicated()
+                || matches!(self.open_reason, OpenReason::GivenUp),
             had_cached_writes,
             syncs_records: config.flush_message_count == 1,
         };
         let new_marks = match self.open_reason {
-            OpenReason::Start => findings.marks(self.state(), self.node),
+            OpenReason::Start | OpenReason::GivenUp => findings.marks(self.state(), self.node),
             _ => Vec::new(),
         };
         recovered.is_unsynced |= !new_marks.is_empty();

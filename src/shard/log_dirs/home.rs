@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::error::{LogDirsError, is_process_shortage};
-use super::last_start::{self, Declaration, LastStart};
+use super::last_start::{self, Declaration, LastStart, Recorded};
 use super::stamp::{self, Stamp};
 use super::table::{LogDirIndex, Table};
 use super::{home_move, survey};
@@ -62,7 +62,8 @@ pub fn settle_home(config: &BrokerConfig) -> Result<PathBuf, LogDirsError> {
     }
     // The home's `last-start` names another directory only until a start has followed the move.
     let mut others = survey::all_paths(config);
-    others.extend(last_start::home_seen_by(&path).ok().flatten());
+    let recorded = last_start::read(&path).ok().flatten();
+    others.extend(recorded.map(|recorded| recorded.home));
     for source in others.iter().filter(|dir| home_move::is_interrupted(dir)) {
         if let Err(error) = home_move::finish(source) {
             tracing::warn!(%error, "cannot rename the former metadata log");
@@ -91,20 +92,31 @@ fn first_formatted(all: &[PathBuf]) -> Option<&PathBuf> {
     (all.iter()).find(|dir| stamp::is_formatted(dir).unwrap_or(false))
 }
 
-/// Finds the metadata log when none of the directories in `all` has it: in the source of an interrupted move, or in the home of the last
-/// start, if that has left the config and holds no replica.
+/// Finds the metadata log when none of the directories in `all` has it: at either end of a move that no start has followed, or in the home of the
+/// last start, if that has left the config and holds no replica.
 fn former_home(all: &[PathBuf]) -> Result<Option<PathBuf>, LogDirsError> {
-    if let Some(source) = all.iter().find(|dir| home_move::is_interrupted(dir)) {
-        return Ok(Some(source.clone()));
-    }
     let last_start = LastStart::among(all);
     let is_declared =
         |dir: &PathBuf| last_start.declaration_in(dir).ok() == Some(Declaration::Current);
     // Do not touch a disk that an operator has declared lost, because it may hang.
-    let Some(used) = first_formatted(all).filter(|_| !all.iter().any(is_declared)) else {
+    let may_look = !all.iter().any(is_declared);
+    for source in all {
+        // The config has changed again, before a start could record the new home in the log directories.
+        if let Some(target) = home_move::target_of(source)
+            && (may_look || home_move::is_interrupted(source))
+            && has_metadata(&target)
+            && last_start::read(&target)?.is_none_or(|recorded| recorded.home != target)
+            && (evidence_of_use(&target)?.is_none() || owner_of(&target)? == owner_of(source)?)
+        {
+            return Ok(Some(target));
+        } else if home_move::is_interrupted(source) {
+            return Ok(Some(source.clone()));
+        }
+    }
+    let Some(used) = first_formatted(all).filter(|_| may_look) else {
         return Ok(None);
     };
-    let Some(former) = last_start::home_seen_by(used)? else {
+    let Some(Recorded { home: former, .. }) = last_start::read(used)? else {
         return Ok(None);
     };
     if home_move::is_interrupted(&former) && !has_metadata(&former) {
@@ -140,6 +152,8 @@ fn check_target(source: &Path, target: &Path) -> Result<(), LogDirsError> {
         .any(|entry| entry.stamp_number > 0 && Path::new(&entry.path) == absolute_path(target));
     let reason = match evidence_of_use(target)? {
         None if was_formatted => "is a log directory whose disk is not mounted",
+        // A source without `meta.properties` is the target of a move that no start has followed, and this undoes that move.
+        Some(_) if evidence_of_use(source)?.is_none() => return Ok(()),
         Some(_) if owner_of(target)? != owner_of(source)? => "is not a directory of this node",
         None | Some(_) => return Ok(()),
     };

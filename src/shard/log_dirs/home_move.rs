@@ -8,13 +8,16 @@
 //!       -> the source is renamed to __metadata.old
 //! ```
 //!
-//! So the node's Raft votes are never in two usable places. No start reads `__metadata.old`. It is a backup, for the case that the target was
+//! So the node's Raft votes are never in two usable places. No start opens the log in `__metadata.old`. It is a backup, for the case that the target was
 //! no lasting storage.
 
+use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::reserve;
+use corelog_base::config::log_dirs::absolute_path;
 use corelog_controller::METADATA_DIRECTORY;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, dir, fs};
@@ -26,6 +29,34 @@ const COPY: &str = "__metadata.new";
 const MOVING: &str = "__metadata.moving";
 const OLD: &str = "__metadata.old";
 
+/// A file in the source's renamed metadata directory, with the absolute paths of the source and the target, and a zero byte between them.
+const ROUTE: &str = "moved-to";
+
+/// An upper bound on the size of `ROUTE`: twice Linux's `PATH_MAX`.
+const ROUTE_BYTES_MAX: u64 = 8 << 10;
+
+/// Where the last move out of `source` has put the metadata log. `None` also if `source` is a copy of that directory.
+pub(super) fn target_of(source: &Path) -> Option<PathBuf> {
+    let folder = if is_interrupted(source) { MOVING } else { OLD };
+    let route = atomic_file::read(&source.join(folder).join(ROUTE), ROUTE_BYTES_MAX).ok()??;
+    let rest = route.strip_prefix(absolute_path(source).as_os_str().as_bytes())?;
+    Some(OsStr::from_bytes(rest.strip_prefix(b"\0")?).into())
+}
+
+/// A full disk is no error. A config that is changed back before the next start then does not find the target.
+fn record_route(source: &Path, target: &Path) -> Result<(), FileError> {
+    let ends = [source, target].map(absolute_path);
+    let route = ends
+        .each_ref()
+        .map(|end| end.as_os_str().as_bytes())
+        .join(&0);
+    let path = source.join(MOVING).join(ROUTE);
+    match reserve::draw_on(source, || atomic_file::replace(&path, &route)) {
+        Err(error) if error.is_disk_full() => Ok(()),
+        written => written,
+    }
+}
+
 /// Whether a move out of `directory` was interrupted.
 pub(super) fn is_interrupted(directory: &Path) -> bool {
     fs::is_dir(directory.join(MOVING))
@@ -33,6 +64,7 @@ pub(super) fn is_interrupted(directory: &Path) -> bool {
 
 /// Puts the metadata log back after an interrupted move whose target has none.
 pub(super) fn undo(source: &Path) -> Result<(), FileError> {
+    atomic_file::remove(&source.join(MOVING).join(ROUTE))?;
     rename(source, MOVING, METADATA_DIRECTORY)
 }
 
@@ -46,6 +78,7 @@ pub(super) fn run(source: &Path, target: &Path) -> Result<(), FileError> {
     dir::sync_dir(target)?;
     remove_directory(&source.join(MOVING))?;
     rename(source, METADATA_DIRECTORY, MOVING)?;
+    record_route(source, target)?;
     rename(target, COPY, METADATA_DIRECTORY)?;
     tracing::info!(from = %source.display(), to = %target.display(), "moved the metadata log");
     finish(source)
@@ -53,7 +86,10 @@ pub(super) fn run(source: &Path, target: &Path) -> Result<(), FileError> {
 
 /// The last step of a move whose target has the metadata log.
 pub(super) fn finish(source: &Path) -> Result<(), FileError> {
-    remove_created_replicas(source)?;
+    // The metadata log may have moved back since.
+    if !fs::is_dir(source.join(METADATA_DIRECTORY)) {
+        remove_created_replicas(source)?;
+    }
     remove_directory(&source.join(OLD))?;
     rename(source, MOVING, OLD)
 }

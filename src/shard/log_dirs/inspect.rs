@@ -12,7 +12,7 @@ use corelog_io::file_error::FileError;
 /// `log.dirs`. `config.log_dir` must hold the metadata log.
 pub fn offline_at_start(config: &BrokerConfig) -> Result<Vec<(PathBuf, String)>, LogDirsError> {
     let survey = Survey::take(config, None)?;
-    let all = survey.directories.iter();
+    let all = (survey.directories.iter()).filter(|found| !survey.is_shadowed(found));
     let offline = all.filter_map(|found| Some((found.path.clone(), survey.failure(found)?)));
     Ok(offline.collect())
 }

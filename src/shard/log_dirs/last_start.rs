@@ -1,6 +1,11 @@
-//! The file `last-start`, which each start writes into every online directory. It holds the path of the home directory, in a `ChecksumFrame`.
+//! The file `last-start`, which each start writes into every online directory.
 //! Its modification time tells a current `directory.replaced` from one that an earlier start could not see, because a mount was hiding it.
 //! All functions do blocking I/O.
+//!
+//! ```text
+//!  0                 2
+//! | directory count | path of the home directory ... |      little-endian, in a `ChecksumFrame`
+//! ```
 
 use std::ffi::OsStr;
 use std::io;
@@ -8,7 +13,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use super::reserve;
-use super::stamp::REPLACED_FILE;
+use super::stamp::{self, REPLACED_FILE};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::TimestampMs;
 use corelog_io::checksum_frame::ChecksumFrame;
@@ -44,8 +49,15 @@ pub(super) struct LastStart(Option<TimestampMs>);
 impl LastStart {
     /// The latest start that one of the directories has seen. An unreadable directory is left out.
     pub fn among<'a>(directories: impl IntoIterator<Item = &'a PathBuf>) -> Self {
-        let time_in = |directory: &PathBuf| modified(&directory.join(FILE_NAME)).ok();
-        Self(directories.into_iter().filter_map(time_in).max())
+        let directories = Vec::from_iter(directories);
+        let latest = |name| {
+            let times = directories
+                .iter()
+                .filter_map(|dir| modified(&dir.join(name)).ok());
+            times.max()
+        };
+        // Release 0.3.0 wrote only the stamps, at each start and each clean stop.
+        Self(latest(FILE_NAME).or_else(|| latest(stamp::FILE_NAME)))
     }
 
     pub fn declaration_in(self, directory: &Path) -> Result<Declaration, FileError> {
@@ -72,11 +84,24 @@ impl LastStart {
     }
 }
 
+/// What the last start that used a directory has recorded in it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Recorded {
+    pub home: PathBuf,
+    /// The number of log directories, including the unlisted ones.
+    pub directory_count: usize,
+}
+
 /// Records this start in `directory`. A full disk is no error, because the broker must start on it.
-pub(super) fn record(directory: &Path, home: &Path) -> Result<(), FileError> {
+pub(super) fn record(
+    directory: &Path,
+    home: &Path,
+    directory_count: usize,
+) -> Result<(), FileError> {
     let (path, home) = (directory.join(FILE_NAME), absolute_path(home));
-    let file = FRAME.wrap(home.as_os_str().as_bytes());
-    let written = if home_seen_by(directory)? == Some(home) {
+    let count = u16::try_from(directory_count).expect("log.dirs is bounded");
+    let file = FRAME.wrap(&[&count.to_le_bytes(), home.as_os_str().as_bytes()].concat());
+    let written = if read(directory)?.is_some_and(|recorded| recorded.home == home) {
         atomic_file::overwrite(&path, &file)
     } else {
         reserve::draw_on(directory, || atomic_file::replace(&path, &file))
@@ -87,11 +112,17 @@ pub(super) fn record(directory: &Path, home: &Path) -> Result<(), FileError> {
     }
 }
 
-/// The home directory of the last start that used `directory`. `None` if the file is missing or damaged.
-pub(super) fn home_seen_by(directory: &Path) -> Result<Option<PathBuf>, FileError> {
+/// `None` if the file is missing or damaged.
+pub(super) fn read(directory: &Path) -> Result<Option<Recorded>, FileError> {
     let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
     let body = file.and_then(|file| FRAME.unwrap(&file).ok());
-    Ok(body.map(|body| OsStr::from_bytes(&body).into()))
+    Ok(body.and_then(|body| {
+        let (count, home) = body.split_first_chunk()?;
+        Some(Recorded {
+            home: OsStr::from_bytes(home).into(),
+            directory_count: u16::from_le_bytes(*count).into(),
+        })
+    }))
 }
 
 fn modified(path: &Path) -> io::Result<TimestampMs> {

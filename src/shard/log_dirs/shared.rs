@@ -257,7 +257,9 @@ impl LogDirs {
             }
         }
         let unlisted = statuses.split_off(self.0.listed_count).into_iter();
-        statuses.extend(unlisted.filter(|status| status.replica_count > 0));
+        statuses.extend(unlisted.filter(|status| {
+            status.replica_count > 0 && self.find(Path::new(&status.path)).is_none()
+        }));
         statuses
     }
 

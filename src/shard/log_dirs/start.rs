@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use super::copies::{self, Candidate, Fate, Listing, Surplus};
 use super::error::{LogDirsError, is_process_shortage};
 use super::shared::{LogDirs, Placing};
-use super::stamp::{self, REPLACED_FILE, Stamp};
+use super::stamp::{REPLACED_FILE, Stamp};
 use super::survey::{Found, Survey};
 use super::table::{Directory, Location, LogDirIndex, Table};
 use super::{last_start, reserve};
@@ -55,15 +55,7 @@ impl GivenUp {
     pub const NONE: Self = Self::Listed(BTreeSet::new());
 
     fn of(survey: &Survey, home: &Path) -> Result<Self, LogDirsError> {
-        let is_home_replaced = survey.is_home_replaced(home)?;
-        let declared = (survey.directories.iter()).filter(|at| at.found == Found::DECLARED);
-        let declared = declared.map(|at| at.path.as_path());
-        for path in declared.chain(is_home_replaced.then_some(home)) {
-            if !stamp::gives_up_records(path)? {
-                return Ok(Self::NONE);
-            }
-        }
-        if is_home_replaced {
+        if survey.gives_up_all_missing(home)? {
             return Ok(Self::AllMissing);
         }
         let replicas = survey.table.replicas.iter();
@@ -274,9 +266,7 @@ impl<'a> Start<'a> {
     fn was_copied_from_unlisted(&self, id: TopicPartition, candidates: &[Candidate]) -> bool {
         let surveyed = |index: LogDirIndex| &self.survey.directories[index.position()];
         let location = self.table.replicas[&id];
-        let is_current = |copy: &Candidate| {
-            copy.rank >= Some(location.rank) && !self.survey.is_stale(surveyed(copy.directory))
-        };
+        let is_current = |copy: &Candidate| copy.rank >= Some(location.rank);
         surveyed(location.directory).found == Found::Unlisted && candidates.iter().any(is_current)
     }
 
@@ -392,7 +382,7 @@ impl<'a> Start<'a> {
         if *path != self.config.log_dir {
             write_meta_properties(path, self.image.cluster_id(), self.config.node_id, stamp.id)?;
         }
-        last_start::record(path, &self.config.log_dir)?;
+        last_start::record(path, &self.config.log_dir, self.table.directories.len())?;
         self.table.directories[index.position()].stamp_number = stamp.number;
         Ok(remove_declaration(path)?)
     }
@@ -412,7 +402,7 @@ impl<'a> Start<'a> {
     fn finish(mut self, now: Monotonic) -> Result<StartedLogDirs, LogDirsError> {
         let (home, listed) = (&self.config.log_dir, self.config.log_dirs());
         if !listed.contains(home) {
-            last_start::record(home, home)?;
+            last_start::record(home, home, self.table.directories.len())?;
             remove_declaration(home)?;
             // No disk guard watches this directory, so its reserve is restored only here. The broker starts without one if that fails.
             let _unreserved =

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::error::{LogDirsError, is_process_shortage};
-use super::last_start::{Declaration, LastStart};
-use super::stamp::Stamp;
+use super::last_start::{self, Declaration, LastStart};
+use super::stamp::{self, Stamp};
 use super::table::{Directory, LogDirIndex, Table};
 use corelog_base::config::BrokerConfig;
 use corelog_base::config::log_dirs::absolute_path;
@@ -21,7 +21,7 @@ pub(super) struct Survey {
     /// The location table as the last process left it. Empty if there is none.
     pub table: Table,
     pub is_table_lost: bool,
-    /// The directories of the stored location table that an operator has replaced with `corelog log replace-dir`.
+    /// The directories of the stored location table whose replicas an operator has given up with `corelog log replace-dir`.
     pub replaced: Vec<LogDirIndex>,
     last_start: LastStart,
 }
@@ -85,9 +85,41 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Whether an operator has declared that `home` replaces a lost home directory, and the other directories confirm that loss.
-    pub fn is_home_replaced(&self, home: &Path) -> Result<bool, LogDirsError> {
-        Ok(self.is_table_lost && self.last_start.declaration_in(home)? == Declaration::Current)
+    /// Whether an operator has replaced a lost home directory, and has given up every log that is in none of the directories. The table that
+    /// said where those logs were is lost, so that holds only if no directory has left `log.dirs` meanwhile.
+    pub fn gives_up_all_missing(&self, home: &Path) -> Result<bool, LogDirsError> {
+        if !self.is_table_lost || self.last_start.declaration_in(home)? != Declaration::Current {
+            return Ok(false);
+        }
+        let mut count_before = 0;
+        for directory in &self.directories {
+            let recorded = last_start::read(&directory.path)?;
+            count_before =
+                count_before.max(recorded.map_or(0, |recorded| recorded.directory_count));
+        }
+        let has_lost_replicas =
+            (self.directories.iter()).any(|at| at.path == home || at.found == Found::DECLARED);
+        Ok(has_lost_replicas
+            && count_before <= self.directories.len()
+            && stamp::gives_up_records(home)?
+            && self.give_up_records()?)
+    }
+
+    /// Whether no directory was declared replaced with `--keep-offline`.
+    fn give_up_records(&self) -> Result<bool, LogDirsError> {
+        for declared in (self.directories.iter()).filter(|at| at.found == Found::DECLARED) {
+            if !stamp::gives_up_records(&declared.path)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the directory is unlisted, and another disk is at its path.
+    pub fn is_shadowed(&self, directory: &Surveyed) -> bool {
+        let mut listed = (self.directories.iter()).filter(|at| at.found != Found::Unlisted);
+        directory.found == Found::Unlisted
+            && listed.any(|at| absolute_path(&at.path) == directory.path)
     }
 
     /// Fails if the location table is lost and a directory is offline. That directory's replicas are then unknown, and would be created again
@@ -102,11 +134,15 @@ impl Survey {
     }
 
     /// Handles the directories with replicas that have left `log.dirs`. They count as replaced if each has a new directory that is declared
-    /// replaced. Otherwise they stay in the table as unlisted directories.
+    /// replaced. Otherwise, and with `--keep-offline`, they stay in the table as unlisted directories.
     ///
     /// Fails if an empty or unreadable directory was added at the same time. A mistyped path looks like that, and so does a new mount point whose
     /// disk is not mounted.
     fn settle_removals(&mut self) -> Result<(), LogDirsError> {
+        let gives_up_records = self.give_up_records()?;
+        if !gives_up_records {
+            self.replaced.clear();
+        }
         let mut removed = BTreeMap::<_, usize>::new();
         for location in self.table.replicas.values() {
             *removed.entry(location.directory).or_default() += 1;
@@ -116,13 +152,16 @@ impl Survey {
         });
         let new = || self.directories.iter().filter(|at| at.known.is_none());
         let declared_count = new().filter(|at| at.found == Found::DECLARED).count();
-        if removed.len() + self.replaced.len() <= declared_count {
+        if gives_up_records && removed.len() + self.replaced.len() <= declared_count {
             self.replaced.extend(removed.keys());
             return Ok(());
         }
         let is_unexplained =
             |at: &&Surveyed| at.found.is_undeclared() || matches!(at.found, Found::Unreadable(_));
-        let added = new().find(is_unexplained).map(|added| added.path.clone());
+        let added = new()
+            .find(is_unexplained)
+            .filter(|_| removed.len() + self.replaced.len() > declared_count);
+        let added = added.map(|added| added.path.clone());
         for (stored, replica_count) in removed {
             let path = PathBuf::from(&self.table.directories[stored.position()].path);
             if let Some(added) = added {
@@ -189,6 +228,9 @@ impl Survey {
                     "it is empty or missing: mount its disk, or run `corelog log replace-dir {}`{note}",
                     directory.path.display()
                 ))
+            }
+            Found::Unlisted if self.is_shadowed(directory) => {
+                Some("another disk is in its place".to_owned())
             }
             Found::Unlisted => Some("it has replicas, but is not in log.dirs".to_owned()),
             Found::Blank(_) | Found::Own(_) => None,
@@ -299,7 +341,7 @@ impl Survey {
 }
 
 impl Found {
-    pub const DECLARED: Self = Self::Blank(Declaration::Current);
+    const DECLARED: Self = Self::Blank(Declaration::Current);
 
     fn is_undeclared(&self) -> bool {
         matches!(

@@ -485,11 +485,7 @@ fn an_interrupted_move_of_the_metadata_log_leaves_one_whole_log_for_either_confi
             fs::write(node.path("a/created-replicas"), "list").unwrap();
             node.metadata_log_dir = Some("m");
             let fault = Fault::Fails(std::io::ErrorKind::Other);
-            let (started, is_met) = planned::with(at, fault, || node.start("a b"));
-            // The log directories learn of a separate home only when a start completes.
-            if started.is_err() && node.path("m/__metadata").exists() {
-                node.start("a b").unwrap();
-            }
+            let (_, is_met) = planned::with(at, fault, || node.start("a b"));
             node.metadata_log_dir = Some(afterwards);
             let started = node.start("a b").unwrap();
             assert_eq!(node.places(&started), ["a", "b"], "change {at}");
@@ -541,4 +537,42 @@ fn a_disk_that_is_replaced_with_keep_offline_is_formatted_and_gives_up_no_record
         assert_eq!(started.log_dirs.in_use().count(), 2);
         assert!(!started.given_up.includes(id(0)) && !started.given_up.includes(id(1)));
     }
+}
+
+#[test]
+fn a_disk_that_returns_after_keep_offline_has_its_replicas_again() {
+    let node = Node::new();
+    node.rename("b", "real");
+    node.declare_replaced("b");
+    fs::write(node.path("b").join(REPLACED_FILE), KEEP_OFFLINE).unwrap();
+    for _ in 0..2 {
+        let started = node.start("a b").unwrap();
+        assert_eq!(started.log_dirs.offline_replicas(), [id(1)]);
+        assert_eq!(started.log_dirs.statuses(&node.config("a b")).len(), 2);
+    }
+    node.rename("b", "wrong");
+    node.rename("real", "b");
+    let started = node.start("a b").unwrap();
+    assert_eq!(node.places(&started), ["a", "b"]);
+    assert!(started.doubtful.is_empty());
+}
+
+#[test]
+fn a_replaced_home_gives_up_nothing_while_another_directory_is_left_out() {
+    let node = Node::new();
+    node.start("a b c").unwrap();
+    node.rename("a", "lost");
+    node.declare_replaced("a");
+    assert!(!node.start("a c").unwrap().given_up.includes(id(1)));
+}
+
+#[test]
+fn a_declaration_from_before_the_last_start_of_an_earlier_release_replaces_no_disk() {
+    let node = Node::new();
+    fs::remove_file(node.path("a/last-start")).unwrap();
+    node.rename("b", "unmounted");
+    node.declare_replaced("b");
+    let marker = fs::File::open(node.path("b").join(REPLACED_FILE)).unwrap();
+    marker.set_modified(std::time::UNIX_EPOCH).unwrap();
+    assert_eq!(node.places(&node.start("a b").unwrap()), ["a", "b!"]);
 }

@@ -68,7 +68,7 @@ impl LogDirReporter {
         });
         let with_gaps = missing.iter().filter_map(|id| log_dirs.index_of(*id));
         let gaps = BTreeSet::from_iter(with_gaps).into_iter().map(|index| {
-            let gap = if log_dirs.is_unlisted(index) {
+            let gap = if log_dirs.has_left_log_dirs(index) {
                 LogDirGap::Unlisted
             } else {
                 LogDirGap::LacksLogs

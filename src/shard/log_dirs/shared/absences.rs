@@ -61,9 +61,14 @@ impl LogDirs {
         }
     }
 
-    /// Whether the directory has left `log.dirs` while it had replicas.
+    /// Whether the directory had replicas when it left `log.dirs`, or when another disk took its place.
     pub fn is_unlisted(&self, index: LogDirIndex) -> bool {
         index.position() >= self.0.listed_count
+    }
+
+    /// Whether the directory is unlisted, and no other disk is at its path.
+    pub fn has_left_log_dirs(&self, index: LogDirIndex) -> bool {
+        self.is_unlisted(index) && self.find(self.get(index).path()).is_none()
     }
 
     /// The directories that have left `log.dirs` and still have replicas. They are offline.
@@ -71,7 +76,8 @@ impl LogDirs {
         let all = (0..).map(LogDirIndex::new).zip(&self.0.directories);
         let has_replicas = |(index, _): &(LogDirIndex, _)| {
             let state = self.state();
-            (state.table.replicas.values()).any(|location| location.directory == *index)
+            self.has_left_log_dirs(*index)
+                && (state.table.replicas.values()).any(|location| location.directory == *index)
         };
         all.skip(self.0.listed_count).filter(has_replicas).collect()
     }

@@ -83,6 +83,8 @@ impl LogDirs {
     }
 
     pub fn mark_uncreated(&self, ids: impl IntoIterator<Item = TopicPartition>) {
+        // Collect before locking, because the iterator may ask which replicas are missing.
+        let ids = Vec::from_iter(ids);
         self.absences().uncreated.extend(ids);
     }
 

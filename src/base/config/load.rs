@@ -1,5 +1,6 @@
 //! Builds a `BrokerConfig` from the properties file, the environment and the command line, or reports all errors in them.
 
+mod group_protocols;
 mod image_stores;
 mod plug_ins;
 
@@ -272,21 +273,6 @@ impl Given {
         let stored_name = stored_name(name, setting);
         self.settings.set(&stored_name, value);
         self.places.insert(stored_name, entry.place);
-    }
-
-    /// Kafka's default and many compose files list `streams`. No client can rely on it unnoticed,
-    /// because the APIs of streams groups are not advertised.
-    fn drop_streams_protocol(&mut self) {
-        let given = parse_list(self.settings.get(PROTOCOLS).unwrap_or_default());
-        let (dropped, kept): (Vec<_>, Vec<_>) = given.partition(|name| *name == "streams");
-        if !dropped.is_empty() {
-            let kept = kept.join(",");
-            self.settings.set(PROTOCOLS, &kept);
-            self.warnings.push(format!(
-                "ignoring streams in {PROTOCOLS}: streams groups are not supported, so Kafka \
-                 Streams must use its default, group.protocol=classic"
-            ));
-        }
     }
 
     /// Accepts a config that has no effect in Corelog, whatever its value. A valid value of a dynamic config is kept for DescribeConfigs.

@@ -490,11 +490,11 @@ fn an_interrupted_move_of_the_metadata_log_leaves_one_whole_log_for_either_confi
             let started = node.start("a b").unwrap();
             assert_eq!(node.places(&started), ["a", "b"], "change {at}");
             for name in ["a", "m"] {
-                for file in ["__metadata/log-directories", "created-replicas"] {
-                    let exists = node.path(name).join(file).exists();
-                    assert_eq!(exists, name == afterwards, "change {at}: {name}/{file}");
-                }
+                let has_log = node.path(name).join(METADATA_DIRECTORY).exists();
+                assert_eq!(has_log, name == afterwards, "change {at}: {name}");
             }
+            let list = fs::read(node.path(afterwards).join("created-replicas"));
+            assert_eq!(list.unwrap(), b"list", "change {at}");
             is_met
         });
         assert!(change_count > 0);

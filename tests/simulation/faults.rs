@@ -4,9 +4,10 @@ use corelog_io::simulation::{DiskFaults, NodeId, PowerLoss, World};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use crate::killed_steps;
+use crate::{killed_steps, log_lines};
 
 pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
+    log_lines::note_failing_reads();
     if rng.random_bool(0.4) {
         // Aim at steps that random failures seldom hit.
         let words = [

@@ -1,6 +1,6 @@
 //! Copies the broker's log lines into the simulation's trace.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt::{self, Write};
 
 use corelog_io::simulation::{are_disks_untouched, trace_line};
@@ -23,7 +23,11 @@ const DAMAGE_PHRASES: [&str; 8] = [
 /// These lines are about the remote store, or about bytes that are set aside although a crash explains them.
 const OTHER_PHRASES: [&str; 2] = ["remote store", "the crash may have interrupted a write"];
 
+/// A replica reports a segment that it cannot read with this phrase too.
+const UNREADABLE_PHRASE: &str = "replica is damaged";
+
 thread_local! {
+    static MAY_READS_FAIL: Cell<bool> = const { Cell::new(false) };
     static FALSE_ALARM: RefCell<Option<String>> = const { RefCell::new(None) };
     static DAMAGED_READ: RefCell<Option<String>> = const { RefCell::new(None) };
 }
@@ -35,7 +39,13 @@ pub fn take_damaged_read() -> Option<String> {
 
 /// The first line since the last call in which a broker of this thread reports damage, although none was injected into its disks.
 pub fn take_false_alarm() -> Option<String> {
+    MAY_READS_FAIL.set(false);
     FALSE_ALARM.take()
+}
+
+/// Notes that the seed injects I/O errors into reads. An unreadable segment is damage, until the next call of `take_false_alarm`.
+pub fn note_failing_reads() {
+    MAY_READS_FAIL.set(true);
 }
 
 /// Captures all levels down to debug.
@@ -74,6 +84,7 @@ impl Subscriber for LogLines {
         if *event.metadata().level() <= Level::WARN
             && has_any(&DAMAGE_PHRASES)
             && !has_any(&OTHER_PHRASES)
+            && !(MAY_READS_FAIL.get() && line.0.contains(UNREADABLE_PHRASE))
             && are_disks_untouched()
         {
             FALSE_ALARM.with_borrow_mut(|first| _ = first.get_or_insert_with(|| line.0.clone()));

@@ -111,8 +111,14 @@ impl Scenario {
             .trace_line(format_args!("node {at} has {fault:?} from now on"));
         match fault {
             Fault::DiskHangs => faults.hangs = true,
-            Fault::DiskFails => faults.fails = 1.0,
-            Fault::LogDirectoryFails => faults.fails_in = Some(("/kept-0", 1.0)),
+            Fault::DiskFails => {
+                crate::log_lines::note_failing_reads();
+                faults.fails = 1.0;
+            }
+            Fault::LogDirectoryFails => {
+                crate::log_lines::note_failing_reads();
+                faults.fails_in = Some(("/kept-0", 1.0));
+            }
             Fault::DiskFull => {
                 self.may_count_as_full_until
                     .insert(NodeId(at as i32), Duration::MAX);

@@ -173,6 +173,7 @@ impl Scenario {
             self.stage.counts.disk_faults += 1;
             self.harmed.borrow_mut().insert(at);
             self.broken = Some(at);
+            crate::log_lines::note_failing_reads();
             disk.set_faults(Some(DiskFaults {
                 fails: 1.0,
                 ..DiskFaults::default()

@@ -2,10 +2,11 @@
 //! producer. Tiered storage is then switched off and on again in some seeds, and the topic is deleted.
 
 use corelog_base::model::ProducerId;
-use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{DeleteRecordsRequest, ElectLeadersRequest};
 use rand::RngExt;
 
 use super::Scenario;
@@ -64,6 +65,9 @@ impl Scenario {
             self.settle()?;
         }
         let resumed = self.spawn(move |load| async move {
+            if factor == 1 {
+                give_up_local_records(&load).await;
+            }
             let retried = produce(&load, end - 1).await;
             assert_eq!(retried, end - 1, "a batch is doubled after a reset");
             let next = produce(&load, end).await;
@@ -133,6 +137,22 @@ fn log_up_to(end: i64) -> Vec<ProducerId> {
 
 async fn produce(load: &Load, sequence: i64) -> i64 {
     numbered_log::produce(load, TOPIC, PRODUCER, sequence).await
+}
+
+/// An only replica stays offline until an operator accepts the loss of what it may not have uploaded.
+async fn give_up_local_records(load: &Load) {
+    let partitions = TopicPartitions::default()
+        .with_topic(topic_name(TOPIC))
+        .with_partitions(vec![0]);
+    let request = ElectLeadersRequest::default()
+        .with_election_type(1)
+        .with_topic_partitions(Some(vec![partitions]));
+    loop {
+        load.any_broker().ask(2, &request).await;
+        if load.find_leader(TOPIC).await.is_some() {
+            return;
+        }
+    }
 }
 
 async fn delete_below(load: &Load, offset: i64) {

@@ -151,7 +151,7 @@ def test_an_only_replica_waits_while_its_broker_runs_on_another_data_directory(s
     brokers.stop(nodes=[3])
     brokers.start("a", nodes=[3])
     until("only the logs in the other directory are missing", lambda: brokers.offline() == newer)
-    brokers.corelog.run(f"topic delete {brokers.topics.pop()} --yes")
+    brokers.corelog.run(f"topic delete {brokers.topics.pop()}")
     brokers.expect_whole()
 
 

@@ -353,7 +353,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::CancellationLosesIsr => (0, &["a reassignment removes"]),
         Planted::StaleReplicaReused => (1, &["files of a removed replica"]),
         Planted::RemovedReplicaNotRevoked => (0, &["valid journal entries overlap"]),
-        Planted::PowerLostStaysElectable => (1, &["may have lost records is electable"]),
+        Planted::PowerLostStaysElectable => (1, &["may have lost records is eligible"]),
         Planted::RestartedReplicaTrusted => (84, STALE_LEADER),
         Planted::AbortedRecordRead => (0, ABORTED_READ),
         Planted::ReadBeyondLastStableOffset => (0, ABORTED_READ),

@@ -166,7 +166,7 @@ fn check_copies(
         ),
         (
             is.elr.iter().all(|it| !has_just_lost(*it)),
-            "a broker that may have lost records is electable",
+            "a broker that may have lost records is eligible",
         ),
         (
             is.leader

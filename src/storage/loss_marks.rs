@@ -30,22 +30,27 @@ impl LossMark {
         created.map(drop).map_err(FileError::of("create", &path))
     }
 
-    /// Returns the newest damage and the newest `LOST_TAILS_MAX` tails, and removes the older files.
+    /// Returns the marks in `dir`, and removes the files of outdated ones.
     pub fn load(dir: &Path) -> Result<Vec<Self>, FileError> {
         let mut marks = Vec::new();
         for entry in fs::read_dir(dir).map_err(FileError::of("list", dir))? {
             let name = entry.map_err(FileError::of("list", dir))?.file_name();
             marks.extend(name.to_str().and_then(Self::parse));
         }
-        marks.sort_unstable();
-        let mut tails =
-            marks.split_off(marks.partition_point(|mark| matches!(mark, Self::Damage(_))));
-        let mut kept = tails.split_off(tails.len().saturating_sub(LOST_TAILS_MAX));
-        kept.extend(marks.pop());
-        for outdated in marks.into_iter().chain(tails) {
+        for outdated in Self::take_outdated(&mut marks) {
             atomic_file::remove(&dir.join(outdated.file_name()))?;
         }
-        Ok(kept)
+        Ok(marks)
+    }
+
+    /// Leaves the newest damage and the newest `LOST_TAILS_MAX` tails in `marks`, and returns the others.
+    pub fn take_outdated(marks: &mut Vec<Self>) -> Vec<Self> {
+        marks.sort_unstable();
+        let (mut damages, mut tails): (Vec<_>, Vec<_>) =
+            (marks.iter().copied()).partition(|mark| matches!(mark, Self::Damage(_)));
+        *marks = tails.split_off(tails.len().saturating_sub(LOST_TAILS_MAX));
+        marks.extend(damages.pop());
+        [damages, tails].concat()
     }
 
     fn file_name(self) -> String {

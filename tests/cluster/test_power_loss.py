@@ -242,6 +242,39 @@ def test_a_transaction_that_has_lost_a_batch_does_not_commit_and_the_next_one_do
     expect_one_transfer(cluster)
 
 
+@pytest.mark.parametrize("damage", [overwrite_debit, pytest.param(remove_journal, marks=pytest.mark.long)])
+def test_a_transaction_that_has_lost_a_batch_on_every_replica_does_not_commit(start_cluster, damage):
+    cluster = start_cluster(3, CONFIGS)
+    Replicated(cluster, "debit", (2, 3), ["min.insync.replicas=2"])
+    Replicated(cluster, "credit", (1,))
+    producer = begin_transfer(cluster)
+    time.sleep(SYNCED_S)
+    for node in (2, 3):
+        cluster.freeze(node)
+    for node in (2, 3):
+        cluster.script("kill", node)
+        damage(cluster.path(node, "data"))
+    restart(cluster, 2, 3)
+    with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
+        producer.commit_transaction(WAIT_S)
+    assert read_committed(cluster, "credit") == []
+
+
+@pytest.mark.long
+def test_a_transaction_commits_if_the_leader_has_the_batch_that_a_follower_has_lost(start_cluster):
+    cluster = start_cluster(3, CONFIGS)
+    debit = Replicated(cluster, "debit", (2, 3))
+    Replicated(cluster, "credit", (1,))
+    producer = begin_transfer(cluster)
+    time.sleep(SYNCED_S)
+    cluster.script("kill", 3)
+    overwrite_debit(cluster.path(3, "data"))
+    restart(cluster, 3)
+    assert debit.await_isr(2, 3) == 2
+    producer.commit_transaction(WAIT_S)
+    expect_one_transfer(cluster)
+
+
 def expect_one_transfer(cluster):
     for name in ("debit", "credit"):
         until(f"one {name} is visible", lambda name=name: read_committed(cluster, name) == [f"the {name}".encode()])
@@ -279,9 +312,45 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
     late = group_of(cluster, "late")
     late.commit(offsets=[TopicPartition("t", 0, 5, leader_epoch=0)], asynchronous=False)
     late.close()
-    assert committed(cluster, "late") == first_new
     with SchemaWire(cluster.clients[2]) as wire:
         moved = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [3]}]}]
         assert not error_codes(wire.ask("AlterPartitionReassignments", {"TimeoutMs": 30_000, "Topics": moved}, 0))
     until("the partition has moved", lambda: all(topic.state(node).leader == 3 for node in (1, 2, 3)))
     assert committed(cluster, "late") == first_new
+    for node in (1, 2, 3):
+        cluster.script("stop", node)
+    restart(cluster, 1, 2, 3)
+    topic.await_isr(3)
+    assert committed(cluster, "late") == first_new
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("epoch", [-1, 0])
+def test_a_consumer_that_starts_while_its_partition_has_no_leader_skips_no_new_record(volume, start_cluster, folder, epoch):
+    cluster = start_cluster(3, [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"])
+    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic.confirm(1, "abcde")
+    earlier = group_of(cluster, "early")
+    earlier.commit(offsets=[TopicPartition("t", 0, 5, leader_epoch=epoch)], asynchronous=False)
+    earlier.close()
+    time.sleep(SYNCED_S)
+    volume.drop_out(cluster, 1)
+    until("nobody leads", lambda: all(topic.state(node).leader == -1 for node in (2, 3)))
+    consumer, values = group_of(cluster, "early"), []
+    consumer.assign([TopicPartition("t", 0)])
+    assert consumer.poll(5) is None
+    # The consumer must find the log already grown beyond its offset.
+    consumer.pause(consumer.assignment())
+    restart(cluster, 1)
+    topic.confirm(1, "0123456")
+    assert topic.shown(1).index("0") < 5, "the remount has lost records"
+    consumer.resume(consumer.assignment())
+
+    def has_last():
+        if (record := consumer.poll(1)) and not record.error():
+            values.append(record.value().decode())
+        return "6" in values
+
+    until("the consumer has the last record", has_last)
+    consumer.close()
+    assert values == list("0123456")

@@ -14,7 +14,7 @@ const LATE_COMMIT_MS_MAX: i64 = 5 * 60 * 1000;
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct Losses {
-    /// When recovery last found that an only replica may have lost or aborted batches of a transaction.
+    /// When recovery last found that the replica may have lost or aborted batches of a transaction.
     pub damaged_at: Option<TimestampMs>,
     pub tails: Vec<LostTail>,
 }

@@ -8,9 +8,9 @@ use super::id::GroupId;
 use super::rules::ConsumerRules;
 use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::losses::Losses;
-use corelog_base::model::{TopicId, TopicName, TopicPartition};
+use corelog_base::model::{LeaderEpoch, TopicId, TopicName, TopicPartition};
 
-/// The current cluster metadata and configs. Groups of the classic protocol use only `losses`.
+/// The current cluster metadata and configs. Groups of the classic protocol use only `losses` and `unreported_epoch`.
 #[doc(hidden)]
 pub trait Cluster: Debug {
     fn rules(&self, group: &GroupId) -> ConsumerRules;
@@ -23,6 +23,12 @@ pub trait Cluster: Debug {
     /// What the partition's log has lost, if its leader has reported that.
     #[doc(hidden)]
     fn losses(&self, _partition: TopicPartition) -> Option<Rc<Losses>> {
+        None
+    }
+
+    /// Set while the partition has no leader that could report its losses: a leader epoch that no record read so far can exceed.
+    #[doc(hidden)]
+    fn unreported_epoch(&self, _partition: TopicPartition) -> Option<LeaderEpoch> {
         None
     }
 

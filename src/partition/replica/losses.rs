@@ -12,6 +12,25 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.loss_marks = marks;
     }
 
+    /// Adopts the lost tails that a leader reports, and with `takes_damage` its damage too. Returns the new marks, which the caller must store.
+    #[doc(hidden)]
+    pub fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark> {
+        let has_tail = |epoch| {
+            let mut own = self.loss_marks.iter();
+            own.any(|mark| matches!(mark, LossMark::Tail(_, own) if *own == epoch))
+        };
+        let tails = losses.tails.iter().filter(|tail| !has_tail(tail.epoch));
+        let damage = losses.damaged_at.filter(|_| takes_damage);
+        let mut new: Vec<_> = (tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)))
+            .chain(damage.map(LossMark::Damage))
+            .filter(|mark| !self.loss_marks.contains(mark))
+            .collect();
+        self.loss_marks.extend(&new);
+        let outdated = LossMark::take_outdated(&mut self.loss_marks);
+        new.retain(|mark| !outdated.contains(mark));
+        new
+    }
+
     /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
     /// that the replica has fetched again from a leader do not count as lost.
     #[doc(hidden)]

@@ -13,7 +13,7 @@ use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 
-/// How long OffsetFetch waits for the leaders. It then returns the offsets of the silent ones as they were committed.
+/// How long OffsetFetch waits for the leaders. The consumers of the silent ones must then check their offsets themselves.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The pause before a leader is asked again. It may not know yet that it leads.
@@ -24,7 +24,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Known {
-    /// The newest tails of all reports. A report stays true in later epochs, but a new leader may lack its marks.
+    /// The newest tails of all reports. A report stays true in later epochs, but a new leader may not have its marks yet.
     losses: Option<Rc<Losses>>,
     /// The leader epoch in which the leader was last asked, and for a silent leader the time at which to ask again.
     asked: Option<(LeaderEpoch, Option<Monotonic>)>,
@@ -64,6 +64,17 @@ impl KnownLosses {
                 && retry_at.is_none_or(|at| self.context.clock().monotonic() < at)
         });
         (state.leader_epoch > LeaderEpoch::FIRST && !is_asked).then_some(state.leader_epoch)
+    }
+
+    /// The newest epoch that the partition's records can have, if it has no leader or a silent one.
+    pub fn unreported_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
+        let image = self.context.committed_image();
+        let state = image.partition(id)?;
+        let asked = (self.partitions.borrow().get(&id)).and_then(|known| known.asked);
+        let is_silent = matches!(asked, Some((epoch, Some(_))) if epoch == state.leader_epoch);
+        // An unverified leader has appended nothing in its epoch.
+        let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.has_unverified_leader()));
+        (state.leader.is_none() || is_silent).then_some(epoch)
     }
 
     /// Completes when the leaders have answered, or after `WAIT_MAX`.

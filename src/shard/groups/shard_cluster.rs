@@ -11,7 +11,7 @@ use crate::groups::known_losses::KnownLosses;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::config::share_settings::ShareRules;
 use corelog_base::model::losses::Losses;
-use corelog_base::model::{NodeId, TopicId, TopicName, TopicPartition};
+use corelog_base::model::{LeaderEpoch, NodeId, TopicId, TopicName, TopicPartition};
 use corelog_coordinator::group::{Cluster, ConsumerRules, GroupId, RackSet, Topics};
 use corelog_metadata::{Acls, MetadataDelta, MetadataImage};
 
@@ -80,6 +80,10 @@ impl Cluster for ShardCluster {
 
     fn losses(&self, partition: TopicPartition) -> Option<Rc<Losses>> {
         self.losses.get(partition)
+    }
+
+    fn unreported_epoch(&self, partition: TopicPartition) -> Option<LeaderEpoch> {
+        self.losses.unreported_epoch(partition)
     }
 
     fn topics(&self) -> Arc<dyn Topics> {

@@ -9,7 +9,7 @@ use corelog_metadata::Partition;
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::LostEntries;
 
-/// What the first recovery of a replica after a start has found. Salvage marks the damage that it finds itself.
+/// What the first recovery of a replica after a start has found. Recovery itself marks the damage that it finds in the segments.
 pub(super) struct Findings {
     pub may_lack_unsynced: bool,
     pub lost_entries: Option<LostEntries>,
@@ -33,14 +33,14 @@ impl Findings {
         let lost_transactions = self.lacks_records
             || (self.lost_entries).is_some_and(LostEntries::may_include_transactions);
         let tail = (lost_tail && epoch.is_known()).then(|| LossMark::Tail(now(), epoch));
-        let damage = (lost_transactions && !state.is_replicated()).then(|| LossMark::Damage(now()));
+        let damage = lost_transactions.then(|| LossMark::Damage(now()));
         tail.into_iter().chain(damage).collect()
     }
 }
 
 /// Adds `new` to the marks in `directory`, and returns them all. The caller must sync the directory. On a full disk, the new marks last only
 /// as long as the replica stays open. Does blocking I/O.
-pub(super) fn add_marks(directory: &Path, new: &[LossMark]) -> Result<Vec<LossMark>, FileError> {
+pub fn add_marks(directory: &Path, new: &[LossMark]) -> Result<Vec<LossMark>, FileError> {
     let mut marks = LossMark::load(directory)?;
     for mark in new {
         match mark.create(directory) {

@@ -294,22 +294,35 @@ fn fetched(
     is_stable: bool,
     cluster: Option<&dyn Cluster>,
 ) -> FetchedOffset {
-    // An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
-    let rewound = stored.and_then(|stored| {
-        let topic = stored.topic_id;
-        let losses = cluster?.losses(TopicPartition { topic, partition })?;
-        losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
-    });
     FetchedOffset {
         is_unstable: !is_stable,
         topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
         topic: topic.clone(),
         partition,
-        committed: stored.map(|stored| Committed {
-            offset: rewound.unwrap_or(stored.offset),
-            leader_epoch: rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN),
-            metadata: stored.metadata.clone(),
-        }),
+        committed: stored.map(|stored| within_log(stored, partition, cluster)),
+    }
+}
+
+/// An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
+fn within_log(
+    stored: &StoredOffset,
+    partition: PartitionIndex,
+    cluster: Option<&dyn Cluster>,
+) -> Committed {
+    let topic = stored.topic_id;
+    let id = TopicPartition { topic, partition };
+    let losses = cluster.and_then(|cluster| cluster.losses(id));
+    let rewound = losses.and_then(|losses| {
+        losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
+    });
+    // With a leader epoch, the consumer itself checks the offset against the next leader's log (KIP-320).
+    let own_epoch = rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN);
+    let cluster = cluster.filter(|_| !own_epoch.is_known());
+    let leader_epoch = cluster.and_then(|cluster| cluster.unreported_epoch(id));
+    Committed {
+        offset: rewound.unwrap_or(stored.offset),
+        leader_epoch: leader_epoch.unwrap_or(own_epoch),
+        metadata: stored.metadata.clone(),
     }
 }
 

@@ -10,6 +10,7 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::partition_queue::PartitionQueue;
 use crate::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
+use crate::replication::follower::inherited_losses::InheritedLosses;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::write::intake::Intake;
@@ -45,7 +46,7 @@ impl ReplicaFetchers {
     }
 
     /// Passes each partition whose role has changed to the connections that replicate it. Runs for the lifetime of the shard.
-    pub async fn run(self: Rc<Self>) {
+    pub async fn run(self: Rc<Self>, losses: Rc<InheritedLosses>) {
         loop {
             let id = self.new_roles.next().await;
             self.follower_connections.on_new_role(id);
@@ -54,6 +55,7 @@ impl ReplicaFetchers {
             {
                 // The replica may have left the ISR, and then its idle consumers must return to the leader.
                 partition.report_to_sessions();
+                losses.on_following(id);
                 self.add(&partition, leader);
             }
             executor::yield_if_needed().await;

@@ -8,6 +8,7 @@
 //!     inbox          reads batches from the socket
 //!       partial_run    receives a large run of batches in place, part by part
 //! truncations    truncates logs as their leaders instruct
+//! inherited_losses  copies the leader's loss marks during catch-up
 //! ```
 //!
 //! Owns: this shard's subscriptions, and the batches that have arrived only in part.
@@ -19,6 +20,7 @@ mod fetcher;
 pub mod fetchers;
 mod held_acks;
 mod inbox;
+pub mod inherited_losses;
 mod partial_run;
 mod subscription;
 pub mod truncations;

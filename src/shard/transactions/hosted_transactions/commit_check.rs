@@ -1,7 +1,7 @@
 //! Refuses to commit a transaction of which a partition may have lost a part.
 //!
-//! An only replica can lose acknowledged batches to damage, and its salvage may abort the open transactions. It finds that at a restart. So
-//! a transaction that spans the restart of any broker asks its partitions with one replica before it commits. No other commit waits.
+//! A log can lose acknowledged batches to damage on every replica, and an only replica's salvage may abort the open transactions. A broker finds
+//! that at a restart. So a transaction that spans the restart of any broker asks its partitions before it commits. No other commit waits.
 
 use std::rc::Rc;
 
@@ -43,12 +43,8 @@ impl HostedTransactions {
         let (image, mut partitions) = (self.context().committed_image(), transaction.partitions);
         // The coordinator's own log may have lost the record that added a partition.
         partitions.push(self.tenure.partition().id());
-        partitions.retain(|id| {
-            image
-                .partition(*id)
-                .is_some_and(|state| !state.is_replicated())
-        });
-        (!partitions.is_empty()).then(|| CommitCheck {
+        partitions.retain(|id| image.partition(*id).is_some());
+        Some(CommitCheck {
             id: id.clone(),
             producer: *producer,
             started: transaction.started,

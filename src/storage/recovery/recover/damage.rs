@@ -6,6 +6,7 @@ use tracing::warn;
 use super::{CheckedSegments, Crash, Recovery};
 use crate::checkpoint::PartitionCheckpoint;
 use crate::directory::partition_files::{self, PartitionFiles};
+use crate::loss_marks::LossMark;
 use crate::recovery::replay::Replay;
 use crate::recovery::salvage::{DamagedLog, LostEntries, Salvage};
 use crate::recovery::scan::{ScanStart, ScanStop};
@@ -13,6 +14,8 @@ use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
+use corelog_io::clock::Clock;
+use corelog_io::dir;
 use corelog_io::file_error::FileError;
 
 /// How the damaged records of a log can be restored.
@@ -137,6 +140,14 @@ impl Recovery<'_> {
         })
     }
 
+    /// Marks a log that is about to be truncated at damage. Every other replica may have the same damage, so an open transaction may lose batches.
+    fn mark_damage(&self) -> Result<(), FileError> {
+        match LossMark::Damage(Clock::system().now()).create(self.dir) {
+            Err(error) if error.is_disk_full() => Ok(()),
+            created => created.and_then(|()| dir::sync_dir(self.dir)),
+        }
+    }
+
     /// Whether the last segment has more data after a long range of zeros at the log end. Checked only for a partition without other replicas.
     pub(super) fn has_distant_data(&self, replay: &Replay) -> Result<bool, FileError> {
         match (self.repair, self.files.segments.get(&replay.last_segment)) {
@@ -156,6 +167,9 @@ impl Recovery<'_> {
         has_data_after: bool,
         tail: Tail,
     ) -> Result<(), FileError> {
+        if matches!(tail, Tail::Suspect | Tail::Damaged) {
+            self.mark_damage()?;
+        }
         let (set_aside, end) = (SetAside::of_partition(self.dir), replay.end);
         let mut reason = format!("recovery truncated the log at offset {}", end.next_offset);
         if tail != Tail::Damaged {

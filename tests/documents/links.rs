@@ -90,7 +90,7 @@ fn every_link_and_anchor_in_pages_sources_scripts_and_alerts_resolves() {
         let (links, folder) = if file.ends_with(".md") {
             let folder = source.parent().expect("a file is in a folder");
             (markdown_links(&text), folder)
-        } else if file.starts_with("results/") {
+        } else if file.starts_with("results/") || file.starts_with("tests/releases/reports/") {
             continue;
         } else {
             (named_pages(&text), root())

@@ -17,7 +17,7 @@ const VERSUS: &str = "2026-12-30-versus-kafka-headline-cloud";
 
 fn stored(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../results")
+        .join("../tests/releases/reports")
         .join(name)
 }
 

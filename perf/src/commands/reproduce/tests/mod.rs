@@ -165,7 +165,7 @@ fn the_predicted_loads_add_up_to_the_reference_estimate() {
     assert_eq!(prediction.spare_disk_bytes_per_s(2, false), 1e9);
 }
 
-/// Uses the numbers of the run in results/2026-12-29-reproduce, where a prediction without yielding was twice the measured rate.
+/// Uses the numbers of the run in tests/releases/reports/2026-12-29-reproduce, where a prediction without yielding was twice the measured rate.
 #[test]
 fn the_predicted_catch_up_allows_for_yielding_to_clients() {
     let plan = Plan::new(30e6, 6, 60.0, "", 0);

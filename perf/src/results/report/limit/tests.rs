@@ -198,7 +198,7 @@ fn the_generator_its_cores_and_its_network_are_told_apart() {
     assert_limit(&[link], Network, "eth0");
 }
 
-/// The clusters in `results/2026-12-29-sizing` have no baseline, and ran on a busy machine.
+/// The clusters in `tests/releases/reports/2026-12-29-sizing` have no baseline, and ran on a busy machine.
 #[test]
 fn an_old_report_without_a_baseline_shows_saturation_by_its_queue() {
     let old = |preempted: u64, more: Change<'static>| {

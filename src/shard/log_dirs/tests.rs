@@ -9,6 +9,7 @@ use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName, TopicParti
 use corelog_controller::{METADATA_DIRECTORY, write_meta_properties};
 use corelog_io::clock::Monotonic;
 use corelog_io::fault_point::planned::{self, Fault};
+use corelog_io::file_error::FileError;
 use corelog_metadata::{ClusterId, DirectoryId, Loss, MetadataImage, MetadataRecord, Partition};
 use corelog_storage::directory::future_directory::FutureDirectory;
 use corelog_storage::directory::move_count;
@@ -89,7 +90,9 @@ impl Node {
         let mut config = self.config(names);
         config.log_dir = settle_home(&config)?;
         fs::create_dir_all(config.log_dir.join(METADATA_DIRECTORY)).unwrap();
-        write_meta_properties(&config.log_dir, cluster(), NODE, DirectoryId(1)).unwrap();
+        write_meta_properties(&config.log_dir, cluster(), NODE, DirectoryId(1))
+            .map_err(std::io::Error::other)
+            .map_err(FileError::of("write", &config.log_dir))?;
         start(&config, &self.image, Monotonic::ZERO)
     }
 

@@ -56,6 +56,9 @@ BREAKS = {
     "aliased": ("mod private { pub enum aliased { X } } pub type A = private::aliased;", "X", "X, Y", "its variants changed"),
     "reversed_bound": ("pub fn A<T>(_: T) {}", "{}", "where u8: From<T> {}", "A: changed"),
     "new_method": (METHOD, "pub fn", "pub fn g() {} pub fn", "A::g: new in the API"),
+    "hidden_addition": (METHOD, "pub fn", "#[doc(hidden)] pub fn g() {} pub fn", "A::g: a new hidden member"),
+    "method_of_hidden_type": ("#[doc(hidden)] pub struct A; impl A {}", "{}", "{ pub fn g() {} }", "A::g: a new hidden member"),
+    "hidden_trait_method": ("pub trait A {}", "{}", "{ #[doc(hidden)] fn g(&self) {} }", "A::g: a new hidden member"),
     "whole_module": (OPAQUE, ";", "; #[doc(hidden)] pub struct B;", "whole_module::B: new in the API"),
     "stale_addition": (OPAQUE, "", "", "but not new in the API"),
 }
@@ -64,7 +67,7 @@ COMPATIBLE = {
     "moved_to_new_crate": (MOVED, MOVED, "pub use newer::A;"),
     "renamed_inside": (OPAQUE, OPAQUE, "pub struct B(u8); pub use B as A;"),
     "new_inner_item": (OPAQUE, ";", "; pub struct B; impl From<B> for A { fn from(_: B) -> A { A(0) } }"),
-    "hidden_addition": (METHOD, "pub fn", "#[doc(hidden)] pub fn g() {} pub fn"),
+    "extension_trait": (OPAQUE, ";", "; pub trait B { fn g(&self) {} } impl B for A {}"),
     "listed_addition": (METHOD, "pub fn", "pub fn g() {} pub fn"),
     "other_spelling": (METHOD, "x: u8) -> Option<Self>", "y: u8) -> core::option::Option<A>"),
     "now_const": (METHOD, "pub fn", "pub const fn"),

@@ -49,6 +49,7 @@ def compare(folder: pathlib.Path, plain: Workspace, with_feature: Workspace) -> 
     for workspace, released in ((plain, facts), (with_feature, feature_facts)):
         surface = Surface(workspace, ROOT_CRATE, released)
         problems.update(breaks(released, surface.facts, read_lines(folder / GROWING_ENUMS)))
+        problems.update(f"{name}: a new hidden member, which the next release would freeze" for name in surface.hidden_additions)
         additions |= surface.additions
     listed = set(read_lines(folder / ADDITIONS))
     problems.update(f"{name}: new in the API, and not listed in {ADDITIONS}" for name in additions - listed)

@@ -49,7 +49,7 @@ def paths(workspace: Workspace, module: Item, prefix: str = "") -> Iterator[tupl
 
 
 class Surface:
-    """With `released`, only released paths and members are described, and the others are listed in `additions`.
+    """With `released`, only released paths and members are described, and the others are listed in `additions` or `hidden_additions`.
 
     New items therefore cannot change the names of the released items.
     """
@@ -57,6 +57,7 @@ class Surface:
     def __init__(self, workspace: Workspace, root: str, released: Facts | None = None) -> None:
         self.facts: Facts = {}
         self.additions: set[str] = set()
+        self.hidden_additions: set[str] = set()
         self.workspace = workspace
         self.released = released
         self.names: dict[Item, str] = {}
@@ -112,10 +113,10 @@ class Surface:
             self.add_inherent_members(name, item)
 
     def admit_member(self, key: Key, *member_and_owners: Item) -> bool:
-        """Returns whether the member is released. A new member is an addition, unless it is hidden or its type has no path."""
-        is_hidden = key[0].startswith("?") or any(item.has_attribute("doc(hidden)") for item in member_and_owners)
-        if self.is_new(key) and not is_hidden:
-            self.additions.add(key[0])
+        """Returns whether the member is released. A new member is an addition, unless its type has no path."""
+        if self.is_new(key) and not key[0].startswith("?"):
+            is_hidden = any(item.has_attribute("doc(hidden)") for item in member_and_owners)
+            (self.hidden_additions if is_hidden else self.additions).add(key[0])
         return not self.is_new(key)
 
     def add_fields(self, name: str, item: Item) -> None:

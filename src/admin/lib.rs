@@ -21,6 +21,7 @@ mod node_metrics;
 mod process;
 mod readiness;
 mod registry_metrics;
+mod released_names;
 mod series;
 mod server;
 mod shard_series;

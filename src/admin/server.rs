@@ -83,27 +83,7 @@ struct Pages {
 
 impl AdminServer {
     /// Listens on `listener` and serves from a new thread. That thread inherits the caller's CPU affinity, so call this from a thread
-    /// that is not pinned to a core.
-    pub fn start(
-        listener: &HostPort,
-        metrics: MetricsRegistry,
-        readiness: Arc<Readiness>,
-        cluster: ClusterWatch,
-        config: BrokerConfig,
-        connections_max: usize,
-    ) -> Result<Self, AdminError> {
-        Self::start_with_registry(
-            listener,
-            metrics,
-            readiness,
-            cluster,
-            config,
-            connections_max,
-            None,
-        )
-    }
-
-    /// Like `start`, with the schema registry's metrics and pages.
+    /// that is not pinned to a core. `schemas` adds the schema registry's metrics and pages.
     #[doc(hidden)]
     pub fn start_with_registry(
         listener: &HostPort,

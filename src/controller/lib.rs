@@ -61,6 +61,7 @@ pub use log::{
 };
 #[cfg(any(test, feature = "testing"))]
 pub use plan::LonePlanner;
+pub use plan::overrides_after;
 #[doc(hidden)]
 pub use plan::{
     ACL_BYTES_MAX, ACLS_MAX, ACLS_TEXT_BYTES_MAX, ENTRY_BYTES_MAX, QUOTA_ENTITIES_MAX,

@@ -1,7 +1,11 @@
-//! Keeps the method names of 0.2.0 working. New code calls the methods that these forward to.
+//! Keeps released names working. New code calls the functions that these forward to.
 
 use crate::log::LifecycleState;
 use crate::state::Controller;
+use crate::{DiskHealth, SettingsChange, overrides_after};
+use corelog_base::config::{AlterScope, BrokerConfig, ConfigError, Overrides};
+use corelog_io::clock::Clock;
+use corelog_io::disk::DiskActivity;
 
 impl Controller {
     #[doc(hidden)]
@@ -12,5 +16,23 @@ impl Controller {
     #[doc(hidden)]
     pub fn is_life_settled(&self) -> bool {
         self.is_lifecycle_state_settled()
+    }
+}
+
+impl SettingsChange {
+    pub fn applied_to(
+        &self,
+        scope: AlterScope,
+        before: &Overrides,
+        config: &BrokerConfig,
+    ) -> Result<Overrides, ConfigError> {
+        overrides_after(self, scope.into(), before, config)
+    }
+}
+
+impl DiskHealth {
+    /// Creates the tracker through which an executor reports its disk operations in the directory of the metadata log. Call this once per executor.
+    pub fn new_activity(&self, clock: Clock) -> DiskActivity {
+        self.new_activity_in(None, clock)
     }
 }

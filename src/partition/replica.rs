@@ -25,6 +25,7 @@ mod losses;
 mod producer_refusal;
 mod transactions;
 
+pub use losses::KeepsLossMarks;
 pub use producer_refusal::ProducerRefusal;
 
 /// How long a new leader waits for its followers to report their log ends before it serves fetches below its own high watermark. After that
@@ -406,17 +407,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends a validated batch, unless the producer state refuses it or the log cannot accept it yet.
-    pub fn append(
-        &mut self,
-        batch: &CheckedBatch,
-        kind: TransactionalAppend,
-        now: TimestampMs,
-        now_ns: u64,
-    ) -> Outcome {
-        self.append_continuing(batch, kind, false, now, now_ns)
-    }
-
-    /// Like `append`. If `continues` is set, the sequence check is skipped for an unknown producer, so that it can continue its sequence
+    /// If `continues` is set, the sequence check is skipped for an unknown producer, so that it can continue its sequence
     /// numbers in a topic that was deleted and created again.
     #[doc(hidden)]
     pub fn append_continuing(

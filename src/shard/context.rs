@@ -61,15 +61,6 @@ pub struct ShardLogDirs {
     pub rings: Vec<Option<OpenRing>>,
 }
 
-impl ShardLogDirs {
-    pub(super) fn only(setup: &mut ShardSetup) -> Self {
-        Self {
-            all: LogDirs::only(setup.log_dir.clone()),
-            rings: vec![setup.ring.take()],
-        }
-    }
-}
-
 impl ShardSetup {
     pub(super) fn new_buffers(&self) -> Buffers {
         let files = OpenFiles::new(self.open_files_max, self.clock.clone());

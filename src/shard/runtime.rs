@@ -34,6 +34,7 @@ use corelog_io::clock::Clock;
 use corelog_io::planted::Planted;
 use corelog_io::{executor, exercise};
 use corelog_metadata::MetadataImage;
+use corelog_partition::replica::KeepsLossMarks;
 use corelog_peer::{ShardStream, Target};
 use corelog_writer::log_dir::LogDir;
 
@@ -54,22 +55,6 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Starts a shard that shares its memory budgets with no other.
-    pub fn start(setup: ShardSetup, found: PartitionsAtStart) -> Rc<Self> {
-        Self::start_sharing(setup, SharedBudgets::default(), found)
-    }
-
-    /// Starts a shard with one log directory.
-    #[doc(hidden)]
-    pub fn start_sharing(
-        mut setup: ShardSetup,
-        budgets: SharedBudgets,
-        found: PartitionsAtStart,
-    ) -> Rc<Self> {
-        let log_dirs = ShardLogDirs::only(&mut setup);
-        Self::start_in(setup, log_dirs, budgets, found)
-    }
-
     /// Hosts the partitions, and starts the shard's permanent tasks.
     #[doc(hidden)]
     pub fn start_in(

@@ -41,7 +41,6 @@ use corelog_partition::leader::Acks;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
-use corelog_storage::journal::rings;
 use corelog_storage::journal::stored::StoredJournal;
 use corelog_tiering::SimulatedStore;
 use corelog_writer::disk_guard::Room;
@@ -187,7 +186,12 @@ impl TestShard {
             }
         }
         journal.hold_only(&[].into()).unwrap();
-        OpenRing::open(rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0)).await
+        OpenRing::open(
+            corelog_storage::released_names::prepare(data, 1, Self::RING_BYTES)
+                .unwrap()
+                .remove(0),
+        )
+        .await
     }
 
     /// Stops the shard cleanly, and starts a new shard on the same directory.

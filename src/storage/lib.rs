@@ -27,7 +27,7 @@ pub mod marks;
 pub mod producers;
 pub mod reading;
 pub mod recovery;
-mod released_names;
+pub mod released_names;
 pub mod replicated_run;
 pub mod retention;
 mod search;

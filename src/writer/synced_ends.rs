@@ -39,7 +39,7 @@ impl SyncedEndsSaver {
     pub fn new(context: &Rc<WriterContext>, ring: &OpenRing) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            file: SyncedEndsFile::beside(&ring.prepared.path, ring.prepared.ring.id()),
+            file: SyncedEndsFile::of(&ring.prepared),
             partitions: RefCell::default(),
             listed: RefCell::default(),
             is_name_synced: Cell::new(false),

@@ -10,8 +10,8 @@ use corelog_base::record::header::stamp;
 use corelog_io::chunk::ChunkPool;
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::journal::block::BlockBuilder;
-use corelog_storage::journal::rings;
 use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::released_names::prepare;
 
 use crate::broker::{Broker, new_directory, until};
 use crate::memory::memory_group;
@@ -34,7 +34,7 @@ fn crash_with_journal(data: &Path, partition_count: i32, batch_count: i64, value
     let ring_bytes = (3 * entry_count * batch.len() as u64)
         .max(16 * MIB)
         .next_multiple_of(MIB);
-    let mut prepared = rings::prepare(data, 1, ring_bytes).unwrap().remove(0);
+    let mut prepared = prepare(data, 1, ring_bytes).unwrap().remove(0);
     let file = File::options().write(true).open(&prepared.path).unwrap();
     let (mut block, pool) = (BlockBuilder::default(), ChunkPool::new(MIB as usize));
     let mut write = |block: BlockBuilder| {

@@ -4,9 +4,8 @@ use bytes::{Bytes, BytesMut};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::decompressor::{DecompressError, Decompressor};
 use corelog_base::record::encode::{BatchBuilder, restamp, seal};
-use corelog_base::record::records::{
-    RecordReader, RecordsError, first_at_or_after, first_of_max_timestamp,
-};
+use corelog_base::record::records::{RecordReader, RecordsError};
+use corelog_base::record::released_names::{first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
     Attributes, Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,

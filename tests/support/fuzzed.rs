@@ -9,7 +9,8 @@ use corelog_base::protocol::frame::{self, Next};
 use corelog_base::protocol::request::Request;
 use corelog_base::record::encode::seal;
 use corelog_base::record::header::LOG_OVERHEAD_BYTES;
-use corelog_base::record::records::{RecordReader, first_at_or_after, first_of_max_timestamp};
+use corelog_base::record::records::RecordReader;
+use corelog_base::record::released_names::{first_at_or_after, first_of_max_timestamp};
 use corelog_base::record::{
     Codec, DecompressionLimits, RecordBatchHeader, RecordValidation, TimestampType,
     ValidationRules, validate,

@@ -6,8 +6,8 @@ use kafka_protocol::ResponseError;
 
 use super::config_changes::ChangeRefusal;
 use crate::admin_context::AdminContext;
-use corelog_base::config::{AlterOperation, AlterScope, listener_override};
-use corelog_controller::{ConfigChange, ConfigResource};
+use corelog_base::config::{AlterOperation, ResourceKind, listener_override};
+use corelog_controller::{ConfigChange, ConfigResource, overrides_after};
 use corelog_io::blocking;
 use corelog_io::tls::ServerTls;
 
@@ -48,9 +48,7 @@ async fn load_stores(context: &impl AdminContext, change: &ConfigChange) -> Resu
         return Ok(());
     }
     let before = image.broker_settings(Some(config.node_id));
-    let Ok(after) = change
-        .settings
-        .applied_to(AlterScope::Broker, &before, &config)
+    let Ok(after) = overrides_after(&change.settings, ResourceKind::Broker, &before, &config)
     else {
         return Ok(());
     };

@@ -53,13 +53,6 @@ pub struct Alteration {
 }
 
 /// The type of resource whose configs are altered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AlterScope {
-    Topic,
-    Broker,
-}
-
-/// Like [`AlterScope`], plus consumer groups. `AlterScope` is part of the released Rust API, so it cannot gain a variant.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResourceKind {
@@ -68,26 +61,7 @@ pub enum ResourceKind {
     Group,
 }
 
-impl From<AlterScope> for ResourceKind {
-    fn from(scope: AlterScope) -> Self {
-        match scope {
-            AlterScope::Topic => Self::Topic,
-            AlterScope::Broker => Self::Broker,
-        }
-    }
-}
-
 /// Returns the overrides with all alterations applied, or the first error. The alterations apply together or not at all.
-pub fn alter(
-    scope: AlterScope,
-    current: &Overrides,
-    alterations: &[Alteration],
-    broker: &BrokerConfig,
-) -> Result<Overrides, ConfigError> {
-    alter_resource(scope.into(), current, alterations, broker)
-}
-
-/// Like [`alter`], but also accepts the configs of a consumer group.
 #[doc(hidden)]
 pub fn alter_resource(
     kind: ResourceKind,
@@ -267,11 +241,11 @@ mod tests {
     }
 
     fn altered(
-        scope: AlterScope,
+        scope: ResourceKind,
         current: &[(&str, &str)],
         change: Alteration,
     ) -> Result<Overrides, ConfigError> {
-        alter(
+        alter_resource(
             scope,
             &current.iter().copied().collect(),
             &[change],
@@ -289,17 +263,20 @@ mod tests {
         let all: Vec<_> = (0..LISTENER_OVERRIDES_MAX)
             .map(|index| set(index.to_string()))
             .collect();
-        let full = alter(AlterScope::Broker, &Overrides::default(), &all, &config).unwrap();
-        assert!(alter(AlterScope::Broker, &full, &all, &config).is_ok());
-        assert!(alter(AlterScope::Broker, &full, &[set("more".into())], &config).is_err());
+        let full =
+            alter_resource(ResourceKind::Broker, &Overrides::default(), &all, &config).unwrap();
+        assert!(alter_resource(ResourceKind::Broker, &full, &all, &config).is_ok());
+        assert!(
+            alter_resource(ResourceKind::Broker, &full, &[set("more".into())], &config).is_err()
+        );
         let long = set("x".repeat(LISTENER_NAME_BYTES_MAX + 1));
-        assert!(altered(AlterScope::Broker, &[], long).is_err());
+        assert!(altered(ResourceKind::Broker, &[], long).is_err());
     }
 
     #[test]
     fn set_and_delete_change_one_override() {
         let set = alteration("retention.ms", AlterOperation::Set, Some("5"));
-        let result = altered(AlterScope::Topic, &[("segment.ms", "9")], set).unwrap();
+        let result = altered(ResourceKind::Topic, &[("segment.ms", "9")], set).unwrap();
         assert_eq!(
             result,
             [("retention.ms", "5"), ("segment.ms", "9")]
@@ -308,7 +285,7 @@ mod tests {
         );
         let delete = alteration("segment.ms", AlterOperation::Delete, None);
         assert!(
-            altered(AlterScope::Topic, &[("segment.ms", "9")], delete)
+            altered(ResourceKind::Topic, &[("segment.ms", "9")], delete)
                 .unwrap()
                 .is_empty()
         );
@@ -317,11 +294,11 @@ mod tests {
     #[test]
     fn deleting_a_config_that_is_not_set_succeeds_and_changes_nothing() {
         for (scope, set, deleted) in [
-            (AlterScope::Topic, "retention.ms", "no.such.config"),
-            (AlterScope::Topic, "retention.ms", "RETENTION.MS"),
-            (AlterScope::Broker, "log.retention.ms", "node.id"),
-            (AlterScope::Broker, "log.retention.ms", "ssl.key.password"),
-            (AlterScope::Broker, "log.retention.ms", "metric.reporters"),
+            (ResourceKind::Topic, "retention.ms", "no.such.config"),
+            (ResourceKind::Topic, "retention.ms", "RETENTION.MS"),
+            (ResourceKind::Broker, "log.retention.ms", "node.id"),
+            (ResourceKind::Broker, "log.retention.ms", "ssl.key.password"),
+            (ResourceKind::Broker, "log.retention.ms", "metric.reporters"),
         ] {
             let delete = alteration(deleted, AlterOperation::Delete, None);
             let result = altered(scope, &[(set, "5")], delete).unwrap();
@@ -332,13 +309,18 @@ mod tests {
     #[test]
     fn append_and_subtract_start_from_the_value_in_effect() {
         let append = alteration("cleanup.policy", AlterOperation::Append, Some("compact"));
-        let result = altered(AlterScope::Topic, &[], append.clone()).unwrap();
+        let result = altered(ResourceKind::Topic, &[], append.clone()).unwrap();
         assert_eq!(
             result.get("cleanup.policy"),
             Some("delete,compact"),
             "the default was delete"
         );
-        let again = altered(AlterScope::Topic, &[("cleanup.policy", "compact")], append).unwrap();
+        let again = altered(
+            ResourceKind::Topic,
+            &[("cleanup.policy", "compact")],
+            append,
+        )
+        .unwrap();
         assert_eq!(
             again.get("cleanup.policy"),
             Some("compact"),
@@ -346,7 +328,7 @@ mod tests {
         );
         let subtract = alteration("cleanup.policy", AlterOperation::Subtract, Some("delete"));
         let result = altered(
-            AlterScope::Topic,
+            ResourceKind::Topic,
             &[("cleanup.policy", "delete,compact")],
             subtract,
         )
@@ -360,7 +342,7 @@ mod tests {
             altered(scope, &[], alteration(name, operation, value)).unwrap_err()
         };
         use AlterOperation::{Append, Set};
-        use AlterScope::{Broker, Topic};
+        use ResourceKind::{Broker, Topic};
         let error = refused(Topic, "retention.ms", Append, Some("5"));
         assert_eq!(error, ConfigError::NotAList("retention.ms".into()));
         assert_eq!(
@@ -391,8 +373,8 @@ mod tests {
             alteration("retention.ms", AlterOperation::Set, Some("1")),
             alteration("retention.ms", AlterOperation::Delete, None),
         ];
-        let error = alter(
-            AlterScope::Topic,
+        let error = alter_resource(
+            ResourceKind::Topic,
             &Overrides::default(),
             &twice,
             &BrokerConfig::default(),

@@ -35,14 +35,6 @@ pub fn cordons(value: &str, log_dir: &Path) -> bool {
     parse_list(value).any(|entry| entry == "*" || names(Path::new(entry)))
 }
 
-/// Checks that `cordoned.log.dirs` is `*` or names `log_dir`, which is `None` if the broker's directory is unknown.
-pub fn check_cordoned_dirs(
-    overrides: &Overrides,
-    log_dir: Option<&Path>,
-) -> Result<(), ConfigError> {
-    check_cordoned_among(overrides, &Vec::from_iter(log_dir.map(Path::to_owned)))
-}
-
 /// Checks that each entry of `cordoned.log.dirs` is `*` or one of `log_dirs`. `log_dirs` is empty if the broker's directories are unknown.
 pub fn check_cordoned_among(
     overrides: &Overrides,
@@ -81,6 +73,7 @@ pub fn check_not_cordoned(overrides: &Overrides) -> Result<(), ConfigError> {
 mod tests {
     use super::*;
     use crate::config::BrokerConfig;
+    use crate::config::check_cordoned_dirs;
 
     fn cordoning(dirs: &str) -> Overrides {
         [(CORDONED_LOG_DIRS, dirs)].into_iter().collect()

@@ -39,6 +39,7 @@ mod properties;
 mod providers;
 mod quota_settings;
 mod registry_settings;
+mod released_names;
 mod remote_log_settings;
 mod remote_store;
 mod replication;
@@ -56,7 +57,7 @@ mod values;
 
 pub use acl_settings::AuthorizerConfig;
 pub use admin_settings::{ADMIN_TLS_NAME, AdminSecurityConfig};
-pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overrides};
+pub use alter::{AlterOperation, Alteration, check_topic_overrides};
 #[doc(hidden)]
 pub use alter::{ResourceKind, alter_resource};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
@@ -72,9 +73,7 @@ pub use error::ConfigError;
 pub use group_settings::{
     Assignor, ConsumerGroupConfig, GROUP_SETTINGS, GroupTiming, MigrationPolicy,
 };
-pub use healing::{
-    CORDONED_LOG_DIRS, HealingConfig, check_cordoned_dirs, check_not_cordoned, is_cordoned,
-};
+pub use healing::{CORDONED_LOG_DIRS, HealingConfig, check_not_cordoned, is_cordoned};
 #[doc(hidden)]
 pub use java_pattern::{JavaPattern, Replacement, UnsupportedText};
 pub use layers::{Candidate, Source};
@@ -89,6 +88,7 @@ pub use properties::{decode as decode_text, parse_properties};
 pub use providers::ConfigProviders;
 #[doc(hidden)]
 pub use registry_settings::{REGISTRY_TLS_NAME, REGISTRY_TOPIC, RegistryConfig};
+pub use released_names::{AlterScope, alter, check_cordoned_dirs};
 #[doc(hidden)]
 pub use remote_log_settings::{RemoteLogConfig, RemoteRates};
 #[doc(hidden)]

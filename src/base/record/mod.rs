@@ -21,7 +21,7 @@ mod metered;
 pub mod recompress;
 mod record_checks;
 pub mod records;
-mod released_names;
+pub mod released_names;
 mod snappy;
 pub mod validate;
 pub mod varint;

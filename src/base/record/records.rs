@@ -362,33 +362,3 @@ fn read_record_length(
     decompressor.consume(length_bytes);
     Ok(usize::try_from(length).ok())
 }
-
-/// The first record of the batch whose timestamp is `timestamp` or later.
-pub fn first_at_or_after(
-    bytes: &[u8],
-    timestamp: TimestampMs,
-    bounds: DecompressionLimits,
-) -> Result<Option<(Offset, TimestampMs)>, RecordsError> {
-    let mut reader = RecordReader::new(bytes, bounds)?;
-    while let Some(record) = reader.next_record()? {
-        if record.timestamp >= timestamp {
-            return Ok(Some((record.offset, record.timestamp)));
-        }
-    }
-    Ok(None)
-}
-
-/// The first record that has the batch's largest timestamp. Returns `None` if the batch has no records.
-pub fn first_of_max_timestamp(
-    bytes: &[u8],
-    bounds: DecompressionLimits,
-) -> Result<Option<(Offset, TimestampMs)>, RecordsError> {
-    let mut reader = RecordReader::new(bytes, bounds)?;
-    let mut found: Option<(Offset, TimestampMs)> = None;
-    while let Some(record) = reader.next_record()? {
-        if found.is_none_or(|(_, max)| record.timestamp > max) {
-            found = Some((record.offset, record.timestamp));
-        }
-    }
-    Ok(found)
-}

@@ -34,13 +34,8 @@ struct Locked {
 }
 
 impl DiskHealth {
-    /// Creates the tracker through which an executor reports its disk operations in the directory of the metadata log. Call this once per executor.
-    pub fn new_activity(&self, clock: Clock) -> DiskActivity {
-        self.new_activity_in(None, clock)
-    }
-
-    /// Like `new_activity`, for the given log directory, or for the directory of the metadata log if `None`. Each directory is timed separately,
-    /// because writes that complete on another disk would hide a hang.
+    /// Creates the tracker through which an executor reports its disk operations in one log directory, or with `None` in the directory of the metadata
+    /// log. Call this once per executor. Each directory is timed separately, because writes that complete on another disk would hide a hang.
     #[doc(hidden)]
     pub fn new_activity_in(&self, directory: Option<String>, clock: Clock) -> DiskActivity {
         let (activity, times) = ActivityTimes::with_activity(clock);

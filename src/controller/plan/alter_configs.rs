@@ -8,8 +8,8 @@ use super::{cordons, upgrade_gate};
 use crate::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::error::AlterConfigError;
 use corelog_base::config::{
-    AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
-    Overrides, ResourceKind, TopicTiering, alter_resource, check_not_cordoned, listener_override,
+    AlterOperation, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError, Overrides,
+    ResourceKind, TopicTiering, alter_resource, check_not_cordoned, listener_override,
 };
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicId};
@@ -153,28 +153,20 @@ impl SettingsChange {
             Self::ReplaceAll(settings) => settings.iter().map(set).collect(),
         }
     }
+}
 
-    pub fn applied_to(
-        &self,
-        scope: AlterScope,
-        before: &Overrides,
-        config: &BrokerConfig,
-    ) -> Result<Overrides, ConfigError> {
-        self.applied_to_resource(scope.into(), before, config)
-    }
-
-    pub(super) fn applied_to_resource(
-        &self,
-        kind: ResourceKind,
-        before: &Overrides,
-        config: &BrokerConfig,
-    ) -> Result<Overrides, ConfigError> {
-        let kept = match self {
-            Self::Incremental(_) => before,
-            Self::ReplaceAll(_) => &Overrides::default(),
-        };
-        alter_resource(kind, kept, &self.alterations(), config)
-    }
+/// The dynamic configs of a resource after `change`.
+pub fn overrides_after(
+    change: &SettingsChange,
+    kind: ResourceKind,
+    before: &Overrides,
+    config: &BrokerConfig,
+) -> Result<Overrides, ConfigError> {
+    let kept = match change {
+        SettingsChange::Incremental(_) => before,
+        SettingsChange::ReplaceAll(_) => &Overrides::default(),
+    };
+    alter_resource(kind, kept, &change.alterations(), config)
 }
 
 /// Rejects setting a listener's `ssl.*` configs for any broker but this one, because only a broker itself can check that its key store or trust
@@ -212,7 +204,7 @@ fn plan_change(
                 .ok_or_else(|| AlterConfigError::UnknownTopic(name.clone()))?;
             let changed = changed(
                 image,
-                AlterScope::Topic,
+                ResourceKind::Topic,
                 config,
                 &topic.overrides,
                 &change.settings,
@@ -232,7 +224,13 @@ fn plan_change(
         }
         ConfigResource::Broker(node) => {
             let before = image.broker_settings(Some(*node));
-            let changed = changed(image, AlterScope::Broker, config, &before, &change.settings)?;
+            let changed = changed(
+                image,
+                ResourceKind::Broker,
+                config,
+                &before,
+                &change.settings,
+            )?;
             let after: Overrides = changed.iter().flatten().cloned().collect();
             if after.get(CORDONED_LOG_DIRS) != before.get(CORDONED_LOG_DIRS) {
                 cordons::check(image.nodes(), config, *node, &after)?;
@@ -247,7 +245,7 @@ fn plan_change(
         ConfigResource::AllBrokers => {
             let changed = changed(
                 image,
-                AlterScope::Broker,
+                ResourceKind::Broker,
                 config,
                 &image.broker_settings(None),
                 &change.settings,
@@ -266,12 +264,12 @@ fn plan_change(
 /// Returns the resource's dynamic configs after `change`, or `None` if they equal `before`.
 fn changed(
     image: &MetadataImage,
-    scope: AlterScope,
+    kind: ResourceKind,
     config: &BrokerConfig,
     before: &Overrides,
     change: &SettingsChange,
 ) -> Result<Option<Vec<(String, String)>>, AlterConfigError> {
-    let after = change.applied_to(scope, before, config)?;
+    let after = overrides_after(change, kind, before, config)?;
     upgrade_gate::check(image.nodes(), &after)?;
     Ok((after != *before).then(|| {
         after

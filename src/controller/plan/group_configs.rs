@@ -1,5 +1,6 @@
 //! Plans changes to the configs of groups, within limits that keep a metadata snapshot small enough to send.
 
+use super::alter_configs::overrides_after;
 use crate::command::SettingsChange;
 use corelog_base::config::{BrokerConfig, ConfigError, ResourceKind};
 use corelog_metadata::{ClusterLevel, GroupSettingsRecord, MetadataImage, MetadataRecord};
@@ -34,7 +35,7 @@ impl<'a> GroupConfigPlanner<'a> {
     ) -> Result<Option<MetadataRecord>, ConfigError> {
         let stored = self.image.group_configs().get(group);
         let before = stored.cloned().unwrap_or_default();
-        let after = change.applied_to_resource(ResourceKind::Group, &before, config)?;
+        let after = overrides_after(change, ResourceKind::Group, &before, config)?;
         if after == before {
             return Ok(None);
         }

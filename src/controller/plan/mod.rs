@@ -25,6 +25,7 @@ mod security;
 mod shard_spread;
 mod upgrade_gate;
 
+pub use alter_configs::overrides_after;
 pub use internal_topic_replicas::add_internal_topic_replicas;
 #[cfg(any(test, feature = "testing"))]
 pub use lone_planner::LonePlanner;

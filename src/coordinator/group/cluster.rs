@@ -1,16 +1,14 @@
 //! The topics, racks and configs that consumer groups need from the cluster metadata. The shard implements these traits on its metadata image.
 
 use std::fmt::Debug;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use super::id::GroupId;
 use super::rules::ConsumerRules;
 use corelog_base::config::share_settings::ShareRules;
-use corelog_base::model::losses::Losses;
-use corelog_base::model::{LeaderEpoch, TopicId, TopicName, TopicPartition};
+use corelog_base::model::{TopicId, TopicName};
 
-/// The current cluster metadata and configs. Groups of the classic protocol use only `losses` and `unreported_epoch`.
+/// The current cluster metadata and configs. Groups of the classic protocol never use this trait.
 #[doc(hidden)]
 pub trait Cluster: Debug {
     fn rules(&self, group: &GroupId) -> ConsumerRules;
@@ -18,18 +16,6 @@ pub trait Cluster: Debug {
     #[doc(hidden)]
     fn share_rules(&self, _group: &GroupId) -> ShareRules {
         ShareRules::default()
-    }
-
-    /// What the partition's log has lost, if its leader has reported that.
-    #[doc(hidden)]
-    fn losses(&self, _partition: TopicPartition) -> Option<Rc<Losses>> {
-        None
-    }
-
-    /// Set while the partition has no leader that could report its losses: a leader epoch that no record read so far can exceed.
-    #[doc(hidden)]
-    fn unreported_epoch(&self, _partition: TopicPartition) -> Option<LeaderEpoch> {
-        None
     }
 
     fn topics(&self) -> Arc<dyn Topics>;

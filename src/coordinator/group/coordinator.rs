@@ -2,7 +2,10 @@
 
 mod invariants;
 mod jobs;
+mod losses;
 mod markers;
+
+pub use losses::{LossReports, RewindsOffsets};
 
 use std::rc::Rc;
 
@@ -22,8 +25,7 @@ use super::record::{
     BadRecord, GroupValue, OffsetValue, RecordKey, decode_entry, decode_share_entry,
 };
 use super::request::{
-    DeleteOffsetsRequest, FetchOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest,
-    ListRequest, SyncRequest,
+    DeleteOffsetsRequest, GroupRequest, HeartbeatRequest, LeaveRequest, ListRequest, SyncRequest,
 };
 use super::rules::GroupRules;
 use super::share_messages::ShareRequest;
@@ -32,7 +34,7 @@ use super::timers::{TimerKey, Timers};
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use corelog_base::metrics::GroupSample;
 use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName, TopicPartition};
+use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName};
 use corelog_io::clock::Monotonic;
 use corelog_io::random::KeyedMap;
 
@@ -62,6 +64,8 @@ pub struct Coordinator<T> {
     rules: GroupRules,
     /// If `None`, the coordinator supports only classic groups.
     cluster: Option<Rc<dyn Cluster>>,
+    /// If `None`, OffsetFetch returns all offsets as they were committed.
+    losses: Option<Rc<dyn LossReports>>,
     last_job_id: JobId,
     groups: KeyedMap<GroupId, Group<T>>,
     timers: Timers,
@@ -87,6 +91,7 @@ impl<T> Coordinator<T> {
         Self {
             rules,
             cluster: None,
+            losses: None,
             last_job_id: JobId::default(),
             groups: KeyedMap::default(),
             timers: Timers::default(),
@@ -212,23 +217,6 @@ impl<T> Coordinator<T> {
         self.groups.get(id).map(Group::sample)
     }
 
-    /// The partitions for which `request` would return an offset.
-    #[doc(hidden)]
-    pub fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition> {
-        let group = self.groups.get(&request.group);
-        let fetched = group.and_then(|group| group.fetch(request, None).ok());
-        let committed = fetched
-            .into_iter()
-            .flatten()
-            .filter(|fetched| fetched.committed.is_some());
-        committed
-            .map(|fetched| TopicPartition {
-                topic: fetched.topic_id,
-                partition: fetched.partition,
-            })
-            .collect()
-    }
-
     pub fn group_ids(&self) -> Vec<GroupId> {
         self.groups.keys().cloned().collect()
     }
@@ -276,9 +264,9 @@ impl<T> Coordinator<T> {
             }
             GroupRequest::FetchOffsets(request) => {
                 let offsets = match self.groups.get(&request.group) {
-                    Some(group) => group.fetch(request, self.cluster.as_deref()),
+                    Some(group) => group.fetch(request, self.losses.as_deref()),
                     None => Group::<T>::new(request.group.clone())
-                        .fetch(request, self.cluster.as_deref()),
+                        .fetch(request, self.losses.as_deref()),
                 };
                 return Ok(Admitted::Answered(GroupAnswer::FetchOffsets(offsets)));
             }

@@ -55,7 +55,7 @@ pub use consumer_messages::{
     Caller, ConsumerHeartbeat, ConsumerHeartbeatRequest, DescribedConsumer, DescribedConsumerGroup,
     Partitions, TopicNames,
 };
-pub use coordinator::{Coordinator, Replayed};
+pub use coordinator::{Coordinator, LossReports, Replayed, RewindsOffsets};
 pub use group_offsets::TopicIds;
 #[doc(hidden)]
 pub use id::MemberEpoch;

@@ -9,6 +9,8 @@ mod eviction;
 mod invariants;
 mod restarts;
 
+pub use restarts::TracksRestarts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

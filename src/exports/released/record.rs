@@ -49,8 +49,9 @@ pub mod recompress {
 pub mod records {
     pub use corelog_base::record::records::{
         RECORD_HEADERS_MAX, Record, RecordBody, RecordHeaders, RecordProblem, RecordReader,
-        RecordsError, first_at_or_after, first_of_max_timestamp,
+        RecordsError,
     };
+    pub use corelog_base::record::released_names::{first_at_or_after, first_of_max_timestamp};
 }
 
 pub mod validate {

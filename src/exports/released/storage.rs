@@ -175,8 +175,9 @@ pub mod journal {
 
     pub mod rings {
         pub use corelog_storage::journal::rings::{
-            JournalInUse, PreparedRing, abandon, prepare, ring_bytes, ring_path,
+            JournalInUse, PreparedRing, abandon, ring_bytes, ring_path,
         };
+        pub use corelog_storage::released_names::prepare;
     }
 
     pub mod stored {
@@ -281,7 +282,10 @@ pub mod recovery {
         pub use corelog_storage::recovery::recover::{
             ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation as Cut, Recovered,
             RecoveryError, RecoveryRules, SealedSegmentInfo, TruncationReason as CutReason,
-            recover, recover_only_replica, recover_only_tiered_replica,
+            recover,
+        };
+        pub use corelog_storage::released_names::{
+            recover_only_replica, recover_only_tiered_replica,
         };
     }
 
@@ -298,8 +302,9 @@ pub mod recovery {
     pub mod truncation {
         pub use corelog_storage::recovery::truncation::{
             Removed, TruncationError, TruncationRules, remove_local_records, reset,
-            set_segments_aside, start_over, truncate, truncate_to,
+            set_segments_aside, start_over, truncate,
         };
+        pub use corelog_storage::released_names::truncate_to;
     }
 }
 

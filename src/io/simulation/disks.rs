@@ -101,24 +101,6 @@ impl World {
         }
     }
 
-    /// Like `lose_power`, but all disks of the node drop out and are mounted again, without a reboot.
-    #[doc(hidden)]
-    pub fn remount_disks(&self, node: NodeId, loss: PowerLoss) {
-        if self.is_alive(node) {
-            self.kill(node);
-        }
-        let disk_count = self.shared.state.borrow().node(node).disks.0.len();
-        (0..disk_count).for_each(|id| self.disk(node, DiskId(id)).lose_unsynced(loss));
-    }
-
-    /// How often the node has lost unsynced writes, through a power loss or a remount.
-    #[doc(hidden)]
-    pub fn loss_count(&self, node: NodeId) -> u32 {
-        let state = self.shared.state.borrow();
-        let node = state.node(node);
-        node.boot_count + node.remount_counts.values().sum::<u32>()
-    }
-
     /// The disk that holds `path` now.
     #[doc(hidden)]
     pub fn disk_at(&self, node: NodeId, path: &Path) -> OneDisk<'_> {
@@ -216,6 +198,31 @@ impl OneDisk<'_> {
             other.is_tampered = true;
             *disk = other;
         });
+    }
+}
+
+/// Extends the released `World`.
+pub trait Remounts {
+    /// Like `lose_power`, but all disks of the node drop out and are mounted again, without a reboot.
+    fn remount_disks(&self, node: NodeId, loss: PowerLoss);
+
+    /// How often the node has lost unsynced writes, through a power loss or a remount.
+    fn loss_count(&self, node: NodeId) -> u32;
+}
+
+impl Remounts for World {
+    fn remount_disks(&self, node: NodeId, loss: PowerLoss) {
+        if self.is_alive(node) {
+            self.kill(node);
+        }
+        let disk_count = self.shared.state.borrow().node(node).disks.0.len();
+        (0..disk_count).for_each(|id| self.disk(node, DiskId(id)).lose_unsynced(loss));
+    }
+
+    fn loss_count(&self, node: NodeId) -> u32 {
+        let state = self.shared.state.borrow();
+        let node = state.node(node);
+        node.boot_count + node.remount_counts.values().sum::<u32>()
     }
 }
 

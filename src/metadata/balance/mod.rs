@@ -22,9 +22,12 @@ mod counts;
 mod layout;
 mod leaders;
 mod racks;
+mod released_names;
 mod repair;
 #[cfg(test)]
 mod tests;
+
+pub use released_names::plan_at_most;
 
 use corelog_base::model::NodeId;
 use layout::Layout;
@@ -99,20 +102,11 @@ pub enum Obstacle {
 
 /// Plans all moves that `goal` needs.
 pub fn plan(brokers: &[Broker], partitions: &[Partition], goal: Goal<'_>) -> Plan {
-    plan_at_most(usize::MAX, brokers, partitions, goal)
+    plan_replacing(&[], usize::MAX, brokers, partitions, goal)
 }
 
 /// Plans the first `moves_max` moves. Partitions with the fewest remaining replicas are repaired first. `Goal::Rebalance` takes no limit.
-pub fn plan_at_most(
-    moves_max: usize,
-    brokers: &[Broker],
-    partitions: &[Partition],
-    goal: Goal<'_>,
-) -> Plan {
-    plan_replacing(&[], moves_max, brokers, partitions, goal)
-}
-
-/// Like [`plan_at_most`], and also replaces the `lost` replicas: those in an offline log directory of a broker that is not leaving.
+/// Also replaces the `lost` replicas: those in an offline log directory of a broker that is not leaving.
 /// Each is given as the partition's index in `partitions` and the broker.
 #[doc(hidden)]
 pub fn plan_replacing(

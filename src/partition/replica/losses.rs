@@ -6,15 +6,24 @@ use corelog_base::model::losses::{Losses, LostTail};
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_storage::loss_marks::LossMark;
 
-impl<A, W: WaitsForBytes> Replica<A, W> {
-    #[doc(hidden)]
-    pub fn set_loss_marks(&mut self, marks: Vec<LossMark>) {
+/// Extends the released `Replica`.
+pub trait KeepsLossMarks {
+    fn set_loss_marks(&mut self, marks: Vec<LossMark>);
+
+    /// Adopts the lost tails that a leader reports, and with `takes_damage` its damage too. Returns the new marks, which the caller must store.
+    fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark>;
+
+    /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
+    /// that the replica has fetched again from a leader do not count as lost.
+    fn losses(&self, current: LeaderEpoch) -> Losses;
+}
+
+impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
+    fn set_loss_marks(&mut self, marks: Vec<LossMark>) {
         self.loss_marks = marks;
     }
 
-    /// Adopts the lost tails that a leader reports, and with `takes_damage` its damage too. Returns the new marks, which the caller must store.
-    #[doc(hidden)]
-    pub fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark> {
+    fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark> {
         let has_tail = |epoch| {
             let mut own = self.loss_marks.iter();
             own.any(|mark| matches!(mark, LossMark::Tail(_, own) if *own == epoch))
@@ -31,10 +40,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         new
     }
 
-    /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
-    /// that the replica has fetched again from a leader do not count as lost.
-    #[doc(hidden)]
-    pub fn losses(&self, current: LeaderEpoch) -> Losses {
+    fn losses(&self, current: LeaderEpoch) -> Losses {
         let mut losses = Losses::default();
         for &mark in &self.loss_marks {
             match mark {

@@ -28,7 +28,8 @@ use corelog_base::record::marker;
 use corelog_base::record::records::Record;
 use corelog_coordinator::WriteOutcome;
 use corelog_coordinator::group::{
-    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules,
+    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest,
+    GroupRules, RewindsOffsets,
 };
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
@@ -78,7 +79,10 @@ impl HostedGroups {
             cluster: cluster.clone(),
             tenure: Tenure::new(context, partition),
             writer: StateWriter::new(intake),
-            coordinator: RefCell::new(Coordinator::in_cluster(rules, cluster.clone())),
+            coordinator: RefCell::new(
+                Coordinator::in_cluster(rules, cluster.clone())
+                    .with_losses(cluster.known_losses().clone()),
+            ),
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
             sliced_count: Cell::new(0),

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crate::context::ShardContext;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::model::losses::{LOST_TAILS_MAX, Losses, LostTail};
 use corelog_base::model::{LeaderEpoch, TopicPartition};
+use corelog_coordinator::group::LossReports;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 
@@ -46,10 +48,6 @@ impl KnownLosses {
         }
     }
 
-    pub fn get(&self, id: TopicPartition) -> Option<Rc<Losses>> {
-        self.partitions.borrow().get(&id)?.losses.clone()
-    }
-
     /// The partition's leader epoch, if its leader must be asked. A log that is still in its first epoch has survived no crash.
     pub fn unasked_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
         let image = self.context.committed_image();
@@ -64,17 +62,6 @@ impl KnownLosses {
                 && retry_at.is_none_or(|at| self.context.clock().monotonic() < at)
         });
         (state.leader_epoch > LeaderEpoch::FIRST && !is_asked).then_some(state.leader_epoch)
-    }
-
-    /// The newest epoch that the partition's records can have, if it has no leader or a silent one.
-    pub fn unreported_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
-        let image = self.context.committed_image();
-        let state = image.partition(id)?;
-        let asked = (self.partitions.borrow().get(&id)).and_then(|known| known.asked);
-        let is_silent = matches!(asked, Some((epoch, Some(_))) if epoch == state.leader_epoch);
-        // An unverified leader has appended nothing in its epoch.
-        let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.has_unverified_leader()));
-        (state.leader.is_none() || is_silent).then_some(epoch)
     }
 
     /// Completes when the leaders have answered, or after `WAIT_MAX`.
@@ -95,7 +82,7 @@ impl KnownLosses {
                 let Some(mut losses) = reports.next().flatten() else {
                     return true;
                 };
-                if let Some(earlier) = self.get(id) {
+                if let Some(earlier) = self.losses(id) {
                     losses.tails.extend(&earlier.tails);
                     // The sort is stable, so the new report of a tail replaces the earlier one.
                     let key = |tail: &LostTail| Reverse((tail.found_at, tail.epoch));
@@ -121,5 +108,27 @@ impl KnownLosses {
         let image = self.context.committed_image();
         let mut partitions = self.partitions.borrow_mut();
         partitions.retain(|id, _| image.partition(*id).is_some());
+    }
+}
+
+impl LossReports for KnownLosses {
+    fn losses(&self, id: TopicPartition) -> Option<Rc<Losses>> {
+        self.partitions.borrow().get(&id)?.losses.clone()
+    }
+
+    fn unreported_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
+        let image = self.context.committed_image();
+        let state = image.partition(id)?;
+        let asked = (self.partitions.borrow().get(&id)).and_then(|known| known.asked);
+        let is_silent = matches!(asked, Some((epoch, Some(_))) if epoch == state.leader_epoch);
+        // An unverified leader has appended nothing in its epoch.
+        let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.has_unverified_leader()));
+        (state.leader.is_none() || is_silent).then_some(epoch)
+    }
+}
+
+impl fmt::Debug for KnownLosses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KnownLosses").finish_non_exhaustive()
     }
 }

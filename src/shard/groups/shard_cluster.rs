@@ -10,8 +10,7 @@ use crate::context::ShardContext;
 use crate::groups::known_losses::KnownLosses;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::config::share_settings::ShareRules;
-use corelog_base::model::losses::Losses;
-use corelog_base::model::{LeaderEpoch, NodeId, TopicId, TopicName, TopicPartition};
+use corelog_base::model::{NodeId, TopicId, TopicName};
 use corelog_coordinator::group::{Cluster, ConsumerRules, GroupId, RackSet, Topics};
 use corelog_metadata::{Acls, MetadataDelta, MetadataImage};
 
@@ -21,7 +20,7 @@ pub struct ShardCluster {
     /// The ACLs when `names_version` was last updated, compared by pointer to detect a change. The weak reference keeps their
     /// address from being reused.
     acls: RefCell<Weak<Acls>>,
-    losses: KnownLosses,
+    losses: Rc<KnownLosses>,
 }
 
 impl ShardCluster {
@@ -30,11 +29,11 @@ impl ShardCluster {
             context: context.clone(),
             names_version: Cell::new(0),
             acls: RefCell::default(),
-            losses: KnownLosses::new(context, calls),
+            losses: Rc::new(KnownLosses::new(context, calls)),
         })
     }
 
-    pub fn known_losses(&self) -> &KnownLosses {
+    pub fn known_losses(&self) -> &Rc<KnownLosses> {
         &self.losses
     }
 
@@ -76,14 +75,6 @@ impl Cluster for ShardCluster {
             .config()
             .share_groups
             .rules(image.group_configs().get(group.as_str()))
-    }
-
-    fn losses(&self, partition: TopicPartition) -> Option<Rc<Losses>> {
-        self.losses.get(partition)
-    }
-
-    fn unreported_epoch(&self, partition: TopicPartition) -> Option<LeaderEpoch> {
-        self.losses.unreported_epoch(partition)
     }
 
     fn topics(&self) -> Arc<dyn Topics> {

@@ -29,6 +29,7 @@ use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
 use corelog_metadata::{Loss, MetadataImage, Partition, Topic};
+use corelog_partition::replica::KeepsLossMarks;
 use corelog_partition::replica::Replica;
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
@@ -37,6 +38,7 @@ use corelog_storage::directory::partition_directory::{
 };
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
+use corelog_storage::journal::stored::CrashEvidence;
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
 use corelog_storage::log::{Log, LogId, LogSettings};

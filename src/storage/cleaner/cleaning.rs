@@ -13,7 +13,6 @@ use crate::cleaner::pass::Pass;
 use crate::cleaner::segment_group::SegmentGroup;
 use crate::cleaner::segment_source::SegmentSource;
 use crate::cleaner::transaction_filter::TransactionFilter;
-use crate::leader_epochs::LeaderEpochs;
 use crate::log::LogId;
 use crate::reading::open_files::OpenFiles;
 use crate::reading::record_steps::decompress_next;
@@ -128,19 +127,6 @@ impl Cleaning<'_> {
             map.advance(segment.next_offset().max(from));
         }
         Ok(map)
-    }
-
-    /// Like [`Self::clean_in`], but keeps nothing for the sake of replication: for a log without leader epochs and without other replicas.
-    pub async fn clean(
-        &self,
-        group: &SegmentGroup,
-        map: &OffsetMap,
-        last_of_producers: &FxHashMap<ProducerId, Offset>,
-        supervisor: &mut impl AsyncFnMut(Work) -> Result<(), CleaningError>,
-    ) -> Result<Option<CleanedSegment>, CleaningError> {
-        let pass = Pass::new(&LeaderEpochs::default(), map.end());
-        self.clean_in(&pass, group, map, last_of_producers, supervisor)
-            .await
     }
 
     /// Writes the records that compaction keeps of a group of segments into a cleaned segment. `None` if the group is a single segment that

@@ -183,8 +183,7 @@ impl Ring {
         slots::encode_first(JOURNAL_VERSION, &self.header.body(), PAGE_BYTES)
     }
 
-    #[doc(hidden)]
-    pub fn id(&self) -> RingId {
+    pub(super) fn id(&self) -> RingId {
         self.header.id
     }
 

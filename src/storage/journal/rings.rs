@@ -77,16 +77,6 @@ pub(super) fn usable_bytes(bytes: u64) -> u64 {
     }
 }
 
-/// Gives each shard an empty journal ring file of `size_bytes` with a new identity, and removes all other ring files. The journal must be
-/// empty. Does blocking I/O.
-pub fn prepare(
-    data: &Path,
-    shard_count: u16,
-    size_bytes: u64,
-) -> Result<Vec<PreparedRing>, FileError> {
-    Ok(prepare_with_ack_buffers(data, shard_count, size_bytes, 0)?.rings)
-}
-
 /// The journal files of one data directory, ready for use. Each list is either empty or has one element for each shard.
 #[derive(Default)]
 pub struct PreparedJournal {
@@ -94,7 +84,8 @@ pub struct PreparedJournal {
     pub ack_buffers: Vec<PreparedAckBuffer>,
 }
 
-/// Like [`prepare`]. Each ring also gets an ack buffer, unless `ack_buffer_bytes` is 0 or the buffers cannot be created.
+/// Gives each shard an empty journal ring file of `size_bytes` with a new identity, and removes all other ring files. The journal must be
+/// empty. Does blocking I/O. Each ring also gets an ack buffer, unless `ack_buffer_bytes` is 0 or the buffers cannot be created.
 pub fn prepare_with_ack_buffers(
     data: &Path,
     shard_count: u16,
@@ -141,10 +132,10 @@ pub fn prepare_with_ack_buffers(
     })
 }
 
-/// Undoes a `prepare` that has failed, so that its files take no space. Does blocking I/O.
+/// Undoes a `prepare_with_ack_buffers` that has failed, so that its files take no space. Does blocking I/O.
 pub fn abandon(data: &Path) -> Result<(), FileError> {
     Manifest::remove(data)?;
-    prepare(data, 0, 0).map(drop)
+    prepare_with_ack_buffers(data, 0, 0, 0).map(drop)
 }
 
 fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {

@@ -303,35 +303,6 @@ impl StoredJournal {
         held.is_none_or(|held| held.contains(&partition))
     }
 
-    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
-    #[doc(hidden)]
-    pub fn note_power_loss(&self) {
-        self.is_power_loss_noted.store(true, Ordering::Relaxed);
-    }
-
-    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
-    #[doc(hidden)]
-    pub fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
-        match self.crash_of(partition) {
-            Crash::PowerLoss { .. } => true,
-            Crash::Kill => false,
-            Crash::Unknown => self.is_power_loss_noted.load(Ordering::Relaxed),
-        }
-    }
-
-    /// What the end of the previous process may have done to the log that `partition` had in this directory.
-    #[doc(hidden)]
-    pub fn crash_of(&self, partition: TopicPartition) -> Crash {
-        match &self.synced_ends {
-            _ if !self.may_cover(partition) => Crash::Unknown,
-            Some(ends) => Crash::PowerLoss {
-                synced_end: ends.get(&partition).copied().unwrap_or_default(),
-            },
-            None if self.ring_count == 0 => Crash::Unknown,
-            None => Crash::Kill,
-        }
-    }
-
     /// The offsets that the partition may have used in damaged journal blocks. `ring` is the shard whose journal it wrote to, or `None` if
     /// that is unknown because the manifest is lost.
     #[doc(hidden)]
@@ -369,16 +340,8 @@ impl StoredJournal {
         self.waiting().contains_key(&partition)
     }
 
-    /// Writes the partition's journal entries into the segments in `dir`, without a sync. Returns the bytes written. Does blocking I/O.
-    pub fn replay(&self, partition: TopicPartition, dir: &Path) -> Result<u64, FileError> {
-        self.replay_into(ReplayTarget {
-            partition,
-            dir: dir.to_owned(),
-            is_only_replica: false,
-        })
-    }
-
-    /// Like [`Self::replay`], but takes a `ReplayTarget`. Reads the partition's whole ring file, unless [`Self::replay_ahead`] has done the work.
+    /// Writes the partition's journal entries into the segments of `target`, without a sync. Returns the bytes written. Does blocking I/O.
+    /// Reads the partition's whole ring file, unless [`Self::replay_ahead`] has done the work.
     pub fn replay_into(&self, target: ReplayTarget) -> Result<u64, FileError> {
         let partition = target.partition;
         self.replay_new(vec![target], 1);
@@ -582,5 +545,42 @@ impl StoredJournal {
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Extends the released `StoredJournal` with what it tells about the end of the previous process.
+pub trait CrashEvidence {
+    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
+    fn note_power_loss(&self);
+
+    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
+    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool;
+
+    /// What the end of the previous process may have done to the log that `partition` had in this directory.
+    fn crash_of(&self, partition: TopicPartition) -> Crash;
+}
+
+impl CrashEvidence for StoredJournal {
+    fn note_power_loss(&self) {
+        self.is_power_loss_noted.store(true, Ordering::Relaxed);
+    }
+
+    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
+        match self.crash_of(partition) {
+            Crash::PowerLoss { .. } => true,
+            Crash::Kill => false,
+            Crash::Unknown => self.is_power_loss_noted.load(Ordering::Relaxed),
+        }
+    }
+
+    fn crash_of(&self, partition: TopicPartition) -> Crash {
+        match &self.synced_ends {
+            _ if !self.may_cover(partition) => Crash::Unknown,
+            Some(ends) => Crash::PowerLoss {
+                synced_end: ends.get(&partition).copied().unwrap_or_default(),
+            },
+            None if self.ring_count == 0 => Crash::Unknown,
+            None => Crash::Kill,
+        }
     }
 }

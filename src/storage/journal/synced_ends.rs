@@ -15,6 +15,7 @@ use bytes::{Buf, BufMut};
 
 use super::block::{put_partition, take_partition};
 use super::ring::RingId;
+use super::rings::PreparedRing;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::checksum_frame::NumberedFrame;
 use corelog_io::file_error::{FileError, SYNC_LOG};
@@ -37,7 +38,11 @@ pub struct SyncedEndsFile {
 }
 
 impl SyncedEndsFile {
-    pub fn beside(ring_path: &Path, ring: RingId) -> Self {
+    pub fn of(prepared: &PreparedRing) -> Self {
+        Self::beside(&prepared.path, prepared.ring.id())
+    }
+
+    pub(super) fn beside(ring_path: &Path, ring: RingId) -> Self {
         let path = ring_path.with_extension(EXTENSION);
         Self { path, ring }
     }

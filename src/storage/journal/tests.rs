@@ -69,7 +69,7 @@ impl Data {
     }
 
     fn prepare(&mut self) {
-        self.rings = rings::prepare(self.path(), 2, RING_BYTES_MIN).unwrap();
+        self.rings = crate::released_names::prepare(self.path(), 2, RING_BYTES_MIN).unwrap();
     }
 
     fn path(&self) -> &Path {

@@ -80,34 +80,6 @@ pub fn recover(
     recover_after(Crash::Kill, dir, partition, rules, Repair::FromLeader)
 }
 
-/// Like [`recover`], for a partition without other replicas: the log continues after damage, with every batch that verifies.
-/// Set `may_have_lost_entries` if the journal (the shard's write-ahead log) that held this log's newest bytes is damaged.
-pub fn recover_only_replica(
-    dir: &Path,
-    partition: TopicPartition,
-    rules: &RecoveryRules,
-    may_have_lost_entries: bool,
-) -> Result<Recovered, RecoveryError> {
-    recover_only_tiered_replica(dir, partition, rules, may_have_lost_entries, None)
-}
-
-/// Like [`recover_only_replica`], with tiered storage. The remote store has the records below `remote_end`, so the local segments below that
-/// offset are removed (evicted) from a damaged log, and not rewritten.
-#[doc(hidden)]
-pub fn recover_only_tiered_replica(
-    dir: &Path,
-    partition: TopicPartition,
-    rules: &RecoveryRules,
-    may_have_lost_entries: bool,
-    remote_end: Option<Offset>,
-) -> Result<Recovered, RecoveryError> {
-    let repair = Repair::Salvage {
-        lost_entries: may_have_lost_entries.then(LostEntries::default),
-        remote_end,
-    };
-    recover_after(Crash::Kill, dir, partition, rules, repair)
-}
-
 /// Like [`recover`], after any kind of crash, and for a partition with or without other replicas.
 pub fn recover_after(
     crash: Crash,

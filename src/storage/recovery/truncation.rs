@@ -94,21 +94,6 @@ struct End {
     are_indexes_saved: bool,
 }
 
-/// Truncates the log in `dir` to `to`, or to the start of the batch that holds `to`, and returns the new log end offset. The log must be
-/// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Does blocking I/O: reads the
-/// batch headers after the last remaining index entry. Below the high watermark it may read a whole segment, or with transactions the whole log.
-///
-/// If `to` lies in a segment that may have been compacted, that whole segment is removed, because an active segment must have no offset gaps.
-/// Only a truncation below the high watermark reaches such a segment, and the leader has its records.
-pub fn truncate_to(
-    dir: &Path,
-    to: Offset,
-    producers: ProducerState,
-    rules: TruncationRules,
-) -> Result<Offset, TruncationError> {
-    truncate(dir, to, producers, rules, Removed::Discard)
-}
-
 /// What happens to the records that a truncation removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Removed {
@@ -117,7 +102,14 @@ pub enum Removed {
     SetAside,
 }
 
-/// Like [`truncate_to`], but `removed` chooses whether the removed records are discarded or kept in `__set_aside/`.
+/// Truncates the log in `dir` to `to`, or to the start of the batch that holds `to`, and returns the new log end offset. The log must be
+/// synced, and `producers` must be the state at its current end. The truncation is durable when this returns. Does blocking I/O: reads the
+/// batch headers after the last remaining index entry. Below the high watermark it may read a whole segment, or with transactions the whole log.
+///
+/// If `to` lies in a segment that may have been compacted, that whole segment is removed, because an active segment must have no offset gaps.
+/// Only a truncation below the high watermark reaches such a segment, and the leader has its records.
+///
+/// `removed` chooses whether the removed records are discarded or kept in `__set_aside/`.
 pub fn truncate(
     dir: &Path,
     to: Offset,

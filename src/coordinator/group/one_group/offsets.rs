@@ -3,7 +3,7 @@
 use super::Group;
 use crate::group::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
 use crate::group::call_context::CallContext;
-use crate::group::cluster::Cluster;
+use crate::group::coordinator::LossReports;
 use crate::group::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use crate::group::open_transactions::OpenTransactions;
 use crate::group::pending_writes::{Awaited, CommittingOffset};
@@ -158,23 +158,23 @@ impl<T> Group<T> {
     pub fn fetch(
         &self,
         request: &FetchOffsetsRequest,
-        cluster: Option<&dyn Cluster>,
+        reports: Option<&dyn LossReports>,
     ) -> Result<Vec<FetchedOffset>, GroupError> {
         self.protocol.check_fetch(request)?;
-        Ok(self.look_up(&request.partitions, cluster))
+        Ok(self.look_up(&request.partitions, reports))
     }
 
     fn look_up(
         &self,
         partitions: &FetchPartitions,
-        cluster: Option<&dyn Cluster>,
+        reports: Option<&dyn LossReports>,
     ) -> Vec<FetchedOffset> {
         match partitions {
             FetchPartitions::All => {
                 let stored = self.offsets.iter();
                 let stored = stored.filter_map(|(topic, partition, stored)| {
                     let is_stable = self.offsets.transaction_count(topic, partition) == 0;
-                    Some(fetched(topic, partition, Some(stored?), is_stable, cluster))
+                    Some(fetched(topic, partition, Some(stored?), is_stable, reports))
                 });
                 stored.collect()
             }
@@ -185,7 +185,7 @@ impl<T> Group<T> {
                         let (stored, is_stable) =
                             self.offsets.get_with_stability(&asked.topic, partition);
                         let stored = stored.filter(|it| is_same_topic(it.topic_id, asked.topic_id));
-                        found.push(fetched(&asked.topic, partition, stored, is_stable, cluster));
+                        found.push(fetched(&asked.topic, partition, stored, is_stable, reports));
                     }
                 }
                 found
@@ -292,14 +292,14 @@ fn fetched(
     partition: PartitionIndex,
     stored: Option<&StoredOffset>,
     is_stable: bool,
-    cluster: Option<&dyn Cluster>,
+    reports: Option<&dyn LossReports>,
 ) -> FetchedOffset {
     FetchedOffset {
         is_unstable: !is_stable,
         topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
         topic: topic.clone(),
         partition,
-        committed: stored.map(|stored| within_log(stored, partition, cluster)),
+        committed: stored.map(|stored| within_log(stored, partition, reports)),
     }
 }
 
@@ -307,18 +307,18 @@ fn fetched(
 fn within_log(
     stored: &StoredOffset,
     partition: PartitionIndex,
-    cluster: Option<&dyn Cluster>,
+    reports: Option<&dyn LossReports>,
 ) -> Committed {
     let topic = stored.topic_id;
     let id = TopicPartition { topic, partition };
-    let losses = cluster.and_then(|cluster| cluster.losses(id));
+    let losses = reports.and_then(|reports| reports.losses(id));
     let rewound = losses.and_then(|losses| {
         losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
     });
     // With a leader epoch, the consumer itself checks the offset against the next leader's log (KIP-320).
     let own_epoch = rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN);
-    let cluster = cluster.filter(|_| !own_epoch.is_known());
-    let leader_epoch = cluster.and_then(|cluster| cluster.unreported_epoch(id));
+    let reports = reports.filter(|_| !own_epoch.is_known());
+    let leader_epoch = reports.and_then(|reports| reports.unreported_epoch(id));
     Committed {
         offset: rewound.unwrap_or(stored.offset),
         leader_epoch: leader_epoch.unwrap_or(own_epoch),

@@ -5,19 +5,38 @@ use super::{Coordinator, Time};
 use crate::transaction::{DescribedTransaction, Effects, Producer, TransactionState};
 use corelog_base::model::{ProducerId, TopicPartition, TransactionalId};
 
-impl<T> Coordinator<T> {
+/// Extends the released `Coordinator`.
+pub trait TracksRestarts<T> {
     /// Reports that a broker has restarted since the last request.
-    #[doc(hidden)]
-    pub fn on_broker_restart(&mut self) {
+    fn on_broker_restart(&mut self);
+
+    /// The ongoing transaction of `producer`, if a broker may have restarted since it began.
+    fn spanning_restart(
+        &self,
+        id: &TransactionalId,
+        producer: Producer,
+    ) -> Option<DescribedTransaction>;
+
+    /// The open transaction of a producer id, if it includes `partition`.
+    fn open_in(
+        &self,
+        producer_id: ProducerId,
+        partition: TopicPartition,
+    ) -> Option<(TransactionalId, DescribedTransaction)>;
+
+    /// Aborts an ongoing transaction of which a partition may have lost a part. Its producer is fenced as after a timeout.
+    fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T>;
+}
+
+impl<T> TracksRestarts<T> for Coordinator<T> {
+    fn on_broker_restart(&mut self) {
         for id in self.open.keys() {
             let entry = self.entries.get_mut(id).expect("an open id never expires");
             entry.spans_restart = entry.transaction.state == TransactionState::Ongoing;
         }
     }
 
-    /// The ongoing transaction of `producer`, if a broker may have restarted since it began.
-    #[doc(hidden)]
-    pub fn spanning_restart(
+    fn spanning_restart(
         &self,
         id: &TransactionalId,
         producer: Producer,
@@ -27,9 +46,7 @@ impl<T> Coordinator<T> {
             .then(|| entry.transaction.describe())
     }
 
-    /// The open transaction of a producer id, if it includes `partition`.
-    #[doc(hidden)]
-    pub fn open_in(
+    fn open_in(
         &self,
         producer_id: ProducerId,
         partition: TopicPartition,
@@ -41,9 +58,7 @@ impl<T> Coordinator<T> {
         })
     }
 
-    /// Aborts an ongoing transaction of which a partition may have lost a part. Its producer is fenced as after a timeout.
-    #[doc(hidden)]
-    pub fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
+    fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
         let entry = self.entries.get_mut(id).expect("an open id never expires");
         let producer = entry.transaction.producer;
         entry.transaction.abort(Some(producer), time.wall);

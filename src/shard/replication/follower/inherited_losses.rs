@@ -14,6 +14,7 @@ use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::model::losses::Losses;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::{dir, executor};
+use corelog_partition::replica::KeepsLossMarks;
 
 /// The most partitions that are asked for together. The others wait in the queue.
 const BATCH_MAX: usize = 256;

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use super::{HostedTransactions, Slot};
 use corelog_base::model::{TimestampMs, TopicPartition, TransactionOutcome, TransactionalId};
+use corelog_coordinator::transaction::TracksRestarts;
 use corelog_coordinator::transaction::{Producer, TransactionError, TransactionRequest};
 
 /// How long before a transaction's start a loss still counts against it, if the loss was timed by another broker's clock.

@@ -37,7 +37,7 @@ pub fn find_home(config: &BrokerConfig) -> Result<Home, LogDirsError> {
     let path = match configured.filter(|_| config.has_several_directories()) {
         Some(configured) => configured,
         None if all.contains(&found) => found.clone(),
-        None => first_formatted(&all).unwrap_or(&all[0]).clone(),
+        None => formatted(&all).next().unwrap_or(&all[0]).clone(),
     };
     if path == found && has_metadata(&found) {
         return Ok(Home { path, source: None });
@@ -88,8 +88,8 @@ fn has_metadata(directory: &Path) -> bool {
     fs::is_dir(directory.join(METADATA_DIRECTORY))
 }
 
-fn first_formatted(all: &[PathBuf]) -> Option<&PathBuf> {
-    (all.iter()).find(|dir| stamp::is_formatted(dir).unwrap_or(false))
+fn formatted(all: &[PathBuf]) -> impl Iterator<Item = &PathBuf> {
+    (all.iter()).filter(|dir| stamp::is_formatted(dir).unwrap_or(false))
 }
 
 /// Finds the metadata log when none of the directories in `all` has it: at either end of a move that no start has followed, or in the home of the
@@ -113,7 +113,7 @@ fn former_home(all: &[PathBuf]) -> Result<Option<PathBuf>, LogDirsError> {
             return Ok(Some(source.clone()));
         }
     }
-    let Some(used) = first_formatted(all).filter(|_| may_look) else {
+    let Some(used) = last_start::last_used(formatted(all)).filter(|_| may_look) else {
         return Ok(None);
     };
     let Some(Recorded { home: former, .. }) = last_start::read(used)? else {

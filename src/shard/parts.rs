@@ -21,6 +21,7 @@ use crate::read::polls::Polls;
 use crate::read::reader::Reader;
 use crate::read::remote_cursors::RemoteCursors;
 use crate::remote::objects::RemoteObjects;
+use crate::replication::follower::fetcher::FetcherParts;
 use crate::replication::follower::fetchers::ReplicaFetchers;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
@@ -127,9 +128,7 @@ impl Parts {
             &context,
             roles.new_roles(),
             &table,
-            &replies,
-            &intake,
-            &truncations,
+            FetcherParts::new(&table, &replies, &intake, &truncations, &transaction_calls),
             &follower_connections,
         );
         let review = IsrReview::new(

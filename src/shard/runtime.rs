@@ -18,7 +18,6 @@ use crate::lifecycle::test_role::TestRole;
 use crate::log_dirs::LogDirs;
 use crate::memory_share::MemoryShare;
 use crate::parts::Parts;
-use crate::replication::follower::inherited_losses::InheritedLosses;
 use crate::replication::repair::scrubber::Scrubber;
 use crate::replication::resets::Resets;
 use crate::router::Router;
@@ -92,9 +91,7 @@ impl Shard {
         ) {
             executor::spawn_local(resets.run()).detach();
         }
-        let losses = InheritedLosses::new(&parts.context, &parts.table, &parts.transaction_calls);
-        executor::spawn_local(losses.clone().run()).detach();
-        executor::spawn_local(parts.fetchers.clone().run(losses)).detach();
+        executor::spawn_local(parts.fetchers.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();

@@ -13,7 +13,7 @@ use std::path::Path;
 use corelog_base::model::losses::LOST_TAILS_MAX;
 use corelog_base::model::{LeaderEpoch, TimestampMs};
 use corelog_io::file_error::FileError;
-use corelog_io::{atomic_file, fault_point, fs};
+use corelog_io::{atomic_file, dir, fault_point, fs};
 
 const SUFFIX: &str = ".loss";
 
@@ -32,13 +32,30 @@ impl LossMark {
 
     /// Returns the marks in `dir`, and removes the files of outdated ones.
     pub fn load(dir: &Path) -> Result<Vec<Self>, FileError> {
+        let mut marks = Self::list(dir)?;
+        for outdated in Self::take_outdated(&mut marks) {
+            atomic_file::remove(&dir.join(outdated.file_name()))?;
+        }
+        Ok(marks)
+    }
+
+    /// Makes `marks` the only marks in `dir`, and syncs the new ones.
+    pub fn store(dir: &Path, marks: &[Self]) -> Result<(), FileError> {
+        let stored = Self::list(dir)?;
+        for mark in marks.iter().filter(|mark| !stored.contains(mark)) {
+            mark.create(dir)?;
+        }
+        dir::sync_dir(dir)?;
+        // A removed mark that returns after a crash only fails a commit needlessly.
+        let mut outdated = stored.iter().filter(|mark| !marks.contains(mark));
+        outdated.try_for_each(|mark| atomic_file::remove(&dir.join(mark.file_name())).map(drop))
+    }
+
+    fn list(dir: &Path) -> Result<Vec<Self>, FileError> {
         let mut marks = Vec::new();
         for entry in fs::read_dir(dir).map_err(FileError::of("list", dir))? {
             let name = entry.map_err(FileError::of("list", dir))?.file_name();
             marks.extend(name.to_str().and_then(Self::parse));
-        }
-        for outdated in Self::take_outdated(&mut marks) {
-            atomic_file::remove(&dir.join(outdated.file_name()))?;
         }
         Ok(marks)
     }

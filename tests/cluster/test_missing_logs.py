@@ -3,8 +3,13 @@
 import shutil
 
 import pytest
+from confluent_kafka import KafkaException
 from harness.command_line import CHECK_FAILED, CommandLine
-from harness.local_cluster import run, until
+from harness.local_cluster import WAIT_S, run, until
+from harness.replicated import Replicated
+from harness.schema_wire import SchemaWire
+from test_home_directory import configure
+from test_power_loss import CONFIGS, begin_transfer, commit, committed, elect_unclean, restart
 
 PARTITIONS = 4
 
@@ -195,4 +200,49 @@ def test_a_partition_whose_segments_are_moved_away_everywhere_stays_offline_unti
     for segment, saved in segments.items():
         saved.rename(segment)
     brokers.start()
+    brokers.expect_whole()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["omitted", "replaced"])
+def test_a_log_that_was_given_up_on_all_brokers_fails_its_open_transaction_and_rewinds_its_groups(start_cluster, folder, how):
+    brokers = Brokers(start_cluster, folder, 3, configs=CONFIGS)
+    cluster = brokers.cluster
+    debit, _, topic = (Replicated(cluster, name) for name in ("debit", "credit", "t"))
+    topic.confirm(1, "abcde")
+    commit(cluster, "plain", 5)
+    producer = begin_transfer(cluster)
+    for node in brokers.nodes:
+        for name, topics in {"a": ["__consumer_offsets", "__transaction_state", "credit"], "b": ["debit", "t"]}.items():
+            moved = {"Path": str(brokers.path(node, name)), "Topics": [{"Name": it, "Partitions": [0]} for it in topics]}
+            with SchemaWire(cluster.clients[node]) as wire:
+                wire.ask("AlterReplicaLogDirs", {"Dirs": [moved]})
+            for it in topics:
+                until("the replica has moved", (brokers.path(node, name) / f"{it}-0").exists)
+    brokers.stop()
+    for node in brokers.nodes if how == "replaced" else ():
+        shutil.rmtree(brokers.path(node, "b"))
+        brokers.path(node, "b").mkdir()
+        run(cluster.binary, "log", "replace-dir", brokers.path(node, "b"))
+    brokers.start("a" if how == "omitted" else "ab")
+    for lost in (debit, topic):
+        until("the dead leader's session has ended", lambda lost=lost: lost.state(1).leader == -1 or lost.latest(lost.state(1).leader)[0] == 0)
+        elect_unclean(lost)
+    first = debit.await_isr(1, 2, 3)
+    topic.confirm(topic.await_isr(1, 2, 3), "0123456")
+    brokers.stop(nodes=[first])
+    restart(cluster, first)
+    assert committed(cluster, "plain") == 0
+    with pytest.raises(KafkaException, match="FENCED"):
+        producer.commit_transaction(WAIT_S)
+
+
+@pytest.mark.long
+def test_the_metadata_log_returns_after_a_start_that_also_omitted_the_first_directory(start_cluster, folder):
+    brokers = Brokers(start_cluster, folder, 1, configs=[f"metadata.log.dir={folder}/home"])
+    brokers.create("one", 1)
+    for home, names in [("typo", "b"), ("home", "ab")]:
+        brokers.stop()
+        configure(brokers.cluster, metadata_log_dir=folder / home)
+        brokers.start(names)
     brokers.expect_whole()

@@ -8,8 +8,9 @@ import time
 import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.command_line import CommandLine
 from harness.local_cluster import WAIT_S, run, until
-from harness.replicated import Replicated
+from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
 from harness.share_wire import ACCEPT, Queue, ShareMember, deliveries
 from harness.suite import CHECKOUT
@@ -83,6 +84,12 @@ def read_committed(cluster, topic):
 
 def group_of(cluster, name):
     return Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": name, "enable.auto.commit": False})
+
+
+def commit(cluster, group, offset, epoch=-1):
+    consumer = group_of(cluster, group)
+    consumer.commit(offsets=[TopicPartition("t", 0, offset, leader_epoch=epoch)], asynchronous=False)
+    consumer.close()
 
 
 def committed(cluster, group):
@@ -261,18 +268,102 @@ def test_a_transaction_that_has_lost_a_batch_on_every_replica_does_not_commit(st
 
 
 @pytest.mark.long
-def test_a_transaction_commits_if_the_leader_has_the_batch_that_a_follower_has_lost(start_cluster):
+def test_a_transaction_commits_if_its_leader_has_copied_the_batch_that_it_had_lost(start_cluster):
     cluster = start_cluster(3, CONFIGS)
-    debit = Replicated(cluster, "debit", (2, 3))
+    debit = Replicated(cluster, "debit", (3, 2))
     Replicated(cluster, "credit", (1,))
     producer = begin_transfer(cluster)
     time.sleep(SYNCED_S)
     cluster.script("kill", 3)
     overwrite_debit(cluster.path(3, "data"))
     restart(cluster, 3)
-    assert debit.await_isr(2, 3) == 2
+    debit.await_isr(2, 3)
+    until("the mark is removed", lambda: not list(cluster.path(3, "data").glob("*/damage-*.loss")))
+    await_preferred_leader(debit, 3)
     producer.commit_transaction(WAIT_S)
     expect_one_transfer(cluster)
+
+
+@pytest.mark.long
+def test_a_follower_that_has_copied_a_damaged_log_fails_the_commit_as_leader(start_cluster):
+    cluster = start_cluster(3, [*CONFIGS, "transaction.state.log.min.isr=1"], controllers=1)
+    debit = Replicated(cluster, "debit", (2, 3), ["min.insync.replicas=1"])
+    Replicated(cluster, "credit", (1,))
+    Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "first"}).init_transactions(WAIT_S)
+    reassign(cluster, "__transaction_state", 1)
+    cluster.script("stop", 2)
+    debit.await_isr(3)
+    producer = begin_transfer(cluster)
+    time.sleep(SYNCED_S)
+    cluster.script("kill", 3)
+    overwrite_debit(cluster.path(3, "data"))
+    restart(cluster, 3, 2)
+    debit.await_isr(2, 3)
+    await_preferred_leader(debit, 2)
+    with pytest.raises(KafkaException, match="FENCED"):
+        producer.commit_transaction(WAIT_S)
+
+
+@pytest.mark.long
+def test_a_damaged_log_that_moves_beside_a_silent_leader_fails_the_commit(start_cluster):
+    cluster = start_cluster(3, [*CONFIGS, "broker.session.timeout.ms=10000"], controllers=1)
+    Replicated(cluster, "other", (2,), partitions=8)
+    cluster.script("stop", 2)
+    restart(cluster, 2)
+    debit = Replicated(cluster, "debit", (1,))
+    Replicated(cluster, "credit", (3,))
+    producer = begin_transfer(cluster)
+    reassign(cluster, "__transaction_state", 3)
+    time.sleep(SYNCED_S)
+    cluster.script("kill", 1)
+    overwrite_debit(cluster.path(1, "data"))
+    restart(cluster, 1)
+    debit.await_isr(1)
+    cluster.freeze(2)
+    start_reassignment(cluster, "other", 3, range(8))
+    reassign(cluster, "debit", 3)
+    os.kill(cluster.pids[2], signal.SIGCONT)
+    with pytest.raises(KafkaException, match="FENCED"):
+        producer.commit_transaction(WAIT_S)
+
+
+@pytest.mark.long
+def test_no_group_skips_a_new_record_after_all_replicas_were_truncated(start_cluster):
+    cluster = start_cluster(3, CONFIGS)
+    topic = Replicated(cluster, "t")
+    topic.confirm(1, "abcde")
+    commit(cluster, "plain", 5)
+    for node in (1, 2, 3):
+        cluster.script("stop", node)
+    for node in (1, 2, 3):
+        os.truncate(topic.segments(node)[0], 2 * len(batch("a")))
+    restart(cluster, 1, 2, 3)
+    elect_unclean(topic)
+    topic.confirm(topic.await_isr(1, 2, 3), "0123456")
+    assert committed(cluster, "plain") == 2
+
+
+def elect_unclean(topic):
+    def has_leader():
+        CommandLine(topic.cluster).run(f"cluster elect {topic.topic} 0 --unclean", code=None)
+        return topic.state(1).leader != -1
+
+    until("the partition has a leader", has_leader)
+
+
+def await_preferred_leader(topic, node):
+    until(f"node {node} leads", lambda: elect_preferred(topic.cluster.clients[1]) or topic.state(1).leader == node)
+
+
+def start_reassignment(cluster, topic, node, partitions=(0,)):
+    moved = [{"Name": topic, "Partitions": [{"PartitionIndex": index, "Replicas": [node]} for index in partitions]}]
+    with SchemaWire(cluster.clients[node]) as wire:
+        assert not error_codes(wire.ask("AlterPartitionReassignments", {"TimeoutMs": 30_000, "Topics": moved}, 0))
+
+
+def reassign(cluster, topic, node):
+    start_reassignment(cluster, topic, node)
+    until("the partition has moved", lambda: states(cluster.clients[node], topic)[0].replicas == [node])
 
 
 def expect_one_transfer(cluster):
@@ -309,13 +400,9 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
     topic.confirm(1, "0123456")
     first_new = topic.shown(1).index("0")
     assert first_new < 5, "the remount has lost records"
-    late = group_of(cluster, "late")
-    late.commit(offsets=[TopicPartition("t", 0, 5, leader_epoch=0)], asynchronous=False)
-    late.close()
-    with SchemaWire(cluster.clients[2]) as wire:
-        moved = [{"Name": "t", "Partitions": [{"PartitionIndex": 0, "Replicas": [3]}]}]
-        assert not error_codes(wire.ask("AlterPartitionReassignments", {"TimeoutMs": 30_000, "Topics": moved}, 0))
-    until("the partition has moved", lambda: all(topic.state(node).leader == 3 for node in (1, 2, 3)))
+    commit(cluster, "late", 5, epoch=0)
+    reassign(cluster, "t", 3)
+    until("all know the new leader", lambda: all(topic.state(node).leader == 3 for node in (1, 2, 3)))
     assert committed(cluster, "late") == first_new
     for node in (1, 2, 3):
         cluster.script("stop", node)
@@ -330,9 +417,7 @@ def test_a_consumer_that_starts_while_its_partition_has_no_leader_skips_no_new_r
     cluster = start_cluster(3, [*CONFIGS, f"log.dirs={folder}/volume-{{id}}/data"])
     topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
     topic.confirm(1, "abcde")
-    earlier = group_of(cluster, "early")
-    earlier.commit(offsets=[TopicPartition("t", 0, 5, leader_epoch=epoch)], asynchronous=False)
-    earlier.close()
+    commit(cluster, "early", 5, epoch)
     time.sleep(SYNCED_S)
     volume.drop_out(cluster, 1)
     until("nobody leads", lambda: all(topic.state(node).leader == -1 for node in (2, 3)))
@@ -352,5 +437,6 @@ def test_a_consumer_that_starts_while_its_partition_has_no_leader_skips_no_new_r
         return "6" in values
 
     until("the consumer has the last record", has_last)
+    consumer.commit(asynchronous=False)
     consumer.close()
     assert values == list("0123456")

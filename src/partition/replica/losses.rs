@@ -3,15 +3,20 @@
 use super::Replica;
 use crate::fetch_waiters::WaitsForBytes;
 use corelog_base::model::losses::{Losses, LostTail};
-use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
 use corelog_storage::loss_marks::LossMark;
 
 /// Extends the released `Replica`.
 pub trait KeepsLossMarks {
     fn set_loss_marks(&mut self, marks: Vec<LossMark>);
 
-    /// Adopts the lost tails that a leader reports, and with `takes_damage` its damage too. Returns the new marks, which the caller must store.
-    fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark>;
+    fn loss_marks(&self) -> &[LossMark];
+
+    /// Adds the losses that a leader reports. Returns whether the marks have changed.
+    fn inherit_losses(&mut self, losses: &Losses) -> bool;
+
+    /// Sets or removes the damage mark. Returns whether the marks have changed.
+    fn replace_damage(&mut self, found_at: Option<TimestampMs>) -> bool;
 
     /// The losses, which do not change while this replica leads in the epoch `current`. A lost tail ends where its epoch ends now, so records
     /// that the replica has fetched again from a leader do not count as lost.
@@ -23,21 +28,29 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         self.loss_marks = marks;
     }
 
-    fn inherit_losses(&mut self, losses: &Losses, takes_damage: bool) -> Vec<LossMark> {
+    fn loss_marks(&self) -> &[LossMark] {
+        &self.loss_marks
+    }
+
+    fn inherit_losses(&mut self, losses: &Losses) -> bool {
+        let own = self.loss_marks.clone();
         let has_tail = |epoch| {
-            let mut own = self.loss_marks.iter();
-            own.any(|mark| matches!(mark, LossMark::Tail(_, own) if *own == epoch))
+            (own.iter()).any(|mark| matches!(mark, LossMark::Tail(_, own) if *own == epoch))
         };
         let tails = losses.tails.iter().filter(|tail| !has_tail(tail.epoch));
-        let damage = losses.damaged_at.filter(|_| takes_damage);
-        let mut new: Vec<_> = (tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)))
-            .chain(damage.map(LossMark::Damage))
-            .filter(|mark| !self.loss_marks.contains(mark))
-            .collect();
-        self.loss_marks.extend(&new);
-        let outdated = LossMark::take_outdated(&mut self.loss_marks);
-        new.retain(|mark| !outdated.contains(mark));
-        new
+        let marks = &mut self.loss_marks;
+        marks.extend(tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)));
+        marks.extend(losses.damaged_at.map(LossMark::Damage));
+        LossMark::take_outdated(marks);
+        marks.iter().any(|mark| !own.contains(mark))
+    }
+
+    fn replace_damage(&mut self, found_at: Option<TimestampMs>) -> bool {
+        let is_damage = |mark: &mut _| matches!(mark, LossMark::Damage(_));
+        let own = self.loss_marks.extract_if(.., is_damage).max();
+        let new = found_at.map(LossMark::Damage);
+        self.loss_marks.extend(new);
+        own != new
     }
 
     fn losses(&self, current: LeaderEpoch) -> Losses {

@@ -15,7 +15,7 @@ use corelog_coordinator::group::LossReports;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 
-/// How long OffsetFetch waits for the leaders. The consumers of the silent ones must then check their offsets themselves.
+/// How long OffsetFetch waits for the leaders. See `UNSTABLE_MAX` for the offsets of the silent ones.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The pause before a leader is asked again. It may not know yet that it leads.
@@ -24,12 +24,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How long a silent leader delays no further OffsetFetch request.
 const SILENCE: Duration = Duration::from_secs(10);
 
+/// How long in one leader epoch an unchecked offset counts as unstable. That holds up the consumer's other partitions too. Afterwards the offset is
+/// returned as it was committed.
+const UNSTABLE_MAX: Duration = Duration::from_secs(30);
+
 #[derive(Default)]
 struct Known {
     /// The newest tails of all reports. A report stays true in later epochs, but a new leader may not have its marks yet.
     losses: Option<Rc<Losses>>,
     /// The leader epoch in which the leader was last asked, and for a silent leader the time at which to ask again.
     asked: Option<(LeaderEpoch, Option<Monotonic>)>,
+    /// Since when OffsetFetch has found no leader that answers, and in which leader epoch.
+    unreported: Option<(LeaderEpoch, Monotonic)>,
 }
 
 pub struct KnownLosses {
@@ -71,6 +77,23 @@ impl KnownLosses {
         for (id, epoch) in unasked {
             self.partitions.borrow_mut().entry(id).or_default().asked =
                 Some((epoch, Some(retry_at)));
+            self.note_unreported(id, epoch);
+        }
+    }
+
+    /// Starts the wait for a report if the partition has no leader.
+    pub fn note_if_leaderless(&self, id: TopicPartition) {
+        let image = self.context.committed_image();
+        if let Some(state) = image.partition(id).filter(|state| state.leader.is_none()) {
+            self.note_unreported(id, state.leader_epoch);
+        }
+    }
+
+    fn note_unreported(&self, id: TopicPartition, epoch: LeaderEpoch) {
+        let mut partitions = self.partitions.borrow_mut();
+        let unreported = &mut partitions.entry(id).or_default().unreported;
+        if unreported.is_none_or(|(noted, _)| noted < epoch) {
+            *unreported = Some((epoch, self.context.clock().monotonic()));
         }
     }
 
@@ -93,6 +116,7 @@ impl KnownLosses {
                 let known = Known {
                     losses: (!losses.tails.is_empty()).then(|| Rc::new(losses)),
                     asked: Some((epoch, None)),
+                    unreported: None,
                 };
                 self.partitions.borrow_mut().insert(id, known);
                 false
@@ -116,14 +140,15 @@ impl LossReports for KnownLosses {
         self.partitions.borrow().get(&id)?.losses.clone()
     }
 
-    fn unreported_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
+    fn awaits_report(&self, id: TopicPartition) -> bool {
+        let unreported = (self.partitions.borrow().get(&id)).and_then(|known| known.unreported);
         let image = self.context.committed_image();
-        let state = image.partition(id)?;
-        let asked = (self.partitions.borrow().get(&id)).and_then(|known| known.asked);
-        let is_silent = matches!(asked, Some((epoch, Some(_))) if epoch == state.leader_epoch);
-        // An unverified leader has appended nothing in its epoch.
-        let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.has_unverified_leader()));
-        (state.leader.is_none() || is_silent).then_some(epoch)
+        unreported
+            .zip(image.partition(id))
+            .is_some_and(|((epoch, since), state)| {
+                epoch == state.leader_epoch
+                    && self.context.clock().monotonic().since(since) < UNSTABLE_MAX
+            })
     }
 }
 

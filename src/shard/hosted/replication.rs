@@ -3,12 +3,19 @@
 use std::cell::Cell;
 
 use crate::hosted::local_starts::LocalStarts;
-use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TimestampMs};
 use corelog_metadata::Partition;
 
 /// Identifies a leader's process by node id and broker epoch. The leader epoch is left out, because the high watermark of one process does
 /// not fall when it continues in a new leader epoch.
 pub type LeaderProcess = (NodeId, Option<BrokerEpoch>);
+
+/// When the leader of `epoch` last found damage in its log, as it has reported to this follower.
+#[derive(Clone, Copy)]
+pub struct LeaderDamage {
+    pub epoch: LeaderEpoch,
+    pub found_at: Option<TimestampMs>,
+}
 
 #[derive(Default)]
 pub struct Replication {
@@ -19,6 +26,7 @@ pub struct Replication {
     compacted_end: Cell<Offset>,
     last_subscribed_epoch: Cell<Option<LeaderEpoch>>,
     last_heard: Cell<Option<(LeaderProcess, Offset)>>,
+    leader_damage: Cell<Option<LeaderDamage>>,
     local_starts: LocalStarts,
 }
 
@@ -64,6 +72,14 @@ impl Replication {
 
     pub fn set_compacted_end(&self, end: Offset) {
         self.compacted_end.set(end);
+    }
+
+    pub fn leader_damage(&self) -> Option<LeaderDamage> {
+        self.leader_damage.get()
+    }
+
+    pub fn set_leader_damage(&self, damage: LeaderDamage) {
+        self.leader_damage.set(Some(damage));
     }
 
     /// The leader epoch in which this replica last subscribed to a leader's batches. `None` if it has not done so since the log was opened.

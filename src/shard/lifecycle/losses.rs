@@ -13,8 +13,10 @@ use corelog_storage::recovery::recover::LostEntries;
 pub(super) struct Findings {
     pub may_lack_unsynced: bool,
     pub lost_entries: Option<LostEntries>,
-    /// The directory of an only replica was missing.
+    /// The replica's directory was missing, or its log was given up.
     pub lacks_records: bool,
+    /// Recovery has truncated the log at damage.
+    pub is_cut_short: bool,
     pub had_cached_writes: bool,
     /// `flush.messages=1`
     pub syncs_records: bool,
@@ -28,6 +30,7 @@ impl Findings {
         let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.leader == Some(me)));
         let lost_tail = lost_unsynced
             || self.lacks_records
+            || self.is_cut_short
             || self.had_cached_writes
             || self.lost_entries.is_some();
         let lost_transactions = self.lacks_records
@@ -40,7 +43,7 @@ impl Findings {
 
 /// Adds `new` to the marks in `directory`, and returns them all. The caller must sync the directory. On a full disk, the new marks last only
 /// as long as the replica stays open. Does blocking I/O.
-pub fn add_marks(directory: &Path, new: &[LossMark]) -> Result<Vec<LossMark>, FileError> {
+pub(super) fn add_marks(directory: &Path, new: &[LossMark]) -> Result<Vec<LossMark>, FileError> {
     let mut marks = LossMark::load(directory)?;
     for mark in new {
         match mark.create(directory) {

@@ -10,7 +10,7 @@ pub(super) mod applier;
 pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
-pub mod losses;
+mod losses;
 pub mod missing;
 pub(super) mod moving;
 mod open_batch;

@@ -294,8 +294,11 @@ impl PartitionToOpen {
             _ if self.is_counted_on() => Expected::Directory,
             _ => Expected::Anything,
         };
-        let is_start = matches!(self.open_reason, OpenReason::Start);
-        let was_missing = is_start && !fs::is_dir(directory.path());
+        let lacks_records = match self.open_reason {
+            OpenReason::Start => !fs::is_dir(directory.path()),
+            OpenReason::GivenUp => true,
+            _ => false,
+        };
         directory.claim(expected, displaced)?;
         let directory = directory.path().to_owned();
         let rules = RecoveryRules {
@@ -355,8 +358,8 @@ impl PartitionToOpen {
         let findings = Findings {
             may_lack_unsynced: journal.may_lack_unsynced(*partition),
             lost_entries,
-            lacks_records: was_missing && !self.state().is_replicated()
-                || matches!(self.open_reason, OpenReason::GivenUp),
+            lacks_records,
+            is_cut_short: recovered.is_cut_short || recovered.log_end_offset < crash.synced_end(),
             had_cached_writes,
             syncs_records: config.flush_message_count == 1,
         };

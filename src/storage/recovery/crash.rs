@@ -28,7 +28,7 @@ impl Crash {
     }
 
     /// The offset up to which the log is known to have been synced, apart from its recovery point.
-    pub(crate) fn synced_end(self) -> Offset {
+    pub fn synced_end(self) -> Offset {
         match self {
             Self::PowerLoss { synced_end } => synced_end,
             Self::Kill | Self::Unknown => Offset::ZERO,

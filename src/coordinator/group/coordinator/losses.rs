@@ -5,15 +5,15 @@ use std::rc::Rc;
 
 use super::Coordinator;
 use crate::group::request::FetchOffsetsRequest;
+use corelog_base::model::TopicPartition;
 use corelog_base::model::losses::Losses;
-use corelog_base::model::{LeaderEpoch, TopicPartition};
 
 pub trait LossReports: Debug {
     /// What the partition's log has lost, if its leader has reported that.
     fn losses(&self, partition: TopicPartition) -> Option<Rc<Losses>>;
 
-    /// Set while the partition has no leader that could report its losses: a leader epoch that no record read so far can exceed.
-    fn unreported_epoch(&self, partition: TopicPartition) -> Option<LeaderEpoch>;
+    /// Whether consumers should wait for the report of a partition whose leader is missing or silent.
+    fn awaits_report(&self, partition: TopicPartition) -> bool;
 }
 
 /// Extends the released `Coordinator`.

@@ -294,35 +294,29 @@ fn fetched(
     is_stable: bool,
     reports: Option<&dyn LossReports>,
 ) -> FetchedOffset {
-    FetchedOffset {
-        is_unstable: !is_stable,
-        topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
-        topic: topic.clone(),
+    let topic_id = stored.map_or(TopicId::ZERO, |it| it.topic_id);
+    let id = TopicPartition {
+        topic: topic_id,
         partition,
-        committed: stored.map(|stored| within_log(stored, partition, reports)),
-    }
-}
-
-/// An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
-fn within_log(
-    stored: &StoredOffset,
-    partition: PartitionIndex,
-    reports: Option<&dyn LossReports>,
-) -> Committed {
-    let topic = stored.topic_id;
-    let id = TopicPartition { topic, partition };
-    let losses = reports.and_then(|reports| reports.losses(id));
-    let rewound = losses.and_then(|losses| {
+    };
+    // An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
+    let rewound = stored.and_then(|stored| {
+        let losses = reports?.losses(id)?;
         losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
     });
     // With a leader epoch, the consumer itself checks the offset against the next leader's log (KIP-320).
-    let own_epoch = rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN);
-    let reports = reports.filter(|_| !own_epoch.is_known());
-    let leader_epoch = reports.and_then(|reports| reports.unreported_epoch(id));
-    Committed {
-        offset: rewound.unwrap_or(stored.offset),
-        leader_epoch: leader_epoch.unwrap_or(own_epoch),
-        metadata: stored.metadata.clone(),
+    let is_unchecked = stored.is_some_and(|stored| !stored.leader_epoch.is_known())
+        && reports.is_some_and(|reports| reports.awaits_report(id));
+    FetchedOffset {
+        is_unstable: !is_stable || is_unchecked,
+        topic_id,
+        topic: topic.clone(),
+        partition,
+        committed: stored.map(|stored| Committed {
+            offset: rewound.unwrap_or(stored.offset),
+            leader_epoch: rewound.map_or(stored.leader_epoch, |_| LeaderEpoch::UNKNOWN),
+            metadata: stored.metadata.clone(),
+        }),
     }
 }
 

@@ -9,7 +9,8 @@ use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_coordinator::group::{GroupError, GroupRequest, RewindsOffsets};
 
 impl HostedGroups {
-    /// The partitions with a committed offset in an OffsetFetch `request`, whose current leaders have not been asked yet.
+    /// The partitions with a committed offset in an OffsetFetch `request`, whose current leaders have not been asked yet. Also notes
+    /// those without a leader.
     pub(super) fn unasked_partitions(
         &self,
         request: &GroupRequest,
@@ -19,6 +20,9 @@ impl HostedGroups {
         };
         let losses = self.cluster.known_losses();
         let committed = self.coordinator().committed_partitions(fetch);
+        committed
+            .iter()
+            .for_each(|id| losses.note_if_leaderless(*id));
         let unasked = |id| Some((id, losses.unasked_epoch(id)?));
         committed.into_iter().filter_map(unasked).collect()
     }

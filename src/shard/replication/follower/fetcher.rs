@@ -15,8 +15,10 @@ use crate::partition_queue::PartitionQueue;
 use crate::placement;
 use crate::replication::follower::held_acks::HeldAcks;
 use crate::replication::follower::inbox::Inbox;
+use crate::replication::follower::inherited_losses::{self, InheritedLosses};
 use crate::replication::follower::subscription::{self, Subscription};
 use crate::replication::follower::truncations::Truncations;
+use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::model::{
     BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
@@ -50,6 +52,7 @@ pub struct FetcherParts {
     replies: Rc<Replies>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
+    calls: TransactionCalls,
     /// The counter from which each replication subscription gets its number.
     ticket_count: Cell<u64>,
 }
@@ -65,6 +68,7 @@ pub struct ReplicaFetcher {
     due: Rc<PartitionQueue>,
     reports: RefCell<Reports>,
     held_acks: HeldAcks,
+    losses: InheritedLosses,
 }
 
 impl FetcherParts {
@@ -73,12 +77,14 @@ impl FetcherParts {
         replies: &Rc<Replies>,
         intake: &Rc<Intake>,
         truncations: &Rc<Truncations>,
+        calls: &TransactionCalls,
     ) -> Rc<Self> {
         Rc::new(Self {
             table: table.clone(),
             replies: replies.clone(),
             intake: intake.clone(),
             truncations: truncations.clone(),
+            calls: calls.clone(),
             ticket_count: Cell::new(0),
         })
     }
@@ -111,6 +117,7 @@ impl ReplicaFetcher {
             due: Rc::default(),
             reports: RefCell::default(),
             held_acks: HeldAcks::default(),
+            losses: InheritedLosses::default(),
         })
     }
 
@@ -126,7 +133,9 @@ impl ReplicaFetcher {
 
     /// Connects to the leader, and reconnects whenever the connection ends. Completes when no partition is left.
     pub async fn run(self: &Rc<Self>) {
-        future::or(self.stay_connected(), self.release_held_acks()).await;
+        let losses = (self.losses).run(&self.parts.calls, |id| self.member(id), &self.due);
+        let beside = future::or(self.release_held_acks(), losses);
+        future::or(self.stay_connected(), beside).await;
     }
 
     async fn stay_connected(self: &Rc<Self>) {
@@ -299,6 +308,10 @@ impl ReplicaFetcher {
         {
             return None;
         }
+        if inherited_losses::lacks_marks(&partition, &self.context) {
+            self.losses.request(partition.id());
+            return None;
+        }
         if Planted::TruncateToHighWatermark.is_here() {
             let replica = partition.replica();
             let (end, offset) = (replica.log_end(), replica.high_watermark());
@@ -467,6 +480,7 @@ mod tests {
                     &parts.replies,
                     &parts.intake,
                     &parts.truncations,
+                    &parts.transaction_calls,
                 ),
                 leader,
             );
@@ -510,6 +524,7 @@ mod tests {
                     &parts.replies,
                     &parts.intake,
                     &parts.truncations,
+                    &parts.transaction_calls,
                 ),
                 leader,
             );

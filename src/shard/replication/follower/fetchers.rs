@@ -6,14 +6,11 @@ use std::rc::Rc;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::partition_queue::PartitionQueue;
 use crate::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
-use crate::replication::follower::inherited_losses::InheritedLosses;
-use crate::replication::follower::truncations::Truncations;
+use crate::replication::follower::inherited_losses;
 use crate::replication::leader::connections::FollowerConnections;
-use crate::write::intake::Intake;
 use corelog_io::executor;
 
 pub struct ReplicaFetchers {
@@ -30,23 +27,21 @@ impl ReplicaFetchers {
         context: &Rc<ShardContext>,
         new_roles: &Rc<PartitionQueue>,
         table: &Rc<PartitionTable>,
-        replies: &Rc<Replies>,
-        intake: &Rc<Intake>,
-        truncations: &Rc<Truncations>,
+        parts: Rc<FetcherParts>,
         follower_connections: &Rc<FollowerConnections>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             new_roles: new_roles.clone(),
             table: table.clone(),
-            parts: FetcherParts::new(table, replies, intake, truncations),
+            parts,
             follower_connections: follower_connections.clone(),
             all: RefCell::default(),
         })
     }
 
     /// Passes each partition whose role has changed to the connections that replicate it. Runs for the lifetime of the shard.
-    pub async fn run(self: Rc<Self>, losses: Rc<InheritedLosses>) {
+    pub async fn run(self: Rc<Self>) {
         loop {
             let id = self.new_roles.next().await;
             self.follower_connections.on_new_role(id);
@@ -55,8 +50,8 @@ impl ReplicaFetchers {
             {
                 // The replica may have left the ISR, and then its idle consumers must return to the leader.
                 partition.report_to_sessions();
-                losses.on_following(id);
                 self.add(&partition, leader);
+                inherited_losses::drop_repaired_damage(partition, &self.context);
             }
             executor::yield_if_needed().await;
         }

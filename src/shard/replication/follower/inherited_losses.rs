@@ -1,5 +1,7 @@
-//! Copies the leader's loss marks to a follower that is catching up. That follower gets a log whose lost offsets were assigned again, and must
-//! tell the coordinators so if it becomes leader. After a reassignment, no other replica may know.
+//! Makes a follower's loss marks follow its leader's log, because the follower must report that log's losses if it becomes leader.
+//!
+//! A follower outside the ISR copies the leader's marks before it subscribes. Once it is in sync, it has the records that it had lost itself,
+//! unless the leader has lost them too. So it then keeps only the leader's damage mark.
 
 use std::iter;
 use std::rc::Rc;
@@ -7,99 +9,111 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::table::PartitionTable;
-use crate::lifecycle::losses::add_marks;
+use crate::hosted::replication::LeaderDamage;
 use crate::partition_queue::PartitionQueue;
 use crate::transaction_calls::calls::TransactionCalls;
-use corelog_base::model::losses::Losses;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
-use corelog_io::{dir, executor};
+use corelog_io::executor;
+use corelog_metadata::ClusterLevel;
 use corelog_partition::replica::KeepsLossMarks;
+use corelog_storage::loss_marks::LossMark;
 
 /// The most partitions that are asked for together. The others wait in the queue.
 const BATCH_MAX: usize = 256;
 
-/// The pause after a leader has not answered. It may not know yet that it leads.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// The pause after the leader has not answered. It may not know yet that it leads.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-pub struct InheritedLosses {
-    context: Rc<ShardContext>,
-    table: Rc<PartitionTable>,
-    calls: TransactionCalls,
+/// The requests to one leader shard, so that a silent leader delays only its own followers.
+#[derive(Default)]
+pub(super) struct InheritedLosses {
     queue: PartitionQueue,
 }
 
 impl InheritedLosses {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        table: &Rc<PartitionTable>,
+    pub fn request(&self, id: TopicPartition) {
+        self.queue.enqueue(id);
+    }
+
+    /// Serves the requests for the partitions that `member` finds, and puts each into `done`. Never completes.
+    pub async fn run(
+        &self,
         calls: &TransactionCalls,
-    ) -> Rc<Self> {
-        Rc::new(Self {
-            context: context.clone(),
-            table: table.clone(),
-            calls: calls.clone(),
-            queue: PartitionQueue::default(),
-        })
-    }
-
-    /// Call this when the metadata of a followed partition has changed. A log that is still in its first epoch has survived no crash.
-    pub(super) fn on_following(&self, id: TopicPartition) {
-        let image = self.context.newest_image();
-        if image.partition(id).is_some_and(|state| {
-            state.leader_epoch > LeaderEpoch::FIRST && !state.isr.contains(&self.context.me())
-        }) {
-            self.queue.enqueue(id);
-        }
-    }
-
-    /// Runs for the lifetime of the shard.
-    pub async fn run(self: Rc<Self>) {
+        member: impl Fn(TopicPartition) -> Option<Rc<HostedPartition>>,
+        done: &PartitionQueue,
+    ) {
+        let epoch_of = |id| Some(member(id)?.follower()?.epoch());
         loop {
             let first = self.queue.next().await;
             let queued = iter::once(first).chain(iter::from_fn(|| self.queue.take()));
-            let is_followed =
-                |id: &_| (self.table.get(*id)).is_some_and(|it| it.follower().is_some());
-            let ids: Vec<_> = queued.filter(is_followed).take(BATCH_MAX).collect();
-            let reports = self.calls.losses(&ids).await;
-            for (&id, losses) in ids.iter().zip(&reports) {
-                match (self.table.get(id), losses) {
-                    (Some(partition), Some(losses)) => self.inherit(partition, losses),
-                    _ => self.queue.enqueue(id),
+            let (ids, epochs): (Vec<_>, Vec<_>) = queued
+                .filter_map(|id| Some((id, epoch_of(id)?)))
+                .take(BATCH_MAX)
+                .unzip();
+            let reports = calls.losses(&ids).await;
+            for ((id, epoch), losses) in ids.into_iter().zip(epochs).zip(&reports) {
+                let partition = member(id).filter(|_| epoch_of(id) == Some(epoch));
+                let (Some(partition), Some(losses)) = (partition, losses) else {
+                    self.request(id);
+                    continue;
+                };
+                let found_at = losses.damaged_at;
+                let replication = partition.replication();
+                replication.set_leader_damage(LeaderDamage { epoch, found_at });
+                if partition.replica_mut().inherit_losses(losses) {
+                    store_marks(partition);
                 }
+                done.enqueue(id);
             }
             if reports.contains(&None) {
                 executor::sleep(RETRY_PAUSE).await;
             }
         }
     }
+}
 
-    fn inherit(&self, partition: Rc<HostedPartition>, losses: &Losses) {
-        let image = self.context.newest_image();
-        // A damage mark fails commits. A replica that has always had the log has a mark of its own, unless it has lost nothing.
-        let is_added = (image.partition(partition.id()))
-            .is_some_and(|state| state.adding.contains(&self.context.me()));
-        let new = partition.replica_mut().inherit_losses(losses, is_added);
-        if new.is_empty() {
-            return;
-        }
-        // One task for each partition, so that a hung disk delays no other.
-        executor::spawn_local(async move {
-            let Some(lock) = partition.directory().lock().await else {
-                return;
-            };
-            let stored = lock.change(move |directory| {
-                add_marks(directory, &new)?;
-                dir::sync_dir(directory)
-            });
-            match stored.await {
-                Ok(()) => {}
-                Err(error) if error.is_disk_failure() && !partition.is_gone() => {
-                    partition.writer().log_dir().fail(&error);
-                }
-                Err(error) => tracing::warn!(%error, "cannot store the leader's loss marks"),
-            }
-        })
-        .detach();
+/// Whether the follower must ask its leader before it subscribes. A log that is still in its first epoch has survived no crash.
+pub(super) fn lacks_marks(partition: &HostedPartition, context: &ShardContext) -> bool {
+    context.newest_image().level() >= ClusterLevel::LossReports
+        && (partition.follower()).is_some_and(|role| role.epoch() > LeaderEpoch::FIRST)
+        && !is_in_sync(partition, context)
+        && leader_damage(partition).is_none()
+}
+
+/// Call this when the metadata of a followed partition has changed.
+pub(super) fn drop_repaired_damage(partition: Rc<HostedPartition>, context: &ShardContext) {
+    if let Some(damage) = leader_damage(&partition)
+        && is_in_sync(&partition, context)
+        && partition.replica_mut().replace_damage(damage.found_at)
+    {
+        store_marks(partition);
     }
+}
+
+fn leader_damage(partition: &HostedPartition) -> Option<LeaderDamage> {
+    let epoch = partition.follower()?.epoch();
+    (partition.replication().leader_damage()).filter(|damage| damage.epoch == epoch)
+}
+
+fn is_in_sync(partition: &HostedPartition, context: &ShardContext) -> bool {
+    let image = context.newest_image();
+    (image.partition(partition.id())).is_some_and(|state| state.isr.contains(&context.me()))
+}
+
+/// Runs in a task of its own, so that a hung disk delays no other partition.
+fn store_marks(partition: Rc<HostedPartition>) {
+    executor::spawn_local(async move {
+        let Some(lock) = partition.directory().lock().await else {
+            return;
+        };
+        let marks = partition.replica().loss_marks().to_vec();
+        match lock.change(move |dir| LossMark::store(dir, &marks)).await {
+            Ok(()) => {}
+            Err(error) if error.is_disk_failure() && !partition.is_gone() => {
+                partition.writer().log_dir().fail(&error);
+            }
+            Err(error) => tracing::warn!(%error, "cannot store the leader's loss marks"),
+        }
+    })
+    .detach();
 }

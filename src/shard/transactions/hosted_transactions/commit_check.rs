@@ -56,7 +56,11 @@ impl HostedTransactions {
     /// The time of the earliest loss in `partition` that counts against a transaction.
     fn earliest_loss(&self, partition: TopicPartition, started: TimestampMs) -> TimestampMs {
         let image = self.context().committed_image();
-        let leader = image.partition(partition).and_then(|state| state.leader);
+        // The leader of a replicated partition may have inherited the loss from another broker.
+        let state = image
+            .partition(partition)
+            .filter(|state| !state.is_replicated());
+        let leader = state.and_then(|state| state.leader);
         if leader == Some(self.context().me()) {
             started
         } else {

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 
 import pytest
-from harness import descendants
+from harness import descendants, results_file
 from harness.clusters import Clusters, StartCluster
 from harness.suite import CACHE, CHECKOUT
 from pytest_timeout import Settings
@@ -37,6 +37,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--optimized-binary")
     group.addoption("--rounds", type=int)
     group.addoption("--scratch", help="the parent of each test's folder")
+    group.addoption("--results", type=pathlib.Path)
     group.addoption("--phase", choices=["together", "alone"], help="only the tests without, or with, the marker `alone`")
     group.addoption("--word", action="append", default=[], help="only the tests whose module or name contains one of these words")
 
@@ -46,6 +47,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if hasattr(config, "workerinput"):
         # With autogroup scheduling, Linux divides CPU time among sessions. Most brokers have a session each, and would starve the workers.
         os.setsid()
+    elif config.option.results:
+        config.pluginmanager.register(results_file.Recorder(config.option.results))
     # pytest captures stderr only while it collects or runs tests.
     config.stash[TERMINAL] = os.dup(2)
 
@@ -72,6 +75,8 @@ def is_selected(item: pytest.Function, options) -> bool:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Function]) -> None:
     config.hook.pytest_deselected(items=[item for item in items if not is_selected(item, config.option)])
     selected = [item for item in items if is_selected(item, config.option)]
+    if config.option.results:
+        selected = results_file.unfinished(config.option.results, selected)
     items[:] = sorted(selected, key=lambda item: [not item.get_closest_marker(name) for name in ("long", "early")])
 
 

@@ -5,6 +5,8 @@ from harness.suite import all_suites
 
 SEED = 1
 
+pytestmark = pytest.mark.basic
+
 
 @pytest.mark.parametrize("client", [suite.name for suite in all_suites()])
 def test_a_real_client_passes_its_suite(client, run_command):

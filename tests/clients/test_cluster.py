@@ -4,6 +4,7 @@ import pytest
 from harness.cluster import CHECKS, SETTINGS
 
 
+@pytest.mark.basic
 @pytest.mark.sequence
 @pytest.mark.early
 class TestThreeBrokers:

@@ -11,7 +11,7 @@ from relay import Relay
 # A busy machine must not move a leader that a check counts on.
 CONFIGS = ["broker.session.timeout.ms=4000", "auto.leader.rebalance.enable=false", "group.initial.rebalance.delay.ms=0"]
 
-pytestmark = [pytest.mark.sequence, pytest.mark.early]
+pytestmark = [pytest.mark.basic, pytest.mark.sequence, pytest.mark.early]
 
 
 class TestWithRelay:

@@ -1,0 +1,69 @@
+# shellcheck shell=bash
+# Runs the steps of scripts/test, and records their results for the summary and for --resume.
+
+export progress=target/test-progress
+export step_results=$progress/steps.tsv python_results=$progress/python.tsv
+readonly SLOWEST_COUNT=8
+
+# Forgets the previous run, unless this one resumes it with the same options and files.
+begin_steps() { # RESUME OPTIONS
+    local inputs
+    inputs=$2\ $({ git ls-files -z --cached --others --exclude-standard | xargs -0 sha256sum || true; } 2>/dev/null | sha256sum)
+    if [ -n "$1" ] && [ "$(cat $progress/inputs 2>/dev/null)" = "$inputs" ]; then
+        echo "resuming: what has passed does not run again"
+        sed -i '/^failed/d' $step_results
+        return
+    fi
+    [ -z "$1" ] || echo "starting over: no earlier run had these options and files"
+    mkdir -p $progress
+    : >$step_results
+    : >$python_results
+    echo "$inputs" >$progress/inputs
+}
+
+record_step() { # OUTCOME STARTED NAME
+    echo "   $1, took $((SECONDS - $2)) s"
+    printf '%s\t%s\t%s\n' "$1" $((SECONDS - $2)) "$3" >>$step_results
+}
+
+# A step that later ones need. Its failure ends the run.
+step() { # NAME COMMAND...
+    local started=$SECONDS
+    echo "== $1"
+    "${@:2}"
+    record_step finished "$started" "$1"
+}
+
+# A step that tests something. After its failure, the other steps still run.
+check() { # NAME COMMAND...
+    local started=$SECONDS status=0
+    if cut -f 1,3 $step_results | grep -qxF passed$'\t'"$1"; then
+        return
+    fi
+    echo "== $1"
+    "${@:2}" || status=$?
+    case $status in
+    0) record_step passed "$started" "$1" ;;
+    130) exit 130 ;;
+    *) record_step failed "$started" "$1" ;;
+    esac
+}
+
+print_slowest() { # RESULTS
+    sort -t $'\t' -k 2 -rn "$1" | awk -F '\t' -v count=$SLOWEST_COUNT 'NR <= count { printf "%6d s  %s\n", $2, $3 }'
+}
+
+# Prints the summary. Fails if a check has failed.
+end_steps() {
+    echo "== the slowest steps"
+    print_slowest $step_results
+    if [ -s $python_results ]; then
+        echo "== the slowest Python tests"
+        print_slowest $python_results
+    fi
+    if grep -h ^failed $step_results $python_results | cut -f 3 | sed 's/^/FAILED: /' | grep .; then
+        echo "tests failed after $SECONDS s"
+        return 1
+    fi
+    echo "all tests passed in $SECONDS s"
+}

@@ -58,6 +58,10 @@ class Brokers:
     def health(self):
         return self.corelog.run("cluster health", code=CHECK_FAILED).stdout
 
+    def await_health(self, text):
+        """A broker reports its directories shortly after its partitions."""
+        until(f"health says: {text}", lambda: text in self.health())
+
     def partitions_in(self, node, name, topic):
         return {int(path.name.rsplit("-", 1)[1]) for path in self.path(node, name).glob(f"{topic}-?")}
 
@@ -82,8 +86,8 @@ def test_a_directory_that_all_brokers_omit_keeps_its_partitions_offline_until_it
         brokers.stop(how)
         brokers.start("a")
         until("the partitions in the directory are offline", lambda: in_b <= brokers.offline())
-        health = brokers.health()
-        assert all(f"add {brokers.path(node, 'b')} to log.dirs of node {node}" in health for node in brokers.nodes), health
+        for node in brokers.nodes:
+            brokers.await_health(f"add {brokers.path(node, 'b')} to log.dirs of node {node}")
     brokers.stop(how)
     brokers.start("ab")
     brokers.expect_whole()
@@ -130,7 +134,7 @@ def test_a_partition_directory_that_is_moved_away_everywhere_is_not_created_agai
         shutil.rmtree(brokers.path(node, "a") / "t-1")
     brokers.start()
     until("the partitions are offline", lambda: brokers.offline() == {("t", 0), ("t", 1)})
-    assert f"{brokers.path(1, 'a')} of node 1 lacks the logs" in brokers.health()
+    brokers.await_health(f"{brokers.path(1, 'a')} of node 1 lacks the logs")
     brokers.corelog.run("cluster elect t 1 --unclean")
     brokers.produce_when_open("t", 1, "record-1")
     brokers.stop()
@@ -176,7 +180,8 @@ def test_a_marker_under_a_mount_point_does_not_replace_the_disk_when_its_mount_i
         assert "mount the disk" in run(brokers.cluster.binary, "broker", "--config", brokers.cluster.path(1, "server.properties"), code=1)
     else:
         brokers.start()
-        assert len(brokers.offline()) == PARTITIONS // 2 and f"{path} of node 1 is offline" in brokers.health()
+        assert len(brokers.offline()) == PARTITIONS // 2
+        brokers.await_health(f"{path} of node 1 is offline")
         brokers.stop()
     assert [entry.name for entry in path.iterdir()] == ["directory.replaced"]
     path.rename(hidden)

@@ -72,11 +72,14 @@ impl InheritedLosses {
     }
 }
 
-/// Whether the follower must ask its leader before it subscribes. A log that is still in its first epoch has survived no crash.
+/// Whether the follower must ask its leader before it subscribes. A leader in the first epoch has survived no crash, so only a follower
+/// with marks of its own asks it. A damaged follower only requests a repair, which cannot bring it into the ISR.
 pub(super) fn lacks_marks(partition: &HostedPartition, context: &ShardContext) -> bool {
+    let has_marks = !partition.replica().loss_marks().is_empty();
     context.newest_image().level() >= ClusterLevel::LossReports
-        && (partition.follower()).is_some_and(|role| role.epoch() > LeaderEpoch::FIRST)
+        && (partition.follower()).is_some_and(|role| has_marks || role.epoch() > LeaderEpoch::FIRST)
         && !is_in_sync(partition, context)
+        && partition.health().damage().is_none()
         && leader_damage(partition).is_none()
 }
 

@@ -33,6 +33,7 @@ mod backup_drill;
 mod caching;
 mod compaction;
 mod defaults;
+mod directed;
 mod health;
 mod journal_faults;
 mod lasting_faults;
@@ -250,9 +251,7 @@ impl Scenario {
             clients.push(self.spawn(mover::run));
         }
         self.stage.run_for(300)?;
-        if planted == Some(Planted::StaleDiskTrusted) {
-            self.without_moves(Self::restore_disks_one_by_one)?;
-        }
+        self.provoke(planted)?;
         self.vary_moves(3)?;
         if self.stage.rng.random_bool(0.3) {
             self.outlast_group_writes()?;

@@ -41,6 +41,7 @@ impl Scenario {
         }
         self.lose_records_of_only_replica(seed, planted)?;
         let clients = self.start_transactions(mixes_flows)?;
+        self.provoke(planted)?;
         self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;
         if self.stage.rng.random_bool(0.15) {
@@ -139,7 +140,7 @@ impl Scenario {
 
     /// Kills a coordinator as soon as it has acknowledged an EndTxn request. In half of the seeds it is first cut off from the other
     /// nodes, so that it must not acknowledge the request at all.
-    fn kill_coordinator_at_acknowledgement(&mut self) -> Option<()> {
+    pub(super) fn kill_coordinator_at_acknowledgement(&mut self) -> Option<()> {
         let Some(coordinator) = self.await_end_request()? else {
             return Some(());
         };

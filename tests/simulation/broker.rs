@@ -123,6 +123,23 @@ impl Setup {
             is_old_release: false,
         }
     }
+
+    /// All batches go through one ack buffer, and no memory limit writes them early.
+    pub fn with_one_small_ack_buffer(mut self) -> Self {
+        for (name, value) in &mut self.settings {
+            match name.as_str() {
+                "log.ack.buffer.bytes" => *value = (256 << 10).to_string(),
+                "log.journal.bytes" | "log.journal.bypass.bytes" => *value = (1 << 20).to_string(),
+                _ => {}
+            }
+        }
+        Self {
+            shard_count: 1,
+            write_back_bytes: MEMORY.write_back_bytes,
+            tail_cache_bytes: 2 << 20,
+            ..self
+        }
+    }
 }
 
 /// The broker of a node.

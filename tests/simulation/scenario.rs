@@ -37,6 +37,8 @@ pub struct Report {
 
 struct Scenario {
     seed: u64,
+    /// Set for a planted fault that needs a full ack buffer, and a kill that the buffer must survive.
+    fills_ack_buffer: bool,
     world: World,
     rng: StdRng,
     node: NodeId,
@@ -99,6 +101,7 @@ pub fn run(
     let mut scenario = Scenario {
         disks,
         seed,
+        fills_ack_buffer: planted == Some(Planted::AckBufferFreedEarly),
         world,
         rng,
         node,
@@ -364,7 +367,12 @@ impl Scenario {
         if let Some(disks) = &self.disks {
             settings.extend(disks.settings(&mut self.rng));
         }
-        Setup::draw(&settings, 3, &mut self.rng)
+        let setup = Setup::draw(&settings, 3, &mut self.rng);
+        if self.fills_ack_buffer {
+            setup.with_one_small_ack_buffer()
+        } else {
+            setup
+        }
     }
 
     fn note_killed_step(&mut self) {
@@ -427,6 +435,7 @@ impl Scenario {
 
     fn end_incarnation(&mut self) {
         let end = match self.rng.random_range(0..10) {
+            _ if self.fills_ack_buffer => End::Kill,
             0..2 => End::Kill,
             2..5 => End::KillAtOperation,
             5..6 => End::PowerLoss,

@@ -113,23 +113,31 @@ fn former_home(all: &[PathBuf]) -> Result<Option<PathBuf>, LogDirsError> {
             return Ok(Some(source.clone()));
         }
     }
-    let Some(used) = last_start::last_used(formatted(all)).filter(|_| may_look) else {
-        return Ok(None);
-    };
+    // Ask each directory, because the last start may have omitted some.
+    let mut recorded = formatted(all)
+        .filter(|_| may_look)
+        .map(|used| recorded_home(used, all));
+    recorded.find_map(Result::transpose).transpose()
+}
+
+/// The home of the last start that used the directory `used`, if the metadata log is still there.
+fn recorded_home(used: &Path, all: &[PathBuf]) -> Result<Option<PathBuf>, LogDirsError> {
     let Some(Recorded { home: former, .. }) = last_start::read(used)? else {
         return Ok(None);
     };
-    if home_move::is_interrupted(&former) && !has_metadata(&former) {
-        return Ok(Some(former));
+    if !has_metadata(&former) {
+        return Ok(home_move::is_interrupted(&former).then_some(former));
     }
     let table = Table::read(&former)?.unwrap_or_default();
     let position = |path: &Path| {
         let mut entries = table.directories.iter();
         entries.position(|entry| Path::new(&entry.path) == absolute_path(path))
     };
-    // Compare the path as well as the id, so that a copy of the log directory cannot take the original's metadata log away.
-    let listed_id = position(used).map(|at| table.directories[at].id);
-    if listed_id.is_none() || listed_id != Stamp::read(used)?.map(|stamp| stamp.id) {
+    // Compare the paths as well as the id, so that a copy of the log directory cannot take the original's metadata log away. The disks may have
+    // swapped their mount points.
+    let id = Stamp::read(used)?.map(|stamp| stamp.id);
+    let mut listed = all.iter().filter_map(|dir| position(dir));
+    if !listed.any(|at| Some(table.directories[at].id) == id) {
         return Ok(None);
     }
     let index = position(&former).map(LogDirIndex::new);

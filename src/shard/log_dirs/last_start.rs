@@ -7,7 +7,6 @@
 //! | directory count | path of the home directory ... |      little-endian, in a `ChecksumFrame`
 //! ```
 
-use std::cmp::Reverse;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -83,11 +82,6 @@ impl LastStart {
             Declaration::Outdated
         }
     }
-}
-
-/// The directory that has seen the latest start. The first one wins a tie.
-pub(super) fn last_used<'a>(directories: impl Iterator<Item = &'a PathBuf>) -> Option<&'a PathBuf> {
-    directories.min_by_key(|dir| Reverse(modified(&dir.join(FILE_NAME)).ok()))
 }
 
 /// What the last start that used a directory has recorded in it.

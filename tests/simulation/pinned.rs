@@ -98,6 +98,10 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
     (1023, "a refused start named no offline directory"),
     (1032, "a new replica was renamed as a surplus copy"),
     (9020, "a leader waited for a replica that had lost its log"),
+    (
+        1_384_477_579,
+        "swapped mounts hid the home that had left the config",
+    ),
 ];
 
 /// Like `ONCE_FAILED`, for `--copies`.
@@ -164,6 +168,10 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     (
         83_021_039,
         "the disk check gave cached catch-up no time to be written",
+    ),
+    (
+        241_413_191,
+        "a clock that was set back rewound a later commit",
     ),
     (
         83_016_139,

@@ -2,6 +2,7 @@
 
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
 use super::cluster::Cluster;
+use super::coordinator::LossReports;
 use super::id::{GroupId, MemberId};
 use super::job::JobId;
 use super::pending_writes::{Awaited, PendingWrites};
@@ -15,6 +16,7 @@ use corelog_io::clock::Monotonic;
 pub struct CallContext<'a, T> {
     pub rules: &'a GroupRules,
     pub cluster: Option<&'a dyn Cluster>,
+    pub losses: Option<&'a dyn LossReports>,
     pub last_job_id: &'a mut JobId,
     pub now: Monotonic,
     /// The wall clock time of this call, used as the timestamp in records.

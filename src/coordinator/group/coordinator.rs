@@ -366,6 +366,7 @@ impl<T> Coordinator<T> {
         let mut context = CallContext {
             rules: &self.rules,
             cluster: self.cluster.as_deref(),
+            losses: self.losses.as_deref(),
             last_job_id: &mut self.last_job_id,
             now,
             wall,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::record::OffsetValue;
+use corelog_base::model::losses::Losses;
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
     TransactionOutcome,
@@ -110,6 +111,8 @@ pub struct StoredOffset {
     /// If `NONE`, `offsets.retention.minutes` decides when the offset expires.
     pub expire_time: TimestampMs,
     pub topic_id: TopicId,
+    /// See `OffsetValue`.
+    pub accepted_in: LeaderEpoch,
 }
 
 impl StoredOffset {
@@ -121,6 +124,7 @@ impl StoredOffset {
             commit_time: value.commit_time,
             expire_time: value.expire_time,
             topic_id: value.topic_id,
+            accepted_in: value.accepted_in,
         }
     }
 
@@ -132,7 +136,16 @@ impl StoredOffset {
             commit_time: self.commit_time,
             expire_time: self.expire_time,
             topic_id: self.topic_id,
+            accepted_in: self.accepted_in,
         }
+    }
+
+    /// The offset at which the group must continue, if this one lies beyond the records that survived a loss. A commit that was accepted in a
+    /// later leader epoch refers to new records, whatever the clocks of the two brokers say.
+    pub fn rewound(&self, losses: &Losses) -> Option<Offset> {
+        let mut later = losses.clone();
+        later.tails.retain(|tail| self.accepted_in <= tail.epoch);
+        later.rewound_offset(self.offset, self.leader_epoch, self.commit_time)
     }
 }
 
@@ -417,7 +430,28 @@ mod tests {
             commit_time: TimestampMs(1),
             expire_time: TimestampMs::NONE,
             topic_id: TopicId::ZERO,
+            accepted_in: LeaderEpoch::FIRST,
         }
+    }
+
+    #[test]
+    fn a_wrong_clock_does_not_rewind_a_commit_that_followed_the_loss() {
+        let losses = Losses {
+            damaged_at: None,
+            tails: vec![corelog_base::model::losses::LostTail {
+                found_at: TimestampMs(1_000),
+                epoch: LeaderEpoch(3),
+                end: Offset(5),
+            }],
+        };
+        let rewound = |epoch| {
+            StoredOffset {
+                accepted_in: LeaderEpoch(epoch),
+                ..stored(9)
+            }
+            .rewound(&losses)
+        };
+        assert_eq!([rewound(3), rewound(4)], [Some(Offset(5)), None]);
     }
 
     #[test]

@@ -140,6 +140,13 @@ impl LossReports for KnownLosses {
         self.partitions.borrow().get(&id)?.losses.clone()
     }
 
+    fn leader_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
+        let image = self.context.committed_image();
+        let state = image.partition(id)?;
+        let is_closed = state.leader.is_none() || state.has_unverified_leader();
+        Some(LeaderEpoch(state.leader_epoch.0 - i32::from(is_closed)))
+    }
+
     fn awaits_report(&self, id: TopicPartition) -> bool {
         let unreported = (self.partitions.borrow().get(&id)).and_then(|known| known.unreported);
         let image = self.context.committed_image();

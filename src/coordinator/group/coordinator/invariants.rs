@@ -83,6 +83,7 @@ mod tests {
             commit_time: TimestampMs(0),
             expire_time: TimestampMs::NONE,
             topic_id: TopicId::ZERO,
+            accepted_in: LeaderEpoch::FIRST,
         };
         let topic = TopicName::new("t").unwrap();
         coordinator.apply_to(id.clone(), |group| {

@@ -5,12 +5,15 @@ use std::rc::Rc;
 
 use super::Coordinator;
 use crate::group::request::FetchOffsetsRequest;
-use corelog_base::model::TopicPartition;
 use corelog_base::model::losses::Losses;
+use corelog_base::model::{LeaderEpoch, TopicPartition};
 
 pub trait LossReports: Debug {
     /// What the partition's log has lost, if its leader has reported that.
     fn losses(&self, partition: TopicPartition) -> Option<Rc<Losses>>;
+
+    /// The newest leader epoch in which the partition can have got records, as far as this broker knows.
+    fn leader_epoch(&self, partition: TopicPartition) -> Option<LeaderEpoch>;
 
     /// Whether consumers should wait for the report of a partition whose leader is missing or silent.
     fn awaits_report(&self, partition: TopicPartition) -> bool;

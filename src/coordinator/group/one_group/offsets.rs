@@ -101,7 +101,9 @@ impl<T> Group<T> {
             if checked.is_ok() {
                 self.offsets
                     .begin(&wanted.topic, wanted.topic_id, wanted.partition, producer);
+                let accepted_in = epoch_at_commit(&wanted, context.losses);
                 let stored = StoredOffset {
+                    accepted_in: accepted_in.unwrap_or(LeaderEpoch::FIRST),
                     offset: wanted.offset,
                     leader_epoch: wanted.leader_epoch,
                     metadata: wanted.metadata.into(),
@@ -287,6 +289,16 @@ impl<T> Group<T> {
     }
 }
 
+/// `None` for a commit with a leader epoch of its own.
+fn epoch_at_commit(
+    wanted: &OffsetToCommit,
+    reports: Option<&dyn LossReports>,
+) -> Option<LeaderEpoch> {
+    let (topic, partition) = (wanted.topic_id, wanted.partition);
+    let reports = reports.filter(|_| !wanted.leader_epoch.is_known())?;
+    reports.leader_epoch(TopicPartition { topic, partition })
+}
+
 fn fetched(
     topic: &TopicName,
     partition: PartitionIndex,
@@ -300,10 +312,7 @@ fn fetched(
         partition,
     };
     // An offset beyond the records that survived a power loss would skip the new records that have taken their offsets.
-    let rewound = stored.and_then(|stored| {
-        let losses = reports?.losses(id)?;
-        losses.rewound_offset(stored.offset, stored.leader_epoch, stored.commit_time)
-    });
+    let rewound = stored.and_then(|stored| stored.rewound(&*reports?.losses(id)?));
     // With a leader epoch, the consumer itself checks the offset against the next leader's log (KIP-320).
     let is_unchecked = stored.is_some_and(|stored| !stored.leader_epoch.is_known())
         && reports.is_some_and(|reports| reports.awaits_report(id));

@@ -12,7 +12,7 @@ use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
 /// 1      offset i64                      metadata string           commit time i64   expire time i64
 /// 2      offset i64                      metadata string           commit time i64
 /// 3      offset i64   leader epoch i32   metadata string           commit time i64
-/// 4      offset i64   leader epoch i32   metadata compact string   commit time i64   tagged: 0 = topic id, 16 bytes
+/// 4      offset i64   leader epoch i32   metadata compact string   commit time i64   tagged: 0 = topic id, 16 bytes; 10000 = `accepted_in`, i32
 /// ```
 ///
 /// Corelog writes version 4, as Kafka 4.4 does, with the topic id if it is known. If the client sets its own retention time, Corelog writes
@@ -26,12 +26,16 @@ pub struct OffsetValue<'a> {
     /// If `NONE`, `offsets.retention.minutes` decides when the offset expires.
     pub expire_time: TimestampMs,
     pub topic_id: TopicId,
+    /// For a commit without a leader epoch: the partition's epoch when the coordinator accepted it. `FIRST` if that is not recorded.
+    pub accepted_in: LeaderEpoch,
 }
 
 const WITH_EXPIRE_TIME: i16 = 1;
 const WITH_LEADER_EPOCH: i16 = 3;
 const FLEXIBLE: i16 = 4;
 const TOPIC_ID_TAG: u32 = 0;
+/// Corelog's own tag, far from those that Kafka may add.
+const ACCEPTED_IN_TAG: u32 = 10_000;
 
 impl<'a> OffsetValue<'a> {
     /// The topic id, if `encode` cannot store it: a value with an expire time is written as version 1, which has no topic id field.
@@ -48,15 +52,23 @@ impl<'a> OffsetValue<'a> {
             writer.i64(self.expire_time.0);
             return writer.finish();
         }
-        let mut writer = FieldWriter::new(FLEXIBLE, 44 + self.metadata.len());
+        let mut writer = FieldWriter::new(FLEXIBLE, 52 + self.metadata.len());
         writer.i64(self.offset.0);
         writer.i32(self.leader_epoch.0);
         writer.compact_string(self.metadata);
         writer.i64(self.commit_time.0);
-        match self.topic_id {
-            TopicId::ZERO => writer.no_tagged_fields(),
-            TopicId(id) => writer.tagged_field(TOPIC_ID_TAG, id.as_bytes()),
-        }
+        let (topic_id, accepted_in) =
+            (self.topic_id.0.as_bytes(), self.accepted_in.0.to_be_bytes());
+        writer.tagged_fields(&[
+            (
+                TOPIC_ID_TAG,
+                (self.topic_id != TopicId::ZERO).then_some(&topic_id[..]),
+            ),
+            (
+                ACCEPTED_IN_TAG,
+                (self.accepted_in > LeaderEpoch::FIRST).then_some(&accepted_in[..]),
+            ),
+        ]);
         writer.finish()
     }
 
@@ -80,10 +92,12 @@ impl<'a> OffsetValue<'a> {
             true => TimestampMs(reader.i64("expire time")?),
             false => TimestampMs::NONE,
         };
-        let mut topic_id = TopicId::ZERO;
+        let (mut topic_id, mut accepted_in) = (TopicId::ZERO, LeaderEpoch::FIRST);
         reader.tagged_fields(|tag, mut field| {
             if tag == TOPIC_ID_TAG {
                 topic_id = TopicId(field.uuid("topic id")?);
+            } else if tag == ACCEPTED_IN_TAG {
+                accepted_in = LeaderEpoch(field.i32("leader epoch at the commit")?);
             }
             Ok(())
         })?;
@@ -95,6 +109,7 @@ impl<'a> OffsetValue<'a> {
             commit_time,
             expire_time,
             topic_id,
+            accepted_in,
         })
     }
 }
@@ -111,7 +126,19 @@ mod tests {
             commit_time: TimestampMs(0x0304),
             expire_time: TimestampMs::NONE,
             topic_id: TopicId::ZERO,
+            accepted_in: LeaderEpoch::FIRST,
         }
+    }
+
+    #[test]
+    fn the_epoch_at_the_commit_is_a_tagged_field() {
+        let stamped = OffsetValue {
+            accepted_in: LeaderEpoch(7),
+            ..value()
+        };
+        let bytes = stamped.encode();
+        assert!(bytes.ends_with(b"\x01\x90\x4e\x04\0\0\0\x07"));
+        assert_eq!(OffsetValue::decode(&bytes), Ok(stamped));
     }
 
     #[test]

@@ -92,6 +92,11 @@ class TwoDisks:
     def remove_second(self) -> None:
         self._move(lambda layout: layout.first)
         self.stop_all(may_kill=False)
+        if any((layout.volume / "data/__metadata").exists() for layout in self.layouts.values()):
+            # A start without the first directory has moved the metadata log. It can move back only from a mounted volume.
+            self.start_all(only_first)
+            self._rig.await_health()
+            self.stop_all(may_kill=False)
         self.start_all(only_first, is_mounted=False)
         self._rig.await_health()
         for layout in self.layouts.values():
@@ -129,7 +134,12 @@ class TwoDisks:
         rig = self._rig
         rig.may_exit.update(BROKERS)
         self.start_all(log_dirs)
-        rig.require("each broker exits or is ready", lambda: all(map(rig.is_ready, sorted(rig.running))))
+
+        def has_settled() -> bool:
+            # A broker without replicas in its omitted home directory starts, and then waits for a majority.
+            return len(rig.running) <= len(BROKERS) // 2 or all(map(rig.is_ready, sorted(rig.running)))
+
+        rig.require("each broker exits, is ready or lacks a majority", has_settled)
         self._lab.notes.append(f"{len(BROKERS) - len(rig.running)} starts refused")
         if rig.running:
             self._expect_unhealthy()

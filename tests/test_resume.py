@@ -26,7 +26,8 @@ class TestPassed:
 
 def test_a_second_run_repeats_the_failed_tests_and_their_classes(folder):
     (folder / "test_sample.py").write_text(TESTS)
-    command = [CHECKOUT / "tests/run", "--jobs=2", f"--results={folder / 'results'}", "-p", "conftest", "-o", "pythonpath=. clients", folder]
+    with_conftest = ["-p", "conftest", "-o", "pythonpath=. clients"]
+    command = [CHECKOUT / "tests/run", "--jobs=2", f"--results={folder / 'results'}", *with_conftest, folder]
 
     def run():
         (folder / "ran").write_text("")

@@ -231,7 +231,7 @@ def test_a_log_that_was_given_up_on_all_brokers_fails_its_open_transaction_and_r
         run(cluster.binary, "log", "replace-dir", brokers.path(node, "b"))
     brokers.start("a" if how == "omitted" else "ab")
     for lost in (debit, topic):
-        until("the dead leader's session has ended", lambda lost=lost: lost.state(1).leader == -1 or lost.latest(lost.state(1).leader)[0] == 0)
+        until("no dead broker leads", lambda lost=lost: lost.state(1).leader == -1 or lost.latest(lost.state(1).leader)[0] == 0)
         elect_unclean(lost)
     first = debit.await_isr(1, 2, 3)
     topic.confirm(topic.await_isr(1, 2, 3), "0123456")

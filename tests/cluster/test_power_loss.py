@@ -21,6 +21,7 @@ CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitio
 NEVER_SYNCED = "flush.ms=3600000"
 # flush.ms, and then the time until the broker has stored how far it has synced.
 SYNCED_S = 4
+UNSTABLE_OFFSET_COMMIT = 88
 
 
 class Volume:
@@ -440,3 +441,26 @@ def test_a_consumer_that_starts_while_its_partition_has_no_leader_skips_no_new_r
     consumer.commit(asynchronous=False)
     consumer.close()
     assert values == list("0123456")
+
+
+@pytest.mark.long
+def test_a_silent_leader_makes_only_the_offsets_of_its_own_partitions_unstable(start_cluster):
+    cluster = start_cluster(3, [*CONFIGS, "broker.session.timeout.ms=15000"], controllers=1)
+    for name in ("t", "u"):
+        Replicated(cluster, name, (1,))
+    consumer = group_of(cluster, "plain")
+    consumer.commit(offsets=[TopicPartition(name, 0, 0) for name in ("t", "u")], asynchronous=False)
+    consumer.close()
+    for name, node in [("__consumer_offsets", 3), ("t", 3), ("u", 2)]:
+        reassign(cluster, name, node)
+    with SchemaWire(cluster.clients[3]) as wire:
+
+        def errors(*names):
+            asked = {"GroupId": "plain", "Topics": [{"Name": name, "PartitionIndexes": [0]} for name in names], "RequireStable": True}
+            response = wire.ask("OffsetFetch", asked, 7)
+            return [response["ErrorCode"], *(topic["Partitions"][0]["ErrorCode"] for topic in response["Topics"])]
+
+        until("the coordinator has loaded", lambda: errors() == [0])
+        cluster.freeze(2)
+        assert errors("t", "u") == [0, 0, UNSTABLE_OFFSET_COMMIT]
+        os.kill(cluster.pids[2], signal.SIGCONT)

@@ -34,10 +34,13 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
 
     fn inherit_losses(&mut self, losses: &Losses) -> bool {
         let own = self.loss_marks.clone();
-        let has_tail = |epoch| {
-            (own.iter()).any(|mark| matches!(mark, LossMark::Tail(_, own) if *own == epoch))
+        let has_tail = |tail: &LostTail| {
+            own.iter().any(|mark| match *mark {
+                LossMark::Tail(at, epoch) => epoch == tail.epoch && at >= tail.found_at,
+                LossMark::Damage(_) => false,
+            })
         };
-        let tails = losses.tails.iter().filter(|tail| !has_tail(tail.epoch));
+        let tails = losses.tails.iter().filter(|tail| !has_tail(tail));
         let marks = &mut self.loss_marks;
         marks.extend(tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)));
         marks.extend(losses.damaged_at.map(LossMark::Damage));

@@ -7,6 +7,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_lite::{FutureExt, future};
+
 use crate::context::ShardContext;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::model::losses::{LOST_TAILS_MAX, Losses, LostTail};
@@ -70,8 +72,23 @@ impl KnownLosses {
         (state.leader_epoch > LeaderEpoch::FIRST && !is_asked).then_some(state.leader_epoch)
     }
 
-    /// Completes when the leaders have answered, or after `WAIT_MAX`.
-    pub async fn ask(&self, mut unasked: Vec<(TopicPartition, LeaderEpoch)>) {
+    /// Completes when the leaders have answered, or after `WAIT_MAX`. Each is asked on its own, so that a silent one hides no other's report.
+    pub async fn ask(&self, unasked: Vec<(TopicPartition, LeaderEpoch)>) {
+        let mut by_leader = BTreeMap::<_, Vec<_>>::new();
+        for (id, epoch) in unasked {
+            let image = self.context.committed_image();
+            let leader = image.partition(id).and_then(|state| state.leader);
+            by_leader.entry(leader).or_default().push((id, epoch));
+        }
+        let mut all = future::ready(()).boxed_local();
+        for of_leader in by_leader.into_values() {
+            let both = future::zip(all, self.ask_leader(of_leader));
+            all = async move { ((), ()) = both.await }.boxed_local();
+        }
+        all.await;
+    }
+
+    async fn ask_leader(&self, mut unasked: Vec<(TopicPartition, LeaderEpoch)>) {
         let _late = executor::timeout(WAIT_MAX, self.ask_until_answered(&mut unasked)).await;
         let retry_at = self.context.clock().monotonic() + SILENCE;
         for (id, epoch) in unasked {

@@ -34,6 +34,9 @@ class Load:
         self.topic = topic
         self.partitions = partitions
         self.history = History()
+        # Two senders that both create a partition's entry would overwrite each other's first record.
+        for partition in range(partitions):
+            self.history.sent[partition].clear()
         self.bootstrap = bootstrap
         self.senders = [self.make_sender(id_, rng) for id_ in producer_ids]
         self.consumer_stop = threading.Event()

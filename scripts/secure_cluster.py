@@ -3,7 +3,7 @@
 import pathlib
 import secrets
 
-from certificates import Authority
+from harness.certificates import Authority
 
 USER = "admin"
 

@@ -14,10 +14,11 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 
 import pytest
-from harness import descendants, results_file
+from harness import descendants
 from harness.clusters import Clusters, StartCluster
 from harness.suite import CACHE, CHECKOUT
 from pytest_timeout import Settings
+from testkit import results_file
 
 pytest.register_assert_rewrite("scenarios", "answers", "damage", "failovers", "refill", "tables", "release_data")
 

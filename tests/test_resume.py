@@ -26,7 +26,7 @@ class TestPassed:
 
 def test_a_second_run_repeats_the_failed_tests_and_their_classes(folder):
     (folder / "test_sample.py").write_text(TESTS)
-    with_conftest = ["-p", "conftest", "-o", "pythonpath=. clients"]
+    with_conftest = ["-p", "conftest"]
     command = [CHECKOUT / "tests/run", "--jobs=2", f"--results={folder / 'results'}", *with_conftest, folder]
 
     def run():

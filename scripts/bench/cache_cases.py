@@ -7,9 +7,9 @@ import signal
 import sys
 import time
 
+from harness import admin, procfs
 from harness.broker import Corelog
 
-from . import admin, procfs
 from .cache_load import RECORD_BYTES, Broker, Load, Report, Results, metric
 
 MIB = 2**20

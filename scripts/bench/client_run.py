@@ -10,7 +10,8 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from . import procfs
+from harness import procfs
+
 from .client_cases import RECORD_BYTES, Case
 from .client_programs import CONSUMED, PRODUCE_ERROR, Programs
 from .clusters import Cluster

@@ -10,7 +10,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 
-from . import scratch
+from harness import scratch
 
 IOPS = 3_000
 BYTES_PER_S = 125_000_000

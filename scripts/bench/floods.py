@@ -6,7 +6,7 @@ import socket
 import ssl
 import struct
 
-from . import admin
+from harness import admin
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 SASL_AUTHENTICATION_FAILED = 58

@@ -8,11 +8,9 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from harness import replicated
+from harness import procfs, replicated
 from harness.broker_group import BrokerGroup
 from harness.local_cluster import until
-
-from . import procfs
 
 SOURCE = pathlib.Path(__file__).with_name("ShareLoad.java")
 SAMPLE_INTERVAL_S = 0.05

@@ -3,7 +3,7 @@
 import dataclasses
 import pathlib
 
-from certificates import Authority
+from harness.certificates import Authority
 
 
 @dataclasses.dataclass(frozen=True)

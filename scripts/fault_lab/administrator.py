@@ -6,7 +6,8 @@ import random
 import threading
 from collections.abc import Iterator
 
-from . import requests
+from harness import requests
+
 from .history import Ack, Deletion, History, LogStart, Partition, Send
 from .rig import BROKERS, Rig
 from .workload import Topics

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 
 import crc32c
 from confluent_kafka import Consumer, KafkaException, TopicPartition
+from harness import requests
+from harness.failure import ClusterFailure
 from harness.group_wire import Wire
+from harness.requests import FAILURES, BrokerRefusal, Placement
 
-from . import requests
-from .failure import ClusterFailure
 from .history import Batch, Commit, CommittedOffset, History, Partition, Record, Replica, Transaction, digest
-from .requests import FAILURES, BrokerRefusal, Placement
 from .rig import BROKERS, RECOVERY_BOUND_S, Rig
 from .writer import CLIENT_CONFIG, id_of
 

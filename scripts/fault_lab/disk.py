@@ -8,8 +8,9 @@ import pathlib
 import subprocess
 import sys
 
+from harness.failure import LabError, run
+
 from . import fuse_disk
-from .failure import LabError, run
 from .machine import Claim
 
 SIZE_BYTES = 768 << 20

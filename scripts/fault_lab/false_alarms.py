@@ -1,6 +1,7 @@
 """No broker may report damage unless a fault of the round has injected some."""
 
-from .failure import ClusterFailure
+from harness.failure import ClusterFailure
+
 from .rig import BROKERS, Rig
 
 # These faults change or remove files, or make a disk lose writes that it has acknowledged.

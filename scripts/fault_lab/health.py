@@ -2,10 +2,11 @@
 
 import time
 
-from . import requests
+from harness import requests
+from harness.failure import ClusterFailure
+
 from .audit import read_replica
 from .checker import Checker
-from .failure import ClusterFailure
 from .history import Deletion, History, Partition, Replica, Send
 from .rig import BROKERS, Rig
 

@@ -4,15 +4,9 @@ import dataclasses
 import zlib
 from typing import NamedTuple, TypeVar, cast
 
+from harness.partition import Partition as Partition
+
 E = TypeVar("E")
-
-
-class Partition(NamedTuple):
-    topic: str
-    number: int
-
-    def __str__(self) -> str:
-        return f"{self.topic}-{self.number}"
 
 
 @dataclasses.dataclass(frozen=True)

@@ -17,12 +17,12 @@ import shutil
 import time
 from collections.abc import Iterator
 
-from bench import scratch
 from bench.cloud_volume import signals_deferred
+from harness import scratch
+from harness.failure import LabError, run
+from harness.loop_mount import LoopMount
 
 from . import memory
-from .failure import LabError, run
-from .loop_mount import LoopMount
 
 CLAIMS = pathlib.Path("/run/corelog-lab")
 PROGRAMS = ("chattr", "e2fsck", "findmnt", "ip", "mkfs.ext4", "mount", "nft", "nsenter", "setpriv", "tc", "umount", "unshare")

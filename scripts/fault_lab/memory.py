@@ -6,7 +6,7 @@ import pathlib
 import re
 import signal
 
-from bench import memory_limit
+from harness import memory_limit
 
 CGROUP_V2 = pathlib.Path("/sys/fs/cgroup")
 

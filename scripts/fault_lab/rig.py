@@ -11,12 +11,13 @@ import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from bench.memory_limit import write_launcher
+from harness import network
+from harness.failure import ClusterFailure
 from harness.local_cluster import LocalCluster
+from harness.memory_limit import write_launcher
 
-from . import machine, network
+from . import machine
 from .disk import Disk
-from .failure import ClusterFailure
 
 # All five are voters, so the controller survives a fault of two brokers, and a partition has two brokers to move to.
 BROKERS = (1, 2, 3, 4, 5)

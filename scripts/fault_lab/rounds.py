@@ -10,15 +10,16 @@ import random
 import time
 from collections.abc import Iterator, Sequence
 
+from harness import requests
+from harness.failure import ClusterFailure
 from harness.replicated import Replicated
+from harness.requests import Placement
 
-from . import checker, health, requests, share_member
+from . import checker, health, share_member
 from .administrator import INTERNAL_TOPICS, Administrator
 from .audit import Audit
 from .clients import Clients
-from .failure import ClusterFailure
 from .history import Ack, Assignment, Demand, History, Partition, Poll, Send, Topic
-from .requests import Placement
 from .rig import BROKERS, RECOVERY_BOUND_S, Rig
 from .workload import Topics
 

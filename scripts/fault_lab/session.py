@@ -9,8 +9,9 @@ import random
 import time
 from collections.abc import Iterator
 
+from harness.failure import ClusterFailure
+
 from . import false_alarms, rig
-from .failure import ClusterFailure
 from .faults import FAULTS
 from .report import AUDIT, Report, Step
 from .rounds import Round

@@ -6,9 +6,9 @@ import sys
 import tempfile
 
 from bench import CACHE
-from certificates import Authority, openssl
 from harness.broker import free_ports
 from harness.broker_group import BrokerGroup
+from harness.certificates import Authority, openssl
 from harness.secured import AUTHORIZER, KEY_PASSWORD, SecuredBroker
 from test_runner import Outcome, TestRunner
 

@@ -1,7 +1,7 @@
 """Three brokers with real clients and Apache Kafka's tools."""
 
 import pytest
-from harness.cluster import CHECKS, SETTINGS
+from testkit.cluster import CHECKS, SETTINGS
 
 
 @pytest.mark.basic

@@ -4,10 +4,10 @@ import re
 
 import pytest
 from harness.apache_kafka import ApacheKafka
-from harness.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe, Entry
-from harness.config_transcript import RESOURCES, config_answers, dynamic_configs, quota_answers
 from harness.schema_wire import SchemaWire
 from harness.suite import CACHE
+from testkit.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe, Entry
+from testkit.config_transcript import RESOURCES, config_answers, dynamic_configs, quota_answers
 
 TOPIC_SOURCE, DEFAULT_SOURCE = 1, 5
 INVALID_CONFIG, INVALID_REQUEST = 40, 42

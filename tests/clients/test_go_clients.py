@@ -4,8 +4,8 @@ import time
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
-from harness.line_program import GO_CLIENTS, LineProgram
 from harness.local_cluster import run, until
+from testkit.line_program import GO_CLIENTS, LineProgram
 
 CLIENTS = ["kafka-go", "sarama"]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]

@@ -1,8 +1,8 @@
 """Leaves from a consumer group (KIP-848) that Corelog handles differently from Kafka."""
 
-from harness.consumer_wire import JOIN_EPOCH, LEAVE_EPOCH, WireMember, describe
 from harness.local_cluster import until
 from harness.schema_wire import SchemaWire
+from testkit.consumer_wire import JOIN_EPOCH, LEAVE_EPOCH, WireMember, describe
 
 UNKNOWN_MEMBER_ID, INVALID_REQUEST = 25, 42
 

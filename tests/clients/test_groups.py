@@ -9,9 +9,9 @@ import contextlib
 import pytest
 from group_scenarios import of_clients, of_scale
 from group_scenarios.course import Course
-from harness.group_member import all_clients
 from harness.report import Report
 from suites.java_tools import ToolProcess
+from testkit.group_member import all_clients
 
 SEED = 1
 

@@ -5,9 +5,9 @@ import time
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from harness.line_program import GO_CLIENTS, LineProgram
 from harness.local_cluster import WAIT_S, until
 from harness.suite import CACHE
+from testkit.line_program import GO_CLIENTS, LineProgram
 
 
 class Librdkafka:

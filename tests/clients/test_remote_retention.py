@@ -6,13 +6,13 @@ import time
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from fault_lab import requests
-from fault_lab.history import Partition
-from harness.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe
+from harness import requests
 from harness.group_wire import Wire
 from harness.local_cluster import until
+from harness.partition import Partition
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire
+from testkit.config_probe import BROKER, DELETE, SET, TOPIC, ConfigProbe
 
 INVALID_CONFIG = 40
 ENABLE = "remote.storage.enable"

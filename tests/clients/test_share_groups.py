@@ -5,11 +5,8 @@ import re
 import subprocess
 
 import pytest
-from harness import acl_requests
-from harness.acl_requests import CLIENT_HOST, GROUP_DENIED, TOPIC_DENIED, Admin, acl
 from harness.apache_kafka import ApacheKafka
 from harness.broker import Corelog
-from harness.consumer_wire import WireMember
 from harness.group_wire import (
     GROUP_ID_NOT_FOUND,
     GROUP_MAX_SIZE_REACHED,
@@ -19,7 +16,12 @@ from harness.group_wire import (
 )
 from harness.local_cluster import until
 from harness.schema_wire import error_codes, values_of
-from harness.share_wire import (
+from harness.suite import CACHE
+from suites.java_tools import JVM_OPTIONS, ToolProcess
+from testkit import acl_requests
+from testkit.acl_requests import CLIENT_HOST, GROUP_DENIED, TOPIC_DENIED, Admin, acl
+from testkit.consumer_wire import WireMember
+from testkit.share_wire import (
     ACCEPT,
     CLOSING_EPOCH,
     GAP,
@@ -34,8 +36,6 @@ from harness.share_wire import (
     acquired_by_partition,
     deliveries,
 )
-from harness.suite import CACHE
-from suites.java_tools import JVM_OPTIONS, ToolProcess
 
 INVALID_CONFIG, INVALID_REQUEST, NON_EMPTY_GROUP, UNKNOWN_TOPIC_ID, FENCED_MEMBER_EPOCH = 40, 42, 68, 100, 110
 INVALID_RECORD_STATE, SESSION_NOT_FOUND, INVALID_SESSION_EPOCH, SESSION_LIMIT_REACHED = 121, 122, 123, 133

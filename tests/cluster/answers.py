@@ -6,7 +6,7 @@ import signal
 import struct
 import time
 
-from harness.cluster import has, tool
+from testkit.cluster import has, tool
 from harness.group_wire import FETCH, PRODUCE, Wire, int16, int32
 from harness.local_cluster import until
 from harness.replicated import LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, batch

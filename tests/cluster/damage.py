@@ -5,7 +5,7 @@ import shutil
 import signal
 import time
 
-from harness.cluster import corelog
+from testkit.cluster import corelog
 from harness.local_cluster import SCRIPT, run, until
 from harness.replicated import Replicated, batch, elect_preferred
 from tables import expect_consumed, expect_row, with_abc

@@ -7,7 +7,7 @@ import shutil
 import signal
 import subprocess
 
-from harness.cluster import corelog
+from testkit.cluster import corelog
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import NOT_ENOUGH_REPLICAS, Replicated, batch, states
 from harness.suite import CACHE

@@ -1,19 +1,19 @@
 """What the data directories in tests/releases hold: `write` stores it through a released broker, `check` reads it back.
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
-The archives of 5df8be1c and later also hold the state of scripts/releases/features.py, from 9d6cf59b on that of level_5.py, and from
-42f3c76b on that of level_6.py.
+The archives of 5df8be1c and later also hold the state of scripts/harness/releases/features.py, from 9d6cf59b on that of level_5.py,
+and from 42f3c76b on that of level_6.py.
 """
 
 import collections
 import pathlib
 import subprocess
 
-import releases
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
+from harness import releases
 from harness.local_cluster import WAIT_S
-from releases import features, level_5, level_6
+from harness.releases import features, level_5, level_6
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3}

@@ -5,7 +5,7 @@ import os
 import signal
 
 from harness.client import Mismatch
-from harness.cluster import corelog, has, tool
+from testkit.cluster import corelog, has, tool
 from harness.group_wire import Wire
 from harness.local_cluster import run, until
 from harness.replicated import FENCED_LEADER_EPOCH, NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, UNKNOWN_LEADER_EPOCH

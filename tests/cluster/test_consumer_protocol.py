@@ -11,13 +11,13 @@ from group_scenarios.of_consumer_clients import await_state
 from group_scenarios.of_consumer_rules import GROUP_ID_NOT_FOUND, SETTINGS, UNSUPPORTED_VERSION
 from group_scenarios.of_restart import check_no_step_back
 from group_scenarios.scene import Scene, settled
-from harness import acl_requests
-from harness.acl_requests import CLIENT_HOST, TOPIC_DENIED, Admin, acl
-from harness.consumer_wire import WireMember, converge, describe
-from harness.group_member import all_clients
 from harness.local_cluster import run, until
 from harness.schema_wire import SchemaWire
 from harness.suite import CACHE
+from testkit import acl_requests
+from testkit.acl_requests import CLIENT_HOST, TOPIC_DENIED, Admin, acl
+from testkit.consumer_wire import WireMember, converge, describe
+from testkit.group_member import all_clients
 
 SET_TIMEOUT = ["config", "alter", "--group", "g", "--set", "consumer.session.timeout.ms=50000"]
 

@@ -7,8 +7,8 @@ import threading
 import time
 
 import pytest
-import releases
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from harness import releases
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire, error_codes

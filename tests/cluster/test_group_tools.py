@@ -4,10 +4,10 @@ import json
 
 import pytest
 from harness import group_wire
-from harness.consumer_wire import WireMember, converge
 from harness.local_cluster import run, until
 from harness.schema_wire import SchemaWire
 from test_consumer_protocol import await_coordinator
+from testkit.consumer_wire import WireMember, converge
 
 
 class TestGroupTools:

@@ -5,7 +5,7 @@ import os
 import pathlib
 import struct
 
-from bench import memory_limit
+from harness import memory_limit
 from harness.group_wire import Wire, array, int32, string
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import FETCH, Replicated

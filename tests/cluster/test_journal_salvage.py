@@ -7,7 +7,7 @@ import time
 
 import pytest
 import release_data
-import releases
+from harness import releases
 from harness.group_wire import PRODUCE, Wire, array, blob, int16, int32, string
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch

@@ -7,7 +7,7 @@ import socket
 import threading
 
 import pytest
-from bench import large_machine, memory_limit
+from harness import large_machine, memory_limit
 from harness.local_cluster import run, until
 
 TOPIC = "wide"

@@ -4,10 +4,10 @@ import json
 import urllib.error
 
 import pytest
-from harness.cluster import corelog, has, tool
 from harness.local_cluster import run, until
 from harness.replicated import Replicated, batch
 from harness.schema_wire import SchemaWire, error_codes, values_of
+from testkit.cluster import corelog, has, tool
 
 (UNKNOWN_TOPIC_OR_PARTITION, REPLICA_NOT_AVAILABLE, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG) = 3, 9, 39, 40
 (KAFKA_STORAGE_ERROR, LOG_DIR_NOT_FOUND, ELIGIBLE_LEADERS_NOT_AVAILABLE, PREFERRED_LEADER_NOT_AVAILABLE) = 56, 57, 83, 80

@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 from harness.command_line import REFUSED
-from harness.faulty_store import COPY, FaultyStore
 from harness.local_cluster import WAIT_S, until
 from harness.object_store import ENVIRONMENT, SeaweedFS, store_configs
 from harness.tiered_topic import QUICK, TieredTopic, directory_configs, log_of
+from testkit.faulty_store import COPY, FaultyStore
 
 REPAIRED = "remote_objects_repaired_total"
 RARE_SWEEPS = "remote.log.sweep.interval.ms=21600000"

@@ -12,8 +12,8 @@ from harness.command_line import CommandLine
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
-from harness.share_wire import ACCEPT, Queue, ShareMember, deliveries
 from harness.suite import CHECKOUT
+from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
@@ -34,7 +34,7 @@ class Volume:
 
     @staticmethod
     def _as_root(expression):
-        imports = "import pathlib; from fault_lab.loop_mount import LoopMount"
+        imports = "import pathlib; from harness.loop_mount import LoopMount"
         return run(*AS_ROOT, "env", f"PYTHONPATH={CHECKOUT / 'scripts'}", sys.executable, "-B", "-c", f"{imports}; print({expression})")
 
     def mount(self):

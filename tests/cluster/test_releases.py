@@ -2,8 +2,8 @@
 
 import pytest
 import release_data
-import releases
-from releases import features, level_5, level_6
+from harness import releases
+from harness.releases import features, level_5, level_6
 
 STOPS = ["stopped", "killed"]
 CASES = [

@@ -8,7 +8,7 @@ from confluent_kafka import AcknowledgeType, ShareConsumer
 from harness.local_cluster import until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire, error_codes
-from harness.share_wire import ACCEPT, RECORD_LIMIT, REJECT, RELEASE, Queue, ShareMember, acquired, acquired_by_partition, deliveries
+from testkit.share_wire import ACCEPT, RECORD_LIMIT, REJECT, RELEASE, Queue, ShareMember, acquired, acquired_by_partition, deliveries
 
 NOT_LEADER_OR_FOLLOWER, UNSUPPORTED_VERSION, SESSION_NOT_FOUND = 6, 35, 122
 SETTINGS = ["offsets.topic.num.partitions=1"]

@@ -9,7 +9,7 @@ from harness.command_line import REFUSED, USAGE, CommandLine
 from harness.local_cluster import WAIT_S, until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire
-from harness.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, deliveries
+from testkit.share_wire import ACCEPT, REJECT, RELEASE, Queue, ShareMember, deliveries
 
 SETTINGS = ["offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"]
 

@@ -7,9 +7,9 @@ import re
 import time
 
 import pytest
-from bench import volume
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness import volume
 from harness.local_cluster import LocalCluster, until
 
 MIB = 1024 * 1024

@@ -5,7 +5,7 @@ import pathlib
 import struct
 
 import pytest
-from bench import memory_limit
+from harness import memory_limit
 from harness.group_wire import Wire, array, blob, int16, int32, string
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import LIST_OFFSETS, PRODUCE, Replicated, batch

@@ -6,13 +6,13 @@ import subprocess
 import types
 
 import pytest
-from certificates import Authority
+from harness.certificates import Authority
 from harness.command_line import REFUSED
 from harness.local_cluster import until
 from harness.object_store import BUCKET, ENVIRONMENT, HOST, NO_ADMIN, SeaweedFS, TlsProxy
-from harness.other_clouds import Azurite, GoogleMock
 from harness.suite import CHECKOUT
 from harness.tiered_topic import QUICK, TieredTopic, log_of, preflight
+from testkit.other_clouds import Azurite, GoogleMock
 
 pytestmark = pytest.mark.long
 

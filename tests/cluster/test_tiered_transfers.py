@@ -9,12 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.command_line import REFUSED
-from harness.faulty_store import ABORT, BEGIN, COMPLETE, COPY, DELETE, LIST, PART, READ, FaultyStore
 from harness.local_cluster import until
 from harness.object_store import ENVIRONMENT, SeaweedFS, store_configs
-from harness.other_clouds import Azurite, GoogleMock
 from harness.suite import CHECKOUT
 from harness.tiered_topic import QUICK, VALUE_BYTES, TieredTopic, directory_configs, log_of, preflight
+from testkit.faulty_store import ABORT, BEGIN, COMPLETE, COPY, DELETE, LIST, PART, READ, FaultyStore
+from testkit.other_clouds import Azurite, GoogleMock
 
 pytestmark = pytest.mark.long
 

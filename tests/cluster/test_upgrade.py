@@ -1,7 +1,7 @@
 """scripts/check-upgrade, from each release that can form a cluster."""
 
 import pytest
-import releases
+from harness import releases
 
 
 # The first run compiles the release.

@@ -2,7 +2,7 @@
 
 import sys
 
-from releases.load import Load
+from harness.load import Load
 
 RECORDS_PER_SECOND = 200
 

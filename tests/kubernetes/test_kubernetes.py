@@ -8,8 +8,8 @@ import subprocess
 import sys
 
 import pytest
-import releases
-from certificates import Authority
+from harness import releases
+from harness.certificates import Authority
 from harness.suite import CHECKOUT
 from node import ADDRESS, NAME, ZONE
 from one_node import CHART, build_images, eventually, started_node

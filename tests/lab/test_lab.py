@@ -12,9 +12,9 @@ import psutil
 import pytest
 from fault_lab import machine, memory
 from fault_lab.checker import KINDS
-from fault_lab.failure import LabError
 from fault_lab.faults import FAULTS
-from fault_lab.loop_mount import LoopMount
+from harness.failure import LabError
+from harness.loop_mount import LoopMount
 from harness.suite import CHECKOUT
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]

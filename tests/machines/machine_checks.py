@@ -11,11 +11,11 @@ import sys
 import time
 
 import psutil
-from fault_lab.failure import run
-from fault_lab.network import address
+from harness.failure import run
+from harness.load import Load
 from harness.local_cluster import until
+from harness.network import address
 from harness.suite import CHECKOUT
-from releases.load import Load
 from ssh_hosts import DATA, start_hosts, without_system_records
 
 SMALL_BROKER = {"cores": min(os.sched_getaffinity(0)), "log.tail.cache.bytes": 64 << 20, "log.journal.bytes": 16 << 20}

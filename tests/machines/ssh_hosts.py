@@ -11,9 +11,9 @@ import socket
 import stat
 import subprocess
 
-from fault_lab.failure import run
-from fault_lab.network import Network, address
+from harness.failure import run
 from harness.local_cluster import until
+from harness.network import Network, address
 from harness.suite import CACHE
 
 DATA = "/srv/disk"

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-import releases
+from harness import releases
 from harness.suite import CHECKOUT
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
@@ -45,7 +45,7 @@ class TestMachines:
     )
     def test_on_ssh_hosts(self, rule, packages):
         (site := packages / rule).mkdir()
-        python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests/clients'}", sys.executable, "-B"]
+        python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests'}", sys.executable, "-B"]
         try:
             assert subprocess.run([*AS_ROOT, *NAMESPACES, *python, HERE / "machine_checks.py", rule, site, packages]).returncode == 0
         finally:

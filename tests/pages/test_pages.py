@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from harness.cluster import has
 from harness.suite import CHECKOUT
 from page_commands import commands, run_in_bash, with_short_load
+from testkit.cluster import has
 
 SECURITY_STEPS = "\n## Set up a cluster\n"
 START_BROKER = "in_other_terminal corelog broker --data ./corelog-data"

@@ -10,9 +10,9 @@ import ssl
 import threading
 
 import pytest
-from certificates import Authority
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
+from harness.certificates import Authority
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.registry import ON, TOPIC, Registry, avro, read_topic, schema_record, write_topic
 

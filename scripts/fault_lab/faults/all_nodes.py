@@ -7,9 +7,11 @@ import shutil
 import time
 from collections.abc import Callable, Iterator
 
-from .. import health, requests
+from harness import requests
+from harness.failure import ClusterFailure, run
+
+from .. import health
 from ..administrator import INTERNAL_TOPICS
-from ..failure import ClusterFailure, run
 from ..history import Partition, Topic
 from ..rig import BROKERS
 from ..rounds import Round

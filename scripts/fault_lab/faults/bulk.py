@@ -2,9 +2,9 @@
 
 import contextlib
 
+from harness import requests
 from harness.group_wire import PRODUCE, Wire
 
-from .. import requests
 from ..history import Partition, Topic
 from ..rounds import Round
 

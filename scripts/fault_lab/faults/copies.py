@@ -8,10 +8,10 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterator
 
+from harness.failure import ClusterFailure, run
 from harness.local_cluster import SCRIPT
 
 from .. import machine
-from ..failure import ClusterFailure, run
 from ..rig import BROKERS, CONFIGS, Rig
 from ..rounds import Round
 from .mistakes import nodes_with

@@ -5,8 +5,9 @@ import pathlib
 import shutil
 from collections.abc import Callable
 
+from harness.failure import LabError
+
 from ..audit import CRC_END, records_of, split_batches
-from ..failure import LabError
 from ..rig import BROKERS
 from ..rounds import Round
 from ..writer import value_of

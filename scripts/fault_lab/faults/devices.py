@@ -5,8 +5,9 @@ import errno
 import time
 from collections.abc import Iterator, Sequence
 
+from harness.failure import ClusterFailure
+
 from ..checker import POWER_CUT_WINDOW_S
-from ..failure import ClusterFailure
 from ..rig import BROKERS
 from ..rounds import Round
 from .script import Script

@@ -1,6 +1,7 @@
 """Disks that fill up."""
 
-from ..failure import ClusterFailure
+from harness.failure import ClusterFailure
+
 from ..rounds import PROGRESS_BOUND_S, Round
 from . import bulk
 from .devices import cut_power

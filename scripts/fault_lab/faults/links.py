@@ -1,6 +1,7 @@
 """Network faults."""
 
-from ..network import addresses
+from harness.network import addresses
+
 from ..rig import BROKERS
 from ..rounds import Round
 

@@ -7,7 +7,8 @@ import re
 import tempfile
 from collections.abc import Iterator
 
-from ..failure import ClusterFailure, run
+from harness.failure import ClusterFailure, run
+
 from ..rounds import Round
 from .script import Script
 from .store import TIERED, local_start, segments_in, tiered_topic, write_segments

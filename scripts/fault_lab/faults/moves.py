@@ -3,7 +3,8 @@
 import contextlib
 from collections.abc import Iterator
 
-from ..failure import ClusterFailure
+from harness.failure import ClusterFailure
+
 from ..history import Topic
 from ..rig import BROKERS, RECOVERY_BOUND_S
 from ..rounds import Round

@@ -6,9 +6,9 @@ import time
 from collections.abc import Iterator
 
 from confluent_kafka import AcknowledgeType, KafkaException, Message, ShareConsumer
+from harness import requests
+from harness.failure import ClusterFailure
 
-from .. import requests
-from ..failure import ClusterFailure
 from ..history import Ack, History, Partition, Topic
 from ..rig import BROKERS, CONFIGS, RECOVERY_BOUND_S
 from ..rounds import PROGRESS_BOUND_S, Round

@@ -10,10 +10,10 @@ import select
 import socket
 import time
 
+from harness import requests
 from harness.group_wire import FETCH, PRODUCE, Wire
 from harness.replicated import REQUEST_TIMED_OUT
 
-from .. import requests
 from ..history import Partition
 from ..rig import MEMORY_BYTES
 from ..rounds import Round

@@ -10,11 +10,10 @@ import tempfile
 import threading
 from collections.abc import Iterator
 
-from harness import replicated
+from harness import replicated, requests
+from harness.failure import ClusterFailure, run
 
-from .. import requests
 from ..administrator import INTERNAL_TOPICS
-from ..failure import ClusterFailure, run
 from ..history import Partition
 from ..rounds import Round
 from .copies import copy

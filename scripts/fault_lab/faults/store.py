@@ -5,8 +5,9 @@ import os
 import pathlib
 from collections.abc import Iterator
 
-from .. import requests
-from ..failure import ClusterFailure
+from harness import requests
+from harness.failure import ClusterFailure
+
 from ..rig import BROKERS
 from ..rounds import Round
 from .bulk import leader_address

@@ -12,7 +12,7 @@ from group_scenarios.scene import play, play_together
 from harness.apache_kafka import ApacheKafka
 from harness.broker import BrokerError, Corelog, log_tail
 from harness.client import Mismatch
-from harness.group_member import all_clients
+from testkit.group_member import all_clients
 from harness.report import Report, Stopwatch
 from harness.suite import CACHE, CHECKOUT
 from suites.java_tools import ToolProcess

@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 from group_scenarios.scene import eventually, settled
 from harness import group_wire as wire
 from harness.client import TIMEOUT_S, Mismatch, expect
-from harness.group_load import Stream
+from testkit.group_load import Stream
 
 SESSION_MS = 3_000
 

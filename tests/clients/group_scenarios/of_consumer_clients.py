@@ -4,15 +4,16 @@ import json
 import random
 import re
 
+from harness.client import expect
+from harness.schema_wire import SchemaWire
+from suites.java_tools import tool
+from testkit.consumer_wire import LEAVE_EPOCH, WireMember, converge, describe
+from testkit.group_load import Stream
+
 from group_scenarios import of_clients
 from group_scenarios.of_restart import check_no_step_back
 from group_scenarios.of_tools import COMMAND, Tools, committed, table
 from group_scenarios.scene import eventually, settled
-from harness.client import expect
-from harness.consumer_wire import LEAVE_EPOCH, WireMember, converge, describe
-from harness.group_load import Stream
-from harness.schema_wire import SchemaWire
-from suites.java_tools import tool
 
 # The scenarios of the classic protocol that hold for both.
 SHARED = {

@@ -3,10 +3,10 @@
 import struct
 
 from harness.client import expect
-from harness.config_probe import DELETE, SET
-from harness.consumer_wire import LEAVE_EPOCH, STATIC_LEAVE_EPOCH, WireMember, converge, describe, join_request, partitions_of, topics_of
 from harness.local_cluster import until
 from harness.schema_wire import SchemaWire, values_of
+from testkit.config_probe import DELETE, SET
+from testkit.consumer_wire import LEAVE_EPOCH, STATIC_LEAVE_EPOCH, WireMember, converge, describe, join_request, partitions_of, topics_of
 
 HEARTBEAT_MS, SESSION_MS, GROUP_SIZE_MAX = 300, 6_000, 5
 SETTINGS = [

@@ -7,7 +7,7 @@ import time
 from group_scenarios.scene import eventually, settled
 from harness import group_wire as wire
 from harness.client import Mismatch, expect
-from harness.group_load import Stream
+from testkit.group_load import Stream
 
 COMMITTING_GROUPS = 8
 

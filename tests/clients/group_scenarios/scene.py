@@ -5,8 +5,8 @@ import time
 import traceback
 
 from harness.client import Mismatch
-from harness.group_load import Topic
-from harness.group_member import Member
+from testkit.group_load import Topic
+from testkit.group_member import Member
 from harness.group_wire import Wire
 
 WAIT_S = 60

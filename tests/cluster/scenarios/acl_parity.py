@@ -3,10 +3,10 @@
     tests/cluster/run acl_parity
 """
 
-from harness.acl_requests import CLIENT_HOST, EVERY_ACL, OPERATIONS, SETTINGS, Admin, Target, acl, api_of, requests
 from harness.apache_kafka import ApacheKafka
 from harness.schema_wire import SchemaWire, error_codes, values_of
 from harness.suite import CACHE
+from testkit.acl_requests import CLIENT_HOST, EVERY_ACL, OPERATIONS, SETTINGS, Admin, Target, acl, api_of, requests
 
 from .authorization import started
 

@@ -6,7 +6,7 @@ import json
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 
-from certificates import Authority
+from harness.certificates import Authority
 from harness.local_cluster import LocalCluster, run, until
 
 AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"

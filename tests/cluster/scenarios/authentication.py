@@ -9,7 +9,7 @@ from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka import admin as kafka_admin
 from harness.group_wire import API_VERSIONS, METADATA, blob, int32
 from harness.local_cluster import until
-from harness.sasl_wire import (
+from testkit.sasl_wire import (
     ILLEGAL_SASL_STATE,
     OAUTHBEARER,
     PLAIN,
@@ -25,7 +25,7 @@ from harness.sasl_wire import (
     plain,
     sasl_broker,
 )
-from harness.token_issuer import TokenIssuer
+from testkit.token_issuer import TokenIssuer
 
 ALL = [PLAIN, SHA_256, SHA_512, OAUTHBEARER]
 ENABLE_ALL = "sasl.enabled.mechanisms=" + ",".join(ALL)

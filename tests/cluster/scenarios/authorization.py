@@ -5,11 +5,10 @@ import json
 import re
 import urllib.request
 
-from harness.acl_requests import AUTHORIZER, CLIENT_HOST, FIRST_VERSIONS, SETTINGS, TOPIC_DENIED
-from harness.acl_requests import Admin, Target, acl, api_of, requests
 from harness.broker import Corelog
 from harness.local_cluster import run, until
 from harness.schema_wire import SchemaWire, error_codes, values_of
+from testkit.acl_requests import AUTHORIZER, CLIENT_HOST, FIRST_VERSIONS, SETTINGS, TOPIC_DENIED, Admin, Target, acl, api_of, requests
 
 NEEDS_NO_RIGHT = {"ApiVersions", "SaslHandshake", "SaslAuthenticate"}
 INVALID_REQUEST, UNKNOWN_TOPIC_ID = 42, 100

@@ -3,9 +3,9 @@
 import pathlib
 import socket
 
-from bench import cache_size
-from harness.cluster import has
+from harness import cache_size
 from harness.local_cluster import SCRIPT, LocalCluster, run
+from testkit.cluster import has
 
 GIB = 2**30
 

@@ -7,9 +7,9 @@ import time
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness.cluster import QUIET
 from harness.command_line import CHECK_FAILED, REFUSED, USAGE, CommandLine, kinds
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
+from testkit.cluster import QUIET
 
 SETTINGS = ["group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1", "log.retention.ms=-1", "log.journal.bytes=4194304"]
 

@@ -3,9 +3,9 @@
 import subprocess
 import time
 
-from harness.cluster import corelog
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import Replicated
+from testkit.cluster import corelog
 
 from .transaction_upkeep import Brokers, Model, Producer
 

@@ -14,9 +14,9 @@ import urllib.parse
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness.browser import Browser
 from harness.command_line import CommandLine, kinds
 from harness.local_cluster import WAIT_S, LocalCluster, until
+from testkit.browser import Browser
 
 SETTINGS = [
     f"cores={min(os.sched_getaffinity(0))}",

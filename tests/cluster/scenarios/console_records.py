@@ -12,10 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Producer
-from harness.browser import Browser
 from harness.command_line import CommandLine
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.secured import AUTHORIZER
+from testkit.browser import Browser
 
 from .console import Console
 

@@ -5,10 +5,10 @@ import os
 import subprocess
 import time
 
-from harness.cluster import corelog
 from harness.group_wire import Wire, commit, fetch_offsets, find_coordinator, int32
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import ELECT_LEADERS, OFFSET_NOT_AVAILABLE, Replicated, batch, states
+from testkit.cluster import corelog
 
 MIB = 1 << 20
 DISK_BYTES = 192 * MIB

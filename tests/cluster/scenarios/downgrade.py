@@ -6,11 +6,11 @@ import shutil
 from collections.abc import Iterator
 
 import pytest
-import releases
-from harness.cluster import corelog, has, tool
+from harness import releases
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
+from harness.releases import level_5, level_6
 from harness.replicated import Replicated
-from releases import level_5, level_6
+from testkit.cluster import corelog, has, tool
 
 from .journal import checksums, expect_served, kill
 

@@ -9,12 +9,11 @@ import threading
 import time
 
 from harness.client import Mismatch
-from harness.cluster import corelog
 from harness.group_wire import Wire
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_LEADER_OR_FOLLOWER, Replicated, batch, states
-
 from scenarios.disks import AS_ROOT, Disk
+from testkit.cluster import corelog
 
 # A busy machine must not fence a broker, and its disk may be nearly full.
 SETTINGS = ["broker.session.timeout.ms=8000", "self.healing.disk.usage.max=1"]

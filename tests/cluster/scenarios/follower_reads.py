@@ -4,10 +4,10 @@ import pathlib
 import subprocess
 
 from confluent_kafka import Consumer, TopicPartition
-from harness.cluster import QUIET, produce
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import Replicated
 from harness.suite import CACHE
+from testkit.cluster import QUIET, produce
 
 SETTINGS = [
     "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",

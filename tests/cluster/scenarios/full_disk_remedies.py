@@ -2,9 +2,9 @@
 
 import os
 
-from harness.cluster import corelog
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch
+from testkit.cluster import corelog
 
 from .disks import MIB, fill, on_small_disks, send
 from .full_followers import LOG_BYTES, TOPIC, block, delete_records, expect_recovery, lower_retention_ms

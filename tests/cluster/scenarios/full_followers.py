@@ -1,8 +1,8 @@
 """Both followers are full, so the high watermark cannot advance. Deleting records must still free their disks, without a restart."""
 
-from harness.cluster import corelog
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch
+from testkit.cluster import corelog
 
 from .disks import MIB, fill, on_small_disks, send
 

@@ -8,10 +8,10 @@ import shutil
 import signal
 from collections.abc import Callable
 
-from harness.cluster import has
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import Replicated
 from harness.suite import CACHE
+from testkit.cluster import has
 
 CORES = [str(core) for core in sorted(os.sched_getaffinity(0))[:2]]
 # A busy machine must not move a leader that a check counts on.

@@ -3,9 +3,9 @@
 import json
 import pathlib
 
-from harness.cluster import has, tool
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import Replicated, states
+from testkit.cluster import has, tool
 
 from .group_offsets import await_coordinator, commit, committed
 

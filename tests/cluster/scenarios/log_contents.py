@@ -6,10 +6,10 @@ import struct
 import time
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from harness.cluster import QUIET, corelog
 from harness.group_wire import blob, int64
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.replicated import Replicated, crc32c, elect_preferred
+from testkit.cluster import QUIET, corelog
 
 SETTINGS = ["broker.session.timeout.ms=4000", "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=200"]
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]

@@ -11,9 +11,8 @@ import time
 import pytest
 from confluent_kafka import Producer
 from harness.group_wire import blob, string
-from harness.sasl_wire import PLAIN, SASL_AUTHENTICATE, SASL_HANDSHAKE, SHA_256, plain, sasl_broker
-
 from scenarios.authentication import librdkafka_config
+from testkit.sasl_wire import PLAIN, SASL_AUTHENTICATE, SASL_HANDSHAKE, SHA_256, plain, sasl_broker
 
 ONLY_WHEN_NAMED = True
 pytestmark = [pytest.mark.alone]

@@ -11,14 +11,13 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from certificates import Authority
 from confluent_kafka import Producer
+from harness.certificates import Authority
 from harness.group_wire import array, string
 from harness.local_cluster import LocalCluster, run, until
-from harness.sasl_wire import OAUTHBEARER, PLAIN, PLAIN_USERS, SECRET, SHA_256, SaslBroker, SaslWire, bearer, plain, sasl_broker
-from harness.token_issuer import TokenIssuer
-
 from scenarios.authentication import ENABLE_ALL, librdkafka_config, logged
+from testkit.sasl_wire import OAUTHBEARER, PLAIN, PLAIN_USERS, SECRET, SHA_256, SaslBroker, SaslWire, bearer, plain, sasl_broker
+from testkit.token_issuer import TokenIssuer
 
 ONLY_WHEN_NAMED = True
 ALTER_CLIENT_QUOTAS = 49

@@ -6,10 +6,10 @@ import struct
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from harness.cluster import QUIET, expect_consumed
 from harness.group_wire import FETCH, PRODUCE, Wire, array, commit, find_coordinator, int16, int32, string
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import NOT_LEADER_OR_FOLLOWER, Replicated, batch
+from testkit.cluster import QUIET, expect_consumed
 
 SETTINGS = ["broker.session.timeout.ms=3000", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2"]
 # Longer than a lease.

@@ -10,10 +10,10 @@ import time
 import urllib.request
 
 from harness.broker import Corelog
+from harness.load import Load
 from harness.local_cluster import WAIT_S, LocalCluster, run
 from harness.ports import reserve
 from harness.replicated import states
-from releases.load import Load
 
 PARTITION_COUNT = 8
 TOPICS = ("t", "__consumer_offsets")

@@ -4,11 +4,11 @@ import json
 import pathlib
 import subprocess
 
-from certificates import Authority
 from harness.broker import Corelog, free_ports
-from harness.cluster import has
+from harness.certificates import Authority
 from harness.local_cluster import SCRIPT, LocalCluster, run
 from harness.secured import CLIENT_SECRET, ONLY_THE_USER, PASSWORD, USER, WAYS, SecuredBroker
+from testkit.cluster import has
 
 SHORT_LOAD = "--rate 2MB/s --partitions 2 --warmup 0s --read-duration 0s --baseline-seconds 0s".split()
 

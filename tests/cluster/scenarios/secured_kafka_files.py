@@ -6,11 +6,11 @@ import pathlib
 import subprocess
 from collections.abc import Iterator
 
-from certificates import Authority
 from harness.broker import TEST_CACHE_BYTES, Corelog, free_ports
+from harness.certificates import Authority
 from harness.local_cluster import run
-from harness.sasl_wire import SECRET
 from harness.secured import AUDIENCE, AUTHORIZER, CLIENT_SECRET, ISSUER, USER, TokenIssuer
+from testkit.sasl_wire import SECRET
 
 PROVIDER, SECURITY = "org.apache.kafka.common.config.provider", "org.apache.kafka.common.security"
 

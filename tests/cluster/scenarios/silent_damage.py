@@ -8,13 +8,12 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from harness.cluster import has
 from harness.group_wire import blob, int32, int64
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_ENOUGH_REPLICAS, OFFSET_NOT_AVAILABLE, Replicated, batch, crc32c
-
 from scenarios.disks import AS_ROOT
 from scenarios.journal import FIRST_BLOCK_POSITION, RING_CONFIGS, SETTINGS, kill, ring
+from testkit.cluster import has
 
 PAGE_BYTES = 4096
 CONTROLLER = 4

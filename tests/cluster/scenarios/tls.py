@@ -10,8 +10,8 @@ import subprocess
 import urllib.request
 
 import confluent_kafka
-from certificates import Authority, openssl
 from harness.broker import Corelog, free_ports
+from harness.certificates import Authority, openssl
 from harness.group_wire import Mismatch, Wire, served
 from harness.local_cluster import run, until
 

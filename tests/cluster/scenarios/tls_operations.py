@@ -4,10 +4,9 @@ import contextlib
 import re
 import shutil
 
-from certificates import Authority
 from harness.broker import BrokerError
+from harness.certificates import Authority
 from harness.local_cluster import run, until
-
 from scenarios.tls import PASSWORD, Node, TlsWire, client_context, peer_tls, served_name, three_nodes, write_to_all_replicas
 
 ONLY_WHEN_NAMED = True

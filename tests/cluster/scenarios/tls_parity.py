@@ -8,12 +8,11 @@ import re
 import ssl
 import subprocess
 
-from certificates import KEY_OPTIONS, openssl
 from harness.broker import BrokerError
+from harness.certificates import KEY_OPTIONS, openssl
 from harness.group_wire import Mismatch, served
 from harness.local_cluster import run
 from harness.suite import CACHE
-
 from scenarios.tls import PASSWORD, Node, TlsWire
 
 ONLY_WHEN_NAMED = True

@@ -7,12 +7,12 @@ import contextlib
 import os
 import subprocess
 
-from harness.cluster import has
 from harness.command_line import CommandLine
 from harness.group_wire import NONE
 from harness.local_cluster import LocalCluster, until
 from harness.suite import CACHE
 from suites.java_tools import ToolProcess
+from testkit.cluster import has
 
 from .group_offsets import commit, committed
 from .transactions import SETTINGS, UNSTABLE_OFFSET_COMMIT, Writer, await_values, make_hanging, stable_offset

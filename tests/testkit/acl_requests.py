@@ -7,10 +7,10 @@ import dataclasses
 import struct
 import time
 
-from .group_wire import blob, int64
-from .local_cluster import until
-from .replicated import crc32c
-from .schema_wire import SchemaWire, error_codes, values_of
+from harness.group_wire import blob, int64
+from harness.local_cluster import until
+from harness.replicated import crc32c
+from harness.schema_wire import SchemaWire, error_codes, values_of
 
 AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 # The administrator's first ACLs cover every resource, so that allow.everyone.if.no.acl.found no longer applies.

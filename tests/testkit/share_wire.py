@@ -3,11 +3,12 @@
 import struct
 import time
 
+from harness.group_wire import blob, int64
+from harness.local_cluster import until
+from harness.replicated import crc32c
+from harness.schema_wire import SchemaWire, error_codes, values_of, varint
+
 from .consumer_wire import JOIN_EPOCH, LEAVE_EPOCH, partitions_of
-from .group_wire import blob, int64
-from .local_cluster import until
-from .replicated import crc32c
-from .schema_wire import SchemaWire, error_codes, values_of, varint
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 OPENING_EPOCH, CLOSING_EPOCH = 0, -1

@@ -18,10 +18,10 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from .apache_kafka import ApacheKafka
-from .broker import BrokerError, Corelog, log_tail
-from .report import Report, Stopwatch
-from .suite import CACHE, CHECKOUT
+from harness.apache_kafka import ApacheKafka
+from harness.broker import BrokerError, Corelog, log_tail
+from harness.report import Report, Stopwatch
+from harness.suite import CACHE, CHECKOUT
 
 TIMEOUT_S = 60
 

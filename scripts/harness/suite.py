@@ -10,8 +10,8 @@ import time
 
 from .report import Stopwatch
 
-HERE = pathlib.Path(__file__).resolve().parent.parent
-CHECKOUT = HERE.parent.parent
+CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
+HERE = CHECKOUT / "tests/clients"
 CACHE = pathlib.Path(os.environ.get("CORELOG_CACHE", CHECKOUT / ".cache"))
 
 
@@ -73,6 +73,7 @@ def run_suite(suite, broker, corpus_path, prefix, report):
         report.fail(suite.name, str(missing))
         return
     environment = {**os.environ, **{name: str(value) for name, value in suite.environment.items()}}
+    environment["PYTHONPATH"] = str(CHECKOUT / "scripts")
     if broker.data_dir:
         environment["CORELOG_DATA_DIR"] = str(broker.data_dir)
         environment.setdefault("CORELOG_BIN", os.path.abspath(getattr(broker, "binary", CHECKOUT / "target/debug/corelog")))

@@ -12,9 +12,8 @@ import threading
 import time
 from collections.abc import Sequence
 
-from certificates import Authority, Identity, openssl
-
 from .broker import Corelog, free_ports
+from .certificates import Authority, Identity, openssl
 
 USER, PASSWORD = "alice", "correct-horse-battery"
 CLIENT_SECRET, KEY_PASSWORD = "staple-of-the-client", "password-of-the-key"

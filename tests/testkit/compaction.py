@@ -20,11 +20,11 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from .apache_kafka import ApacheKafka
-from .broker import BrokerError, Corelog, log_tail
-from .client import CODECS
-from .report import Report, Stopwatch
-from .suite import CACHE, CHECKOUT
+from harness.apache_kafka import ApacheKafka
+from harness.broker import BrokerError, Corelog, log_tail
+from harness.client import CODECS
+from harness.report import Report, Stopwatch
+from harness.suite import CACHE, CHECKOUT
 
 TIMEOUT_S = 90
 SEGMENT_BYTES = 1024 * 1024

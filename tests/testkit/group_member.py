@@ -9,8 +9,8 @@ import threading
 import time
 from collections import namedtuple
 
-from .client import Mismatch
-from .suite import CACHE, HERE
+from harness.client import Mismatch
+from harness.suite import CACHE, HERE
 
 WAIT_S = 60
 

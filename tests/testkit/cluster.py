@@ -13,7 +13,7 @@ import tempfile
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer
 from confluent_kafka.admin import AdminClient
 
-from bench import admin
+from harness import admin
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.ports import reserve
 from harness.suite import CACHE

@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from typing import NoReturn
 
-from .suite import CHECKOUT
+from harness.suite import CHECKOUT
 
 
 def run_tests(binary: str | os.PathLike[str], selection: Sequence[str], words: Sequence[str] = ()) -> NoReturn:

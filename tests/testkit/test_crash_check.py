@@ -2,7 +2,7 @@
 
 import unittest
 
-from harness.crash_check import History, Id, Stored, check
+from .crash_check import History, Id, Stored, check
 
 PARTITIONS = 2
 PER_PRODUCER = 20

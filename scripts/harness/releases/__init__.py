@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import tempfile
 
-CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
+CHECKOUT = pathlib.Path(__file__).resolve().parents[3]
 
 # Oldest first.
 RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b")

@@ -9,12 +9,12 @@ import subprocess
 from collections.abc import Sequence
 
 import confluent_kafka
-from certificates import Authority
-from harness.local_cluster import LocalCluster, run, until
-from harness.replicated import states
 
-from . import CHECKOUT
+from .certificates import Authority
+from .local_cluster import LocalCluster, run, until
 from .memory_limit import write_launcher
+from .replicated import states
+from .suite import CHECKOUT
 
 # Hundreds of threads on a few CPUs would miss the default deadlines, and their default journals would take gigabytes.
 CONFIGS = ["broker.session.timeout.ms=20000", "controller.quorum.election.timeout.ms=3000", "log.journal.bytes=1048576"]

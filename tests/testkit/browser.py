@@ -10,7 +10,7 @@ import signal
 import subprocess
 from typing import Any
 
-from .local_cluster import WAIT_S, until
+from harness.local_cluster import WAIT_S, until
 
 FLAGS = [
     "--headless",

@@ -24,6 +24,7 @@ from confluent_kafka.admin import (
     ScramMechanism,
     UserScramCredentialUpsertion,
 )
+
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import states
 

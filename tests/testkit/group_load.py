@@ -6,7 +6,7 @@ import time
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from .client import TIMEOUT_S, Mismatch, expect
+from harness.client import TIMEOUT_S, Mismatch, expect
 
 
 class Topic:

@@ -12,7 +12,7 @@ import urllib.request
 
 from .ports import reserve
 
-SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "scripts/cluster"
+SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/cluster"
 WAIT_S = 60
 
 

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 import crc32c
-from harness import replicated
-from harness.client import Mismatch
-from harness.group_wire import FETCH, Wire, array, int32, int64, string
 
-from .history import Partition
+from . import replicated
+from .client import Mismatch
+from .group_wire import FETCH, Wire, array, int32, int64, string
+from .partition import Partition
 
 TIMEOUT_S = 5
 ALTER_REPLICA_LOG_DIRS = 34

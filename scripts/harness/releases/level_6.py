@@ -11,6 +11,7 @@ import subprocess
 
 from confluent_kafka import AcknowledgeType, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient, NewTopic
+
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.schema_wire import SchemaWire, error_codes
 

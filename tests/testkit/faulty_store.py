@@ -24,8 +24,8 @@ import threading
 import time
 from typing import Literal, Self
 
-from .object_store import HOST
-from .ports import reserve
+from harness.object_store import HOST
+from harness.ports import reserve
 
 BEGIN = r"^POST \S*\?uploads"
 PART = r"^PUT \S*(partNumber=|comp=block&)"

@@ -4,8 +4,8 @@ import pathlib
 import subprocess
 import tempfile
 
-from .local_cluster import WAIT_S, until
-from .suite import CACHE
+from harness.local_cluster import WAIT_S, until
+from harness.suite import CACHE
 
 GO_CLIENTS = CACHE / "bin/go-clients"
 

@@ -9,6 +9,7 @@ import pathlib
 
 from confluent_kafka import Consumer, ConsumerGroupType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+
 from harness import registry, tiered_topic
 from harness.local_cluster import WAIT_S, LocalCluster, until
 

@@ -21,9 +21,9 @@ import time
 import urllib.parse
 import uuid
 
-from .object_store import BUCKET, HOST, START_S
-from .ports import reserve
-from .suite import CACHE
+from harness.object_store import BUCKET, HOST, START_S
+from harness.ports import reserve
+from harness.suite import CACHE
 
 
 class Azurite:

@@ -1,7 +1,7 @@
 """A member of a consumer group (KIP-848) that sends each request only when the test says so."""
 
-from .local_cluster import until
-from .schema_wire import values_of
+from harness.local_cluster import until
+from harness.schema_wire import values_of
 
 JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
 REBALANCE_TIMEOUT_MS = 60_000

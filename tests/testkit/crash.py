@@ -13,12 +13,12 @@ from collections import Counter
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from .apache_kafka import ApacheKafka
-from .broker import BrokerError, Corelog, log_tail
+from harness.apache_kafka import ApacheKafka
+from harness.broker import BrokerError, Corelog, log_tail
 from .crash_check import check
 from .crash_load import Load, read_all
-from .report import Report, Stopwatch
-from .suite import CACHE, CHECKOUT
+from harness.report import Report, Stopwatch
+from harness.suite import CACHE, CHECKOUT
 
 PARTITIONS = 4
 PRODUCERS = 3
@@ -63,7 +63,7 @@ def main(description):
 
 
 def test_the_checker(report):
-    suite = unittest.defaultTestLoader.loadTestsFromName("harness.test_crash_check")
+    suite = unittest.defaultTestLoader.loadTestsFromName("testkit.test_crash_check")
     result = unittest.TextTestRunner(stream=open(os.devnull, "w", encoding="utf-8")).run(suite)
     if result.wasSuccessful() and result.testsRun:
         report.ok(f"the checker finds each of {result.testsRun} planted cases")

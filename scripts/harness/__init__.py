@@ -1,0 +1,1 @@
+"""What scripts and tests share: brokers, clusters, clients, and the disks, networks and limits that they run with."""

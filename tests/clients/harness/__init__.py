@@ -1,1 +1,0 @@
-"""What the client suites and the crash test share: a broker to run against, the records to send, a report."""

@@ -1,0 +1,1 @@
+"""What tests share and no script needs. Brokers, clusters and clients are in scripts/harness."""

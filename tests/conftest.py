@@ -20,7 +20,7 @@ from harness.suite import CACHE, CHECKOUT
 from pytest_timeout import Settings
 from testkit import results_file
 
-pytest.register_assert_rewrite("scenarios", "answers", "damage", "failovers", "refill", "tables", "release_data")
+pytest.register_assert_rewrite("scenarios", "replication", "release_data")
 
 LOG_TAIL_BYTES = 4000
 # Seconds after a test's timeout, if the test has still not returned.
@@ -54,20 +54,16 @@ def pytest_configure(config: pytest.Config) -> None:
     config.stash[TERMINAL] = os.dup(2)
 
 
-def pytest_make_parametrize_id(val: object, argname: str) -> str | None:
-    return f"{val.__module__.removeprefix('scenarios.')}.{val.__name__}" if argname == "check" else None
-
-
 def pytest_itemcollected(item: pytest.Function) -> None:
     if item.cls:
         item.add_marker(pytest.mark.xdist_group(item.cls.__name__))
 
 
 def is_selected(item: pytest.Function, options) -> bool:
-    check = getattr(item, "callspec", None) and item.callspec.params.get("check") or item.function
-    if options.word and not any(word in f"{check.__module__}.{check.__name__} {item.name}" for word in options.word):
+    name = f"{item.module.__name__}.{item.name}"
+    if options.word and not any(word in name or word in name.replace(".test_", ".") for word in options.word):
         return False
-    is_named = check.__module__.rpartition(".")[2].removeprefix("test_") in options.word
+    is_named = item.path.stem.removeprefix("test_") in options.word
     if item.get_closest_marker("long") and not options.long and not is_named:
         return False
     return options.phase in (None, "alone" if item.get_closest_marker("alone") else "together")

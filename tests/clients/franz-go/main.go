@@ -286,7 +286,7 @@ func (s *suite) alterTopic(ctx context.Context) error {
 	})
 }
 
-// tests/cluster/scenarios/transaction_clients.py runs franz-go's own test of whole transactions.
+// tests/cluster/scenarios/test_transaction_clients.py runs franz-go's own test of whole transactions.
 func (s *suite) transactions(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap), kgo.TransactionalID(s.topic("tx")))
 	if err != nil {

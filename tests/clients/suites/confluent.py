@@ -222,7 +222,7 @@ def too_large(suite):
 
 
 def transactions(suite):
-    """tests/cluster/scenarios/transactions.py runs whole transactions with this client."""
+    """tests/cluster/scenarios/test_transactions.py runs whole transactions with this client."""
     Producer({"bootstrap.servers": suite.bootstrap, "transactional.id": suite.topic("tx")}).init_transactions(TIMEOUT_S)
 
 

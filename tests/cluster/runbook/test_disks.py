@@ -10,9 +10,8 @@ import pytest
 from harness.local_cluster import run, until
 from harness.replicated import batch
 from harness.tiered_topic import VALUE_BYTES, store_outage
-from scenarios.disks import AS_ROOT, fill, on_small_disks
+from scenarios.disks import AS_ROOT, SHUT_DOWN, fill, on_small_disks
 from scenarios.faulty_brokers import frozen
-from scenarios.transaction_power_loss import SHUT_DOWN
 
 from .audited import Audited, audited, await_problem, broker_configs
 

@@ -1,10 +1,10 @@
-"""Both followers are full, so the high watermark cannot advance. Deleting records must still free their disks, without a restart."""
+"""Blocks a follower with a full disk, and frees its space."""
 
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch
 from testkit.cluster import corelog
 
-from .disks import MIB, fill, on_small_disks, send
+from .disks import MIB, fill, send
 
 TOPIC, LOG_BYTES = "large", 20 * MIB
 
@@ -35,25 +35,3 @@ def lower_retention_ms(cluster, _disks):
 
 def delete_records(cluster, _disks):
     corelog(cluster, 1, "topic", "delete-records", TOPIC, "--all", "--yes")
-
-
-def a_lower_retention_frees_two_full_followers(binary, folder):
-    with on_small_disks(binary, folder) as (cluster, disks):
-        partition = block(cluster, disks, 0.995)
-        lower_retention_ms(cluster, disks)
-        expect_recovery(cluster, partition)
-
-
-def deleting_records_frees_two_full_followers_and_keeps_later_records(binary, folder):
-    with on_small_disks(binary, folder) as (cluster, disks):
-        partition = block(cluster, disks, 0.995)
-        error, high_watermark = partition.latest(1)
-        assert error == 0
-        delete_records(cluster, disks)
-        expect_recovery(cluster, partition)
-        for node in (1, 2, 3):
-            later = (record for stored in partition.batches(node) for record in stored["records"] if record["offset"] >= high_watermark)
-            assert [record["value"]["text"] for record in later][:3] == ["uncommitted", "uncommitted", "acknowledged"]
-
-
-CHECKS = [a_lower_retention_frees_two_full_followers, deleting_records_frees_two_full_followers_and_keeps_later_records]

@@ -1,33 +1,20 @@
-"""Third-party clients with a client certificate and with each SASL mechanism. Each writes a record and reads it back in a group."""
+"""Runs a client with each way to log in."""
 
 import json
 import pathlib
 import subprocess
 from collections.abc import Callable
 
-import confluent_kafka
 import kafka
-from kafka.net.sasl.oauth import AbstractTokenProvider
 from harness.local_cluster import run
-from harness.secured import ONLY_THE_USER, PASSWORD, USER, WAYS, SecuredBroker
+from harness.secured import PASSWORD, USER, WAYS, SecuredBroker
 from harness.suite import CACHE, HERE
+from kafka.net.sasl.oauth import AbstractTokenProvider
 
 TIMEOUT_S = 60
 
 # Gets the broker, the protocol, the mechanism and a topic, whose name is also the record's value. Returns the value that it read.
 Client = Callable[[SecuredBroker, str, str, str], str]
-
-
-def with_librdkafka(broker: SecuredBroker, protocol: str, mechanism: str, topic: str) -> str:
-    properties = broker.librdkafka_properties(protocol, mechanism)
-    producer = confluent_kafka.Producer(properties)
-    producer.produce(topic, topic.encode())
-    assert producer.flush(TIMEOUT_S) == 0
-    consumer = confluent_kafka.Consumer({**properties, "group.id": topic, "auto.offset.reset": "earliest", "fetch.wait.max.ms": 10})
-    consumer.subscribe([topic])
-    value = consumer.poll(TIMEOUT_S).value()
-    consumer.close()
-    return value.decode()
 
 
 def with_kafka_python(broker: SecuredBroker, protocol: str, mechanism: str, topic: str) -> str:
@@ -74,12 +61,4 @@ def check_every_way(broker: SecuredBroker, name: str, client: Client) -> None:
         assert client(broker, protocol, mechanism, topic) == topic
 
 
-def librdkafka_and_franz_go_work_in_every_way(binary: str, folder: pathlib.Path) -> None:
-    with SecuredBroker(binary, folder, ONLY_THE_USER) as broker:
-        check_every_way(broker, "librdkafka", with_librdkafka)
-        check_every_way(broker, "franz-go", with_program(CACHE / "bin/franz-go-secure"))
-
-
 with_kafkajs = with_program("node", HERE / "kafkajs/secure.js")
-
-CHECKS = [librdkafka_and_franz_go_work_in_every_way]

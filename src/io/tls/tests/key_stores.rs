@@ -1,4 +1,4 @@
-//! Which key and chain a key store gives. tests/cluster/scenarios/tls_parity.py compares more stores with Kafka.
+//! Which key and chain a key store gives. tests/cluster/scenarios/test_tls_parity.py compares more stores with Kafka.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,5 +1,7 @@
 """Runs corelog-perf for scripts/bench-cache, and collects the results of all rounds."""
 
+from __future__ import annotations
+
 import dataclasses
 import json
 import pathlib
@@ -8,14 +10,14 @@ import statistics
 import subprocess
 import sys
 import urllib.request
-from typing import Any
+from typing import Any, Union
 
 from harness.apache_kafka import ApacheKafka
 from harness.broker import Corelog, is_running, log_tail
 
 from . import results
 
-Broker = Corelog | ApacheKafka
+Broker = Union[Corelog, ApacheKafka]
 Report = dict[str, Any]
 
 RECORD_BYTES = 1024

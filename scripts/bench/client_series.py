@@ -1,5 +1,7 @@
 """Runs the client cases of scripts/versus-kafka on both sides, in alternating runs."""
 
+from __future__ import annotations
+
 import dataclasses
 import math
 import pathlib

@@ -94,7 +94,7 @@ class Cases:
         failing = self.volumes[-1]
         # Only broker 1 has the volumes. The other brokers have as many directories on the plain disk.
         disks = [self.data / f"disk-{number}" for number in range(len(self.volumes))]
-        for disk, volume in zip(disks, self.volumes, strict=True):
+        for disk, volume in zip(disks, self.volumes):
             disk.mkdir()
             (disk / "1").symlink_to(volume)
         with self.cluster(3, disks) as cluster:

@@ -51,4 +51,4 @@ def failed_login(port: int, user: str) -> bool:
         call(SASL_HANDSHAKE, admin.text("SCRAM-SHA-512"))
         nonce = b"r=flood" + authenticate(f"n,,n={user},r=flood".encode()).partition(b"r=flood")[2].partition(b",")[0]
         answer = authenticate(b"c=biws," + nonce + b",p=" + base64.b64encode(bytes(64)))
-        return int.from_bytes(answer[:2]) == SASL_AUTHENTICATION_FAILED
+        return int.from_bytes(answer[:2], "big") == SASL_AUTHENTICATION_FAILED

@@ -2,11 +2,12 @@
 
 import pathlib
 from typing import Any
+from typing import Optional
 
 from . import results
 
 # A result's name, its values by broker, its target, and whether Corelog meets that.
-Row = tuple[str, dict[str, list[float]], str, bool | None]
+Row = tuple[str, dict[str, list[float]], str, Optional[bool]]
 
 
 def summary(rows: list[Row]) -> str:

@@ -31,7 +31,7 @@ class Witness(threading.Thread):
         self.times.append(time.monotonic())
 
     def longest_gap_ms(self, since):
-        return 1000 * max(after - before for before, after in itertools.pairwise(self.times) if after >= since)
+        return 1000 * max(after - before for before, after in zip(self.times, self.times[1:]) if after >= since)
 
     def audit(self):
         self.is_over = True

@@ -73,19 +73,17 @@ def decode(text):
 
 
 def key(rng, number):
-    match number % 8:
-        case 0:
-            return None
-        case 1:
-            return b""
-        case 2:
-            return bytes(range(256))
-        case 3:
-            return "Schlüssel-鍵-🔑".encode()
-        case 4:
-            return rng.randbytes(2_000)
-        case _:
-            return f"key-{number:06}".encode()
+    if number % 8 == 0:
+        return None
+    if number % 8 == 1:
+        return b""
+    if number % 8 == 2:
+        return bytes(range(256))
+    if number % 8 == 3:
+        return "Schlüssel-鍵-🔑".encode()
+    if number % 8 == 4:
+        return rng.randbytes(2_000)
+    return f"key-{number:06}".encode()
 
 
 def value(rng, number):
@@ -94,33 +92,29 @@ def value(rng, number):
         return rng.randbytes(200_000)
     if number in (31, 101, 171):
         return b"the same words over and over, which every codec makes small. " * 4_000
-    match number % 7:
-        case 0:
-            return b""
-        case 1:
-            return None
-        case 2:
-            return rng.randbytes(1 + number)
-        case 3:
-            return ("Wert mit Umlauten äöü und 値 " * (number % 40 + 1)).encode()
-        case 4:
-            return b"\x00" * 1_024
-        case _:
-            return (f"record {number} " * 60).encode()
+    if number % 7 == 0:
+        return b""
+    if number % 7 == 1:
+        return None
+    if number % 7 == 2:
+        return rng.randbytes(1 + number)
+    if number % 7 == 3:
+        return ("Wert mit Umlauten äöü und 値 " * (number % 40 + 1)).encode()
+    if number % 7 == 4:
+        return b"\x00" * 1_024
+    return (f"record {number} " * 60).encode()
 
 
 def headers(rng, number):
-    match number % 5:
-        case 0:
-            return []
-        case 1:
-            return [("trace", rng.randbytes(16))]
-        case 2:
-            return [("same", b"1"), ("same", b"2"), ("empty", b"")]
-        case 3:
-            return [("null", None), ("Kopfzeile-ü", b"\xff\xfe\x00")]
-        case _:
-            return [(f"h{i:02}", f"{number}/{i}".encode()) for i in range(20)]
+    if number % 5 == 0:
+        return []
+    if number % 5 == 1:
+        return [("trace", rng.randbytes(16))]
+    if number % 5 == 2:
+        return [("same", b"1"), ("same", b"2"), ("empty", b"")]
+    if number % 5 == 3:
+        return [("null", None), ("Kopfzeile-ü", b"\xff\xfe\x00")]
+    return [(f"h{i:02}", f"{number}/{i}".encode()) for i in range(20)]
 
 
 def by_time(records, start_ms):

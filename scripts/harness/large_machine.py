@@ -3,6 +3,8 @@
 The shards share the real CPUs, so counts are meaningful and timings are not.
 """
 
+from __future__ import annotations
+
 import pathlib
 import shlex
 import subprocess

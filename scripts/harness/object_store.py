@@ -9,6 +9,8 @@ A broker without keys asks the cloud's metadata service, and one without an endp
 `store_configs`.
 """
 
+from __future__ import annotations
+
 import contextlib
 import datetime
 import hashlib
@@ -25,7 +27,7 @@ import subprocess
 import threading
 import time
 import urllib.parse
-from typing import Literal, Self
+from typing import Literal
 
 from .ports import reserve
 from .suite import CACHE
@@ -71,11 +73,11 @@ class SeaweedFS:
         ports = reserve(len(names))
         self.port = ports[0]
         # No option moves these.
-        self._sockets = [pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{port}.sock") for part, port in zip(parts, ports[1::2], strict=True)]
+        self._sockets = [pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{port}.sock") for part, port in zip(parts, ports[1::2])]
         command = [program, "server", "-dir=.", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false", "-master.peers=none"]
         command += ["-filer", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=1000"]
         command += [f"-volume.max={volume_count}", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]
-        command += [f"-{name}={port}" for name, port in zip(names, ports, strict=True)]
+        command += [f"-{name}={port}" for name, port in zip(names, ports)]
         self._log = folder / "seaweedfs.log"
         with self._log.open("wb") as log:
             self.process = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -87,7 +89,7 @@ class SeaweedFS:
             self.close()
             raise
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> SeaweedFS:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -113,7 +115,7 @@ class SeaweedFS:
         """The status and the body of the response to a request with AWS Signature Version 4."""
         path = urllib.parse.quote(f"/{BUCKET}/{key}".rstrip("/"))
         parameters = urllib.parse.urlencode(sorted((query or {}).items()), quote_via=urllib.parse.quote)
-        now = datetime.datetime.now(datetime.UTC).strftime("%Y%m%dT%H%M%SZ")
+        now = datetime.datetime.now(datetime.timezone.utc).strftime("%Y%m%dT%H%M%SZ")
         headers = {"host": f"{HOST}:{self.port}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
         signed, scope = ";".join(headers), f"{now[:8]}/{REGION}/s3/aws4_request"
         lines = [method, path, parameters, *(f"{name}:{value}" for name, value in headers.items()), "", signed, "UNSIGNED-PAYLOAD"]
@@ -172,7 +174,7 @@ class Proxy:
         self._listener = socket.create_server((HOST, self.port), backlog=512)
         threading.Thread(target=self._accept, daemon=True).start()
 
-    def __enter__(self) -> Self:
+    def __enter__(self) -> Proxy:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -1,10 +1,14 @@
 """Sends any request in any version, as dictionaries with the field names of Kafka's message schemas. Omitted fields get their defaults."""
 
+from __future__ import annotations
+
 import functools
 import json
 import re
 import socket
 import struct
+from collections.abc import Mapping
+from typing import Any
 
 from .suite import CACHE
 
@@ -12,49 +16,51 @@ SCHEMAS = CACHE / "kafka/schemas"
 FIXED = {"bool": "?", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "int64": "q", "float64": "d", "uuid": "16s"}
 BYTES = ("bytes", "records")
 
+Field = dict[str, Any]
+
 
 @functools.cache
-def schema(name):
+def schema(name: str) -> Any:
     return json.loads(re.sub(r"^\s*//.*$", "", (SCHEMAS / f"{name}.json").read_text(), flags=re.M))
 
 
 @functools.cache
-def api_names():
+def api_names() -> dict[int, str]:
     """By API key."""
     return {schema(path.stem)["apiKey"]: path.stem.removesuffix("Request") for path in SCHEMAS.glob("*Request.json")}
 
 
-def includes(versions, version):
+def includes(versions: str, version: int) -> bool:
     if versions == "none":
         return False
     first, _, last = versions.rstrip("+").partition("-")
     return int(first) <= version and (versions.endswith("+") or version <= int(last or first))
 
 
-def varint(number):
+def varint(number: int) -> bytes:
     return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
 
 
 class Codec:
     """One message in one version. Tagged fields are neither written nor returned."""
 
-    def __init__(self, name, version):
+    def __init__(self, name: str, version: int) -> None:
         self.schema, self.version = schema(name), version
         self.is_flexible = includes(self.schema["flexibleVersions"], version)
         self.common = {common["name"]: common for common in self.schema.get("commonStructs", [])}
         self.input = memoryview(b"")
 
-    def fields(self, parent, kind):
+    def fields(self, parent: Field, kind: str) -> list[Field]:
         fields = parent.get("fields") or self.common.get(kind, {}).get("fields", [])
         return [field for field in fields if includes(field["versions"], self.version) and "tag" not in field]
 
-    def is_nullable(self, field):
+    def is_nullable(self, field: Field) -> bool:
         return includes(field.get("nullableVersions", "none"), self.version)
 
-    def length(self, count, kind):
+    def length(self, count: int, kind: str) -> bytes:
         return varint(count + 1) if self.is_flexible else struct.pack(">h" if kind == "string" else ">i", count)
 
-    def encode(self, value, field=None, kind=""):
+    def encode(self, value: Any, field: Field | None = None, kind: str = "") -> bytes:
         field = field or self.schema
         if kind in FIXED:
             if value is None:
@@ -73,21 +79,21 @@ class Codec:
         members = (self.encode(value.get(member["name"]), member, member["type"]) for member in self.fields(field, kind))
         return b"".join(members) + b"\0" * self.is_flexible
 
-    def take(self, count):
+    def take(self, count: int) -> bytes:
         taken, self.input = bytes(self.input[:count]), self.input[count:]
         assert len(taken) == count, f"{self.schema['name']} is truncated"
         return taken
 
-    def take_varint(self):
+    def take_varint(self) -> int:
         byte = self.take(1)[0]
         return byte if byte < 128 else byte & 127 | self.take_varint() << 7
 
-    def skip_tags(self):
+    def skip_tags(self) -> None:
         for _ in range(self.take_varint()):
             self.take_varint()
             self.take(self.take_varint())
 
-    def decode(self, field=None, kind=""):
+    def decode(self, field: Field | None = None, kind: str = "") -> Any:
         field = field or self.schema
         if kind in FIXED:
             return struct.unpack(">" + FIXED[kind], self.take(struct.calcsize(FIXED[kind])))[0]
@@ -109,31 +115,31 @@ class Codec:
 class SchemaWire:
     """One connection, from the loopback address `source`."""
 
-    def __init__(self, bootstrap, source="127.0.0.1"):
+    def __init__(self, bootstrap: str, source: str = "127.0.0.1") -> None:
         host, _, port = bootstrap.rpartition(":")
         self.socket = socket.create_connection((host, int(port)), timeout=60, source_address=(source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
         supported = self.ask("ApiVersions", {}, version=0)["ApiKeys"]
-        self.versions = {}
+        self.versions: dict[str, list[int]] = {}
         for api in supported:
             name = api_names()[api["ApiKey"]]
             valid = schema(f"{name}Request")["validVersions"]
             self.versions[name] = [version for version in range(api["MinVersion"], api["MaxVersion"] + 1) if includes(valid, version)]
 
-    def __enter__(self):
+    def __enter__(self) -> SchemaWire:
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.file.close()
         self.socket.close()
 
-    def send(self, api, body, version):
+    def send(self, api: str, body: Mapping[str, object], version: int) -> None:
         codec = Codec(f"{api}Request", version)
         frame = struct.pack(">hhih4s", codec.schema["apiKey"], version, 0, 4, b"test") + b"\0" * codec.is_flexible + codec.encode(body)
         self.socket.sendall(struct.pack(">i", len(frame)) + frame)
 
-    def receive(self, api, version):
+    def receive(self, api: str, version: int) -> Any:
         size = self.file.read(4)
         assert size, f"the broker closed the connection instead of answering {api} version {version}"
         codec = Codec(f"{api}Response", version)
@@ -142,13 +148,13 @@ class SchemaWire:
             codec.skip_tags()
         return codec.decode()
 
-    def ask(self, api, body, version=None):
+    def ask(self, api: str, body: Mapping[str, object], version: int | None = None) -> Any:
         version = self.versions[api][-1] if version is None else version
         self.send(api, body, version)
         return self.receive(api, version)
 
 
-def values_of(message, suffix):
+def values_of(message: object, suffix: str) -> list[Any]:
     """The values of all fields whose name ends in `suffix`, at any depth."""
     if isinstance(message, list):
         return [value for item in message for value in values_of(item, suffix)]
@@ -157,5 +163,5 @@ def values_of(message, suffix):
     return []
 
 
-def error_codes(response):
+def error_codes(response: object) -> set[int]:
     return set(values_of(response, "ErrorCode")) - {0}

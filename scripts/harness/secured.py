@@ -91,7 +91,7 @@ class SecuredBroker(Corelog):
         super().__init__(binary, folder, [*security, *settings])
         self.port, self.admin_port, *ports = free_ports(5)
         protocols = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
-        self.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(protocols, [self.port, *ports], strict=True)}
+        self.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(protocols, [self.port, *ports])}
         listeners = ",".join(f"{name}://{address}" for name, address in self.addresses.items())
         self.settings[:2] = [f"listeners={listeners}", f"admin.listener=127.0.0.1:{self.admin_port}"]
 
@@ -105,7 +105,7 @@ class SecuredBroker(Corelog):
 
     def is_ready(self) -> bool:
         if "admin.security.protocol=SASL_SSL" not in self.settings:
-            return super().is_ready()
+            return bool(super().is_ready())
         context = ssl.create_default_context(cafile=self.authority.certificate)
         with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.admin_port, timeout=2, context=context)) as connection:
             try:

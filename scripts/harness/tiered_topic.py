@@ -1,5 +1,7 @@
 """A tiered topic that librdkafka writes and reads, and that remembers what it must contain."""
 
+from __future__ import annotations
+
 import contextlib
 import json
 import os
@@ -36,7 +38,7 @@ def store_outage(store: pathlib.Path) -> Iterator[None]:
 
 
 def log_of(cluster: LocalCluster, node: int = 1) -> str:
-    return cluster.path(node, "broker.log").read_text()
+    return str(cluster.path(node, "broker.log").read_text())
 
 
 def preflight(binary: str, folder: pathlib.Path, configs: list[str], **environment: str) -> dict[str, str]:
@@ -46,7 +48,7 @@ def preflight(binary: str, folder: pathlib.Path, configs: list[str], **environme
     assert done.stdout, done.stderr
     (finding,) = (check for check in json.loads(done.stdout)["checks"] if check["check"] == "remote store")
     assert finding["status"] != "fail" or done.returncode == 3
-    return finding
+    return dict(finding)
 
 
 def value_of(key: str) -> bytes:
@@ -90,7 +92,8 @@ class TieredTopic:
 
     def read(self, partitions: list[int], start: int = -2, **configs: object) -> dict[int, dict[int, str]]:
         """The keys from `start` to the end of each partition. The default isolation level is read_committed."""
-        consumer, found, unfinished = self.consumer(**configs), {index: {} for index in partitions}, set(partitions)
+        consumer, unfinished = self.consumer(**configs), set(partitions)
+        found: dict[int, dict[int, str]] = {index: {} for index in partitions}
         try:
             consumer.assign([TopicPartition(self.name, index, start) for index in partitions])
             deadline = time.monotonic() + WAIT_S
@@ -98,13 +101,15 @@ class TieredTopic:
                 assert time.monotonic() < deadline, f"the consumer is stuck after {[max(keys, default=None) for keys in found.values()]}"
                 if (message := consumer.poll(0.1)) is None:
                     continue
-                if message.error():
-                    assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
-                    unfinished.discard(message.partition())
+                partition, offset, key = message.partition(), message.offset(), message.key()
+                if error := message.error():
+                    assert error.code() == KafkaError._PARTITION_EOF, error
+                    unfinished.discard(partition)
                     continue
-                assert message.value() == value_of(message.key().decode())
-                assert message.offset() > max(found[message.partition()], default=-1)
-                found[message.partition()][message.offset()] = message.key().decode()
+                assert partition is not None and offset is not None and key is not None
+                assert message.value() == value_of(key.decode())
+                assert offset > max(found[partition], default=-1)
+                found[partition][offset] = key.decode()
             return found
         finally:
             consumer.close()
@@ -117,7 +122,7 @@ class TieredTopic:
             self.keys[partition].pop(offset, None)
 
     def describe(self, partition: int = 0) -> dict[str, Any]:
-        return self.corelog.json(f"topic describe {self.name}")[0]["partitions"][partition]
+        return dict(self.corelog.json(f"topic describe {self.name}")[0]["partitions"][partition])
 
     def await_evicted(self, offset: int, partition: int = 0) -> None:
         """Waits until the leader has the records below `offset` only in the store."""

@@ -4,6 +4,8 @@ The cluster is that of features.py, with `configs` added.
 The archives in tests/releases hold this state, so never change what is written here.
 """
 
+from __future__ import annotations
+
 import json
 import pathlib
 

@@ -28,7 +28,9 @@ TRANSACTIONAL, CONTROL = 0x10, 0x20
 def split_batches(content: bytes) -> Iterator[bytes]:
     """Stops at an incomplete batch, and at preallocated space."""
     position = 0
-    while (length := int.from_bytes(content[position + 8 : position + LENGTH_END])) and position + LENGTH_END + length <= len(content):
+    while length := int.from_bytes(content[position + 8 : position + LENGTH_END], "big"):
+        if position + LENGTH_END + length > len(content):
+            break
         yield content[position : position + LENGTH_END + length]
         position += LENGTH_END + length
 

@@ -73,7 +73,7 @@ class Registry:
         return self.call("POST", f"/subjects/{quoted(subject)}/versions", {"schema": schema, **fields})["id"]
 
 
-def schema_record(subject: str, version: int, schema_id: int, text: str, **fields: object) -> tuple[str, str]:
+def schema_record(subject: str, version: int, schema_id: int | str, text: str, **fields: object) -> tuple[str, str]:
     key = json.dumps({"keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1}, separators=(",", ":"))
     value = {"subject": subject, "version": version, "id": schema_id, "schema": text, "deleted": False, **fields}
     return key, json.dumps(value, separators=(",", ":"))
@@ -84,7 +84,7 @@ def create_topic(cluster: LocalCluster, *configs: str, partitions: int = 1) -> N
     run(cluster.binary, "topic", "create", TOPIC, "--partitions", partitions, *flags, "-b", cluster.bootstrap)
 
 
-def write_topic(cluster: LocalCluster, records: Iterable[tuple[str | None, str | None]], **configs: Any) -> None:
+def write_topic(cluster: LocalCluster, records: Iterable[tuple[str | None, ...]], **configs: Any) -> None:
     """Writes pairs of key and value as a mirror would."""
     producer, errors = Producer({"bootstrap.servers": cluster.bootstrap, "queue.buffering.max.messages": 0, **configs}), []
     for key, value in records:

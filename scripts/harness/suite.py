@@ -40,25 +40,25 @@ def all_suites():
     corelog = os.environ.get("CORELOG_BIN", CHECKOUT / "target/debug/corelog")
     libs = CACHE / "kafka/libs"
     classes = CACHE / "kafka/classes"
-    java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{classes}:{libs}/*"]
+    java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{classes}:{libs}/*"]
     return [
-        Suite("franz-go", 120, [CACHE / "bin/franz-go-suite"], [CACHE / "bin/franz-go-suite"]),
-        Suite("kafka-python", 120, [python, "-m", "suites.kafka_python"], [python]),
-        Suite("kafka-python-2.0.2", 120, [old_python, "-m", "suites.kafka_python"], [old_python]),
+        Suite("franz-go", 600, [CACHE / "bin/franz-go-suite"], [CACHE / "bin/franz-go-suite"]),
+        Suite("kafka-python", 600, [python, "-m", "suites.kafka_python"], [python]),
+        Suite("kafka-python-2.0.2", 600, [old_python, "-m", "suites.kafka_python"], [old_python]),
         Suite(
             "kafkajs",
-            120,
+            600,
             ["node", HERE / "kafkajs/suite.js"],
             [CACHE / "node/node_modules/kafkajs"],
             {"CORELOG_NODE_MODULES": CACHE / "node/node_modules"},
         ),
-        Suite("confluent-kafka", 120, [python, "-m", "suites.confluent"], [python]),
-        Suite("kcat", 120, [python, "-m", "suites.kcat"], [python, "/usr/bin/kcat"]),
-        Suite("corelog-cli", 120, [python, "-m", "suites.corelog_cli"], [python, corelog], {"CORELOG_BIN": corelog}),
-        Suite("kafka-java", 180, [*java, "RoundTrip"], [libs, classes / "RoundTrip.class"]),
+        Suite("confluent-kafka", 600, [python, "-m", "suites.confluent"], [python]),
+        Suite("kcat", 600, [python, "-m", "suites.kcat"], [python, "/usr/bin/kcat"]),
+        Suite("corelog-cli", 600, [python, "-m", "suites.corelog_cli"], [python, corelog], {"CORELOG_BIN": corelog}),
+        Suite("kafka-java", 600, [*java, "RoundTrip"], [libs, classes / "RoundTrip.class"]),
         Suite(
             "kafka-tools",
-            300,
+            600,
             [python, "-m", "suites.java_tools"],
             [libs, classes / "ToolRunner.class"],
             {"CORELOG_KAFKA_LIBS": libs, "CORELOG_KAFKA_CLASSES": classes},

@@ -140,6 +140,7 @@ class TestThreeBrokers:
 
     def test_a_broker_without_a_controller_serves_its_partitions_and_says_how_old_its_image_is(self, cluster):
         cluster.script("restart", 1)
+        until("it leads again", lambda: 1 in leaders(cluster, 1, "at-3"))
         own = leaders(cluster, 1, "at-3").index(1)
         for node in (2, 3):
             cluster.script("kill", node)
@@ -202,8 +203,8 @@ class TestThreeBrokers:
         with running(stranger(cluster, "foreign", 9, "controller.quorum.voters=")):
             pass
         has(run(*stranger(cluster, "foreign", 9), code=1), "corelog: .*directory of node 9 belongs to cluster")
-        logs = "".join(cluster.path(node, "broker.log").read_text() for node in cluster.clients)
-        has(logs, "refused a peer: node.id 2 is in use", "refused a peer: the data directory of node 9")
+        for refusal in ("refused a peer: node.id 2 is in use", "refused a peer: the data directory of node 9"):
+            until(refusal, lambda: any(refusal in cluster.path(node, "broker.log").read_text() for node in cluster.clients))
 
     def test_the_first_node_of_a_grown_cluster_forms_no_second_one(self, cluster):
         port = reserve(9)[0]

@@ -8,6 +8,7 @@ import sys
 import pytest
 from harness import releases
 from harness.suite import CHECKOUT
+from testkit import old_pythons
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 # When the first process of a pid namespace exits, the kernel ends all others, and with them the hosts' mounts and links.
@@ -24,6 +25,15 @@ def packages(optimized_binary, folder):
         command = [CHECKOUT / "scripts/package", "--binaries", binaries, "--out", folder / name, "--gzip-level", "1", *formats]
         subprocess.run(command, check=True)
     return folder
+
+
+def check_rule(rule, site, packages, script_python):
+    site.mkdir()
+    python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests'}", f"SCRIPT_PYTHON={script_python}", sys.executable, "-B"]
+    try:
+        assert subprocess.run([*AS_ROOT, *NAMESPACES, *python, HERE / "machine_checks.py", rule, site, packages]).returncode == 0
+    finally:
+        subprocess.run([*AS_ROOT, "rm", "-rf", site], check=True)
 
 
 @pytest.mark.long
@@ -44,9 +54,8 @@ class TestMachines:
         ],
     )
     def test_on_ssh_hosts(self, rule, packages):
-        (site := packages / rule).mkdir()
-        python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests'}", sys.executable, "-B"]
-        try:
-            assert subprocess.run([*AS_ROOT, *NAMESPACES, *python, HERE / "machine_checks.py", rule, site, packages]).returncode == 0
-        finally:
-            subprocess.run([*AS_ROOT, "rm", "-rf", site], check=True)
+        check_rule(rule, packages / rule, packages, sys.executable)
+
+    @pytest.mark.parametrize("version", old_pythons.VERSIONS)
+    def test_with_an_old_python(self, version, packages):
+        check_rule("a_reproduction_survives_its_kills_and_restores_the_hosts", packages / version, packages, old_pythons.install(version))

@@ -1,4 +1,4 @@
-"""What clients and operators are told while copies come and go, on the cluster of `tables`."""
+"""What clients and operators are told while copies come and go."""
 
 import base64
 import os

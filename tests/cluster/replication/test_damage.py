@@ -1,4 +1,4 @@
-"""Files that are changed, on the cluster of `tables`."""
+"""Files that are changed."""
 
 import os
 import shutil
@@ -48,6 +48,7 @@ def lose_the_last_copy_in_sync(cluster, prefix):
 
 
 def expect_to_wait_for_an_unclean_election(cluster, partitions):
+    until("the partitions are offline", lambda: cluster.metric(3, "offline_partitions") == len(partitions))
     # A copy that is going to lead has done so by then.
     time.sleep(2)
     assert cluster.metric(3, "offline_partitions") == len(partitions)

@@ -1,0 +1,1 @@
+"""The programs in scripts/, run as a user runs them."""

@@ -1,0 +1,51 @@
+"""Each scripts/bench-* runs to its report, with its smallest options and the oldest Python. The results are not judged."""
+
+import pytest
+from harness.suite import CHECKOUT
+
+BINARY, BINARIES = "--binary target/release/corelog", "--binaries target/release"
+OPTIONS = {
+    "cache": "--no-build --quick",
+    "cleaning": "--no-build --quick --only corelog -- --duration 2s",
+    "commits": "--no-build --quick",
+    "compaction": "--mb 80 --keys 1000 --codecs none --data target",
+    "console": f"{BINARIES} --rate 1MB/s --seconds 2 --runs 1",
+    "controller": "--no-build --seconds 1 --kills 1",
+    "cores": "--cpus 2",
+    "disks": f"{BINARIES} --rounds 1 --seconds 3 --mb-per-s 10",
+    "generator": f"{BINARIES} --cases keyed --runs 1 -- --rate 1MB/s --warmup 2s --duration 3s",
+    "groups": f"{BINARY} --consumers 2 --rounds 1 --members 10 --partitions 20 --large-rounds 1 --data target --out results/groups",
+    "memory": "--no-build --topics 2 --partitions 10",
+    "metadata": f"{BINARY} --partitions 10 --changes 2 --kills 1",
+    "peers": "--no-build --quick --cases consume,perf-1p",
+    "refill": "--no-build --rounds 1",
+    "registry": "--schemas 200 --sizes 200 --rounds 1 --seconds 1 --baseline target/release/corelog --data target",
+    "restart": "--no-build --rounds 1 --partitions 100",
+    "security": f"{BINARIES} --acl-rate 5MB/s --flood-rate 1MB/s --key-type ec --seconds 1 --runs 1",
+    "share-groups": f"{BINARIES} --only workers --rounds 1 --warmup-rounds 0 --seconds 1 --workers 2 --data target --out results/share",
+    "sizing": "--cases lost-broker --warmup 1 --duration 3",
+    "tiering": f"{BINARY} --baseline target/release/corelog --store file --rounds 1 --seconds 2 --rate 5 --segment-mb 2 --read-mb 40"
+    " --replace-mb 100 --fill-rate 50 --segments 200",
+    "validation": "--no-build --cases lz4 --runs 1",
+}
+NEED_ROOT = {"disks", "sizing"}
+# So short a run may miss the script's targets. The script then writes its report and exits with this code.
+MISSED_TARGET_CODES = {"generator": 3, "groups": 1, "share-groups": 1, "sizing": 1}
+# These only print their report, which contains this text.
+PRINTED = {"compaction": "CPU-s/GB", "cores": "connections", "registry": "look-up"}
+
+
+def test_every_benchmark_has_options():
+    assert {path.name.removeprefix("bench-") for path in CHECKOUT.glob("scripts/bench-*")} == set(OPTIONS)
+
+
+@pytest.mark.long
+@pytest.mark.alone
+@pytest.mark.parametrize("name", OPTIONS)
+def test_a_benchmark_reports_and_removes_its_data(name, checkout):
+    output = checkout.run(f"benchmark {name} {OPTIONS[name]}", codes=(0, MISSED_TARGET_CODES.get(name, 0)), as_root=name in NEED_ROOT)
+    if name in PRINTED:
+        assert PRINTED[name] in output
+    else:
+        assert list(checkout.path.glob("results/*/report.*"))
+    assert [path.name for path in checkout.path.glob("target/*")] == ["release"]

@@ -7,8 +7,7 @@ use super::connection_flags::connection_flags;
 use super::viewer::Viewer;
 use corelog_base::config::BrokerConfig;
 use corelog_controller::ClusterView;
-use corelog_metadata::health::NodeFault;
-use corelog_metadata::health::detailed::{self, ProblemKind};
+use corelog_metadata::health::{self, NodeFault, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(
@@ -28,11 +27,11 @@ pub(super) fn respond(
         Ok(cluster) => viewer.hide_names(cluster.unwrap_or_default()),
         Err(error) => return failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     };
-    let mut report = detailed::can_stop_with_faults(&cluster, faults, config.node_id, &allowed);
-    detailed::allow_for_own_fault(config.node_id, faults, &mut report.problems);
+    let mut report = health::can_stop(&cluster, faults, config.node_id, &allowed);
+    health::allow_for_own_fault(config.node_id, faults, &mut report.problems);
     // Hide the brokers' addresses in the suggested commands from a caller that has not logged in.
     let shown = view.filter(|_| viewer.principal.is_some());
-    connection_flags(shown, config).add_to(&mut report.problems);
+    health::add_connection_flags(&connection_flags(shown, config), &mut report.problems);
     let status = if report.can_stop {
         StatusCode::OK
     } else {

@@ -3,8 +3,7 @@
 use corelog_base::config::{BrokerConfig, ConfigError};
 use corelog_base::model::NodeId;
 use corelog_controller::ClusterView;
-use corelog_metadata::health::METADATA_AGE_MAX;
-use corelog_metadata::health::detailed::{ClusterState, PartitionState, TopicState};
+use corelog_metadata::health::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
 use corelog_metadata::{Nodes, Topic};
 
 /// Builds the input of the health checks from `view`. `config` is the node's static config, to which the dynamic configs are applied here.

@@ -13,11 +13,10 @@ use super::exit::{CliError, Outcome};
 use super::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
-use corelog_metadata::health::detailed::{
-    self, ClusterState, Finding, FullReport, ProblemKind, StalledUploads, StopReport,
-    StoreFaultKind,
+use corelog_metadata::health::{
+    self, ClusterState, HealthReport, NodeFault, Problem, ProblemKind, StalledUploads, StopReport,
+    StoreFaultKind, Verdict,
 };
-use corelog_metadata::health::{NodeFault, Verdict};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -75,7 +74,7 @@ pub(super) struct HealthArguments {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Report {
-    Health(FullReport),
+    Health(HealthReport),
     Stop(StopReport),
 }
 
@@ -109,9 +108,9 @@ fn check(
 ) -> Result<Report, CliError> {
     let flags = arguments.cluster.flags();
     let Some(node) = arguments.can_stop.map(NodeId) else {
-        let mut report = detailed::assess_with_faults(cluster, faults);
-        flags.add_to(&mut report.problems);
-        return Ok(Report::Health(FullReport::new(report)));
+        let mut report = health::assess(cluster, faults);
+        health::add_connection_flags(&flags, &mut report.problems);
+        return Ok(Report::Health(report));
     };
     // Reject an unknown node id. A mistyped id has no replicas and no vote, so the check would always report that it is safe to stop.
     if !cluster.brokers.contains_key(&node) && !cluster.voters.contains_key(&node) {
@@ -119,8 +118,8 @@ fn check(
             "node {node} is neither a broker nor a voter of this cluster"
         )));
     }
-    let mut report = detailed::can_stop_with_faults(cluster, faults, node, &arguments.allow);
-    flags.add_to(&mut report.problems);
+    let mut report = health::can_stop(cluster, faults, node, &arguments.allow);
+    health::add_connection_flags(&flags, &mut report.problems);
     Ok(Report::Stop(report))
 }
 
@@ -170,8 +169,8 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
         }
         let reason = match &result {
             Ok(report) => {
-                let problems = report.problems().into_iter();
-                let summaries: Vec<_> = problems.map(|problem| problem.summary).collect();
+                let problems = report.problems().iter();
+                let summaries: Vec<_> = problems.map(|problem| &*problem.summary).collect();
                 summaries.join("; ")
             }
             Err(error) => error.to_string(),
@@ -252,28 +251,26 @@ impl Report {
                 )),
             }
         }
-        report.cluster.add_stalled_uploads(state, &stalled);
+        report.add_stalled_uploads(state, &stalled);
     }
 
     fn passes(&self) -> bool {
         match self {
-            Self::Health(report) => report.cluster.verdict == Verdict::Healthy,
+            Self::Health(report) => report.verdict == Verdict::Healthy,
             Self::Stop(report) => report.can_stop,
         }
     }
 
-    fn problems(&self) -> Vec<Finding> {
+    fn problems(&self) -> &[Problem] {
         match self {
-            Self::Health(report) => report.findings(),
-            Self::Stop(report) => report.problems.iter().map(Finding::from).collect(),
+            Self::Health(report) => &report.problems,
+            Self::Stop(report) => &report.problems,
         }
     }
 
     fn text(&self) -> String {
         let headline = match self {
-            Self::Health(FullReport {
-                cluster: report, ..
-            }) => format!(
+            Self::Health(report) => format!(
                 "{}: {} of {} serving, {}, {}, {}",
                 report.verdict,
                 report.serving_broker_count,
@@ -287,14 +284,14 @@ impl Report {
             Self::Stop(report) if report.can_stop => format!("node {} can be stopped", report.node),
             Self::Stop(report) => format!("node {} cannot be stopped safely", report.node),
         };
-        let problems = self.problems().into_iter().map(problem_text);
+        let problems = self.problems().iter().map(problem_text);
         let paragraphs: Vec<_> = [headline].into_iter().chain(problems).collect();
         paragraphs.join("\n\n")
     }
 }
 
-fn problem_text(problem: Finding) -> String {
-    let mut text = problem.summary;
+fn problem_text(problem: &Problem) -> String {
+    let mut text = problem.summary.clone();
     let shown = problem.partitions.iter().take(PARTITIONS_SHOWN_MAX);
     let names: Vec<_> = shown
         .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition))

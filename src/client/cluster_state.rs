@@ -15,8 +15,7 @@ use super::reassignments::Reassignment;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::NodeId;
 use corelog_base::protocol::own_tags::AWAITED_REPLICAS;
-use corelog_metadata::health;
-use corelog_metadata::health::detailed::{ClusterState, PartitionState, TopicState};
+use corelog_metadata::health::{ClusterState, PartitionState, TopicState};
 
 /// A voter counts as down if its last fetch timestamp in DescribeQuorum is more than this much older than the newest one of any node. Comparing
 /// two timestamps of one response makes the check independent of the client's clock.
@@ -31,13 +30,8 @@ const MIN_ISR: &str = "min.insync.replicas";
 const REMOTE_STORAGE: &str = "remote.storage.enable";
 
 impl Cluster {
-    /// The cluster as the broker that answers sees it.
-    pub fn cluster_state(&mut self) -> Result<health::ClusterState, ClientError> {
-        self.detailed_cluster_state().map(Into::into)
-    }
-
-    /// Like `cluster_state`, but also lists the replicas that each unverified leader waits for. Such a leader has restarted after an unclean
-    /// shutdown, and accepts no writes until a second replica returns.
+    /// The cluster as the broker that answers sees it, with the replicas that each unverified
+    /// leader waits for.
     #[doc(hidden)]
     pub fn detailed_cluster_state(&mut self) -> Result<ClusterState, ClientError> {
         let (described, voters) = self.describe_with_voters()?;

@@ -7,12 +7,12 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 
 use super::cluster::Cluster;
-use super::directories::{Directory, asking_for_reserve, total_space};
+use super::directories::{Directory, total_space};
 use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
 use corelog_base::protocol::own_tags::{REMOTE_BYTES, STORE_FAULT};
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::StoreFault;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -109,24 +109,7 @@ impl Cluster {
         Ok(self.log_dirs(broker, &request)?.space)
     }
 
-    /// Like `describe_log_dirs`, but the total leaves out the blocks that the file system reserves, if the broker reports them. The used
-    /// share then equals that of `df`.
-    #[doc(hidden)]
-    pub fn unreserved_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
-        self.log_dirs(broker, &asking_for_reserve().with_topics(None))
-    }
-
-    /// Like `unreserved_log_dirs`, without the replicas.
-    #[doc(hidden)]
-    pub fn unreserved_disk_space(
-        &mut self,
-        broker: &Broker,
-    ) -> Result<Option<DiskSpace>, ClientError> {
-        let request = asking_for_reserve().with_topics(Some(Vec::new()));
-        Ok(self.log_dirs(broker, &request)?.space)
-    }
-
-    fn log_dirs(
+    pub(crate) fn log_dirs(
         &mut self,
         broker: &Broker,
         request: &DescribeLogDirsRequest,

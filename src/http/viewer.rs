@@ -6,7 +6,7 @@ use std::sync::Arc;
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
 use corelog_metadata::authorizer::{Authorizer, Operation, Resource, Rights};
-use corelog_metadata::health::detailed::ClusterState;
+use corelog_metadata::health::ClusterState;
 use corelog_metadata::{Acls, MetadataImage, ResourceType};
 
 /// The placeholder for a topic that the viewer may not see. It is not a legal topic name.

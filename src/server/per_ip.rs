@@ -51,12 +51,13 @@ impl ConnectionsPerIp {
         })))
     }
 
-    /// Counts a new connection from `address`. `None` if the address is at its limit, which is `default_max` unless it has an override.
-    pub fn admit(&self, address: IpAddr, default_max: u32) -> Option<CountedConnection> {
-        self.admit_with(address, default_max, &self.0.overrides_at_start)
+    pub(crate) fn overrides_at_start(&self) -> &[(String, u32)] {
+        &self.0.overrides_at_start
     }
 
-    /// Like `admit`, with the overrides that are in force now. A host that was not listed at start must be an IP address.
+    /// Counts a new connection from `address`. `None` if the address is at its limit, which is
+    /// `default_max` unless it has an override. A host that was not listed at start must be an IP
+    /// address.
     pub(crate) fn admit_with(
         &self,
         address: IpAddr,

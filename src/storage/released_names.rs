@@ -5,6 +5,7 @@ use crate::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use crate::cleaner::offset_map::OffsetMap;
 use crate::cleaner::pass::Pass;
 use crate::cleaner::segment_group::SegmentGroup;
+use crate::journal::manifest::{HELD_PARTITIONS_MAX, Manifest};
 use crate::journal::rings::{PreparedRing, prepare_with_ack_buffers};
 use crate::journal::stored::{ReplayTarget, StoredJournal};
 use crate::leader_epochs::LeaderEpochs;
@@ -19,6 +20,8 @@ use crate::recovery::recover::{
 };
 use crate::recovery::truncation::{Removed, TruncationError, TruncationRules, truncate};
 use crate::replicated_run::ReplicatedRun;
+use crate::retention::{AgeBasis, Due, RetentionRules};
+use crate::segment::sealed_segments::SealedSegments;
 use corelog_base::model::FilePosition;
 use corelog_base::model::LogMark;
 use corelog_base::model::TimestampMs;
@@ -28,6 +31,7 @@ use corelog_io::disk::DiskError;
 use corelog_io::disk::OpenMode;
 use corelog_io::file_error::FileError;
 use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 impl Log {
@@ -104,7 +108,7 @@ pub fn prepare(
     Ok(prepare_with_ack_buffers(data, shard_count, size_bytes, 0)?.rings)
 }
 
-/// Like [`recover`](crate::recovery::recover::recover), for a partition without other replicas: the log continues after damage, with every batch that verifies.
+/// Like [`recover`], for a partition without other replicas: the log continues after damage, with every batch that verifies.
 /// Set `may_have_lost_entries` if the journal (the shard's write-ahead log) that held this log's newest bytes is damaged.
 pub fn recover_only_replica(
     dir: &Path,
@@ -140,4 +144,35 @@ pub fn truncate_to(
     rules: TruncationRules,
 ) -> Result<Offset, TruncationError> {
     truncate(dir, to, producers, rules, Removed::Discard)
+}
+
+/// Like [`recover_after`], after a kill and for a partition with other replicas.
+pub fn recover(
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+) -> Result<Recovered, RecoveryError> {
+    recover_after(Crash::Kill, dir, partition, rules, Repair::FromLeader)
+}
+
+impl SealedSegments {
+    /// Why retention deletes each of the oldest segments, with ages from the records' timestamps.
+    pub fn due(
+        &self,
+        rules: RetentionRules,
+        log_bytes: u64,
+        start: Offset,
+        below: Offset,
+        now: TimestampMs,
+    ) -> Vec<Due> {
+        self.due_by(AgeBasis::Records, rules, log_bytes, start..below, now)
+    }
+}
+
+impl Manifest {
+    /// Invalidates the journal entries of all partitions except `held`, which may have up to `HELD_PARTITIONS_MAX` members. Needs no disk space.
+    pub fn hold(&mut self, data: &Path, held: BTreeSet<TopicPartition>) -> Result<(), FileError> {
+        assert!(held.len() <= HELD_PARTITIONS_MAX, "the list fits its slot");
+        self.hold_among(data, held, &BTreeSet::new())
+    }
 }

@@ -21,7 +21,7 @@ use corelog_base::protocol::own_tags::{
     FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT,
 };
 use corelog_metadata::Topic;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::StoreFault;
 use corelog_shard::command::{Command, LogSize, Tiers};
 use corelog_shard::log_dirs::LogDirIndex;
 

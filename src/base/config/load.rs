@@ -117,20 +117,6 @@ impl Loaded {
         }
         given.finish(sources)
     }
-
-    /// Like `from_sources`, but without environment variables and the host name lookup.
-    pub fn from_command_line(
-        file: Option<&Path>,
-        assignments: &[String],
-        data: Option<&Path>,
-    ) -> Result<Self, LoadError> {
-        Self::from_sources(&Sources {
-            file,
-            assignments,
-            data,
-            ..Sources::default()
-        })
-    }
 }
 
 fn read(sources: &Sources<'_>) -> Vec<Result<Entry, Problem>> {

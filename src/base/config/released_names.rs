@@ -1,6 +1,7 @@
 //! Keeps released names working. New code calls the functions that these forward to.
 
 use super::healing::check_cordoned_among;
+use super::load::{LoadError, Loaded, Sources};
 use super::{Alteration, BrokerConfig, ConfigError, Overrides, ResourceKind, alter_resource};
 use std::path::Path;
 
@@ -36,4 +37,20 @@ pub fn check_cordoned_dirs(
     log_dir: Option<&Path>,
 ) -> Result<(), ConfigError> {
     check_cordoned_among(overrides, &Vec::from_iter(log_dir.map(Path::to_owned)))
+}
+
+impl Loaded {
+    /// Like `from_sources`, but without environment variables and the host name lookup.
+    pub fn from_command_line(
+        file: Option<&Path>,
+        assignments: &[String],
+        data: Option<&Path>,
+    ) -> Result<Self, LoadError> {
+        Self::from_sources(&Sources {
+            file,
+            assignments,
+            data,
+            ..Sources::default()
+        })
+    }
 }

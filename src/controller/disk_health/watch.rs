@@ -48,11 +48,7 @@ impl DiskHealth {
         self.0.is_offline.store(true, SeqCst);
     }
 
-    /// When a write of log data last completed in the directory that holds the metadata log. `written_at_in` covers the other log directories.
-    pub fn written_at(&self) -> Monotonic {
-        self.written_at_in(&None)
-    }
-
+    /// When a write of log data last completed in `directory`. `None` is the home directory.
     #[doc(hidden)]
     pub fn written_at_in(&self, directory: &Option<String>) -> Monotonic {
         let locked = self.lock();

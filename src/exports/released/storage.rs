@@ -282,10 +282,9 @@ pub mod recovery {
         pub use corelog_storage::recovery::recover::{
             ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation as Cut, Recovered,
             RecoveryError, RecoveryRules, SealedSegmentInfo, TruncationReason as CutReason,
-            recover,
         };
         pub use corelog_storage::released_names::{
-            recover_only_replica, recover_only_tiered_replica,
+            recover, recover_only_replica, recover_only_tiered_replica,
         };
     }
 

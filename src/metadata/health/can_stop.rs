@@ -18,13 +18,9 @@ pub struct StopReport {
     pub problems: Vec<Problem>,
 }
 
-/// Whether `node` can be stopped, if no other node stops at the same time. Problems of the `allowed` kinds are listed but do not prevent the stop.
-pub fn can_stop(cluster: &ClusterState, node: NodeId, allowed: &[ProblemKind]) -> StopReport {
-    can_stop_with_faults(cluster, &[], node, allowed)
-}
-
-/// Like `can_stop`. The nodes' `faults` do not change the answer, only the remedies that the report suggests.
-pub fn can_stop_with_faults(
+/// Whether `node` can be stopped, if no other node stops at the same time. Problems of the
+/// `allowed` kinds are listed but do not prevent the stop. `faults` change only the remedies.
+pub fn can_stop(
     cluster: &ClusterState,
     faults: &[NodeFault],
     node: NodeId,
@@ -134,7 +130,7 @@ mod tests {
     const ALL: &[i32] = &[1, 2, 3];
 
     fn obstacles(cluster: &ClusterState, node: i32) -> Vec<ProblemKind> {
-        let report = can_stop(cluster, NodeId(node), &[]);
+        let report = can_stop(cluster, &[], NodeId(node), &[]);
         assert_eq!(report.can_stop, report.problems.is_empty());
         report.problems.iter().map(|problem| problem.kind).collect()
     }
@@ -169,8 +165,8 @@ mod tests {
     #[test]
     fn an_allowed_problem_is_listed_and_does_not_prevent_the_stop() {
         let cluster = ClusterState::example(&[], &[(&[1], &[1], 1)]);
-        let report = can_stop(&cluster, NodeId(1), &[SingleReplica]);
+        let report = can_stop(&cluster, &[], NodeId(1), &[SingleReplica]);
         assert!(report.can_stop && report.problems.len() == 1);
-        assert!(!can_stop(&cluster, NodeId(1), &[AtMinIsr]).can_stop);
+        assert!(!can_stop(&cluster, &[], NodeId(1), &[AtMinIsr]).can_stop);
     }
 }

@@ -41,18 +41,18 @@ impl ConnectionFlags {
             format!("{PROGRAM}{subcommand} {word}{}", self.0)
         }
     }
+}
 
-    /// Adds the connection flags to the remedies that are `corelog` commands, except `corelog log`, which works on local files.
-    pub fn add_to(&self, problems: &mut [Problem]) {
-        for remedy in problems
-            .iter_mut()
-            .flat_map(|problem| &mut problem.remedies)
+/// Adds the connection flags to the remedies that are `corelog` commands, except `corelog log`, which works on local files.
+pub fn add_connection_flags(flags: &ConnectionFlags, problems: &mut [Problem]) {
+    for remedy in problems
+        .iter_mut()
+        .flat_map(|problem| &mut problem.remedies)
+    {
+        if let Some(arguments) = remedy.command.strip_prefix(PROGRAM)
+            && !arguments.starts_with("log ")
         {
-            if let Some(arguments) = remedy.command.strip_prefix(PROGRAM)
-                && !arguments.starts_with("log ")
-            {
-                remedy.command = self.command(arguments);
-            }
+            remedy.command = flags.command(arguments);
         }
     }
 }
@@ -118,13 +118,16 @@ pub(super) fn set_min_isr(topic: &str, min_isr: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::detailed::{ClusterState, assess};
+    use crate::health::{ClusterState, assess};
 
     fn commands(topic: &str) -> Vec<String> {
         let mut cluster = ClusterState::example(&[3], &[(&[3, 1], &[], 1), (&[1, 3], &[1], 2)]);
         topic.clone_into(&mut cluster.topics[0].name);
-        let mut problems = assess(&cluster).problems;
-        ConnectionFlags::new(&["a:1".into(), "b:2".into()]).add_to(&mut problems);
+        let mut problems = assess(&cluster, &[]).problems;
+        add_connection_flags(
+            &ConnectionFlags::new(&["a:1".into(), "b:2".into()]),
+            &mut problems,
+        );
         let remedies = problems
             .into_iter()
             .take(2)

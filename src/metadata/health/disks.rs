@@ -87,10 +87,10 @@ fn disk_problem(kind: ProblemKind, summary: String, nodes: &[NodeId]) -> Problem
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::detailed::{ClusterState, assess};
+    use crate::health::{ClusterState, assess};
 
     fn judged(disk: DiskState) -> (Verdict, Vec<ProblemKind>) {
-        let mut report = assess(&ClusterState::example(&[], &[]));
+        let mut report = assess(&ClusterState::example(&[], &[]), &[]);
         report.add_disks(&BTreeMap::from([(NodeId(2), disk)]));
         let kinds = report.problems.iter().map(|problem| problem.kind);
         (report.verdict, kinds.collect())

@@ -225,8 +225,7 @@ impl HealthReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::ConnectionFlags;
-    use crate::health::detailed::{ClusterState, assess_with_faults, can_stop_with_faults};
+    use crate::health::{ClusterState, ConnectionFlags, add_connection_flags, assess, can_stop};
 
     fn of_node_2(fault: BrokerFault) -> NodeFault {
         NodeFault {
@@ -240,7 +239,7 @@ mod tests {
     fn a_hung_disk_is_named_in_place_of_its_fenced_broker() {
         let mut cluster = ClusterState::example(&[], &[]);
         cluster.brokers.insert(NodeId(2), false);
-        let report = assess_with_faults(&cluster, &[of_node_2(BrokerFault::DiskHangs)]);
+        let report = assess(&cluster, &[of_node_2(BrokerFault::DiskHangs)]);
         let summaries = report.problems.iter().map(|problem| &problem.summary);
         assert!(summaries.eq(["the disk of node 2 (/data) hangs"]));
         assert_eq!(report.verdict, Verdict::Degraded);
@@ -256,8 +255,8 @@ mod tests {
     fn no_remedy_starts_a_node_that_runs_with_a_hung_disk() {
         let faults = [of_node_2(BrokerFault::DiskHangs)];
         let cluster = ClusterState::example(&[2], &[(&[1, 2, 3], &[1, 3], 2), (&[2], &[], 1)]);
-        let mut problems = assess_with_faults(&cluster, &faults).problems;
-        problems.extend(can_stop_with_faults(&cluster, &faults, NodeId(1), &[]).problems);
+        let mut problems = assess(&cluster, &faults).problems;
+        problems.extend(can_stop(&cluster, &faults, NodeId(1), &[]).problems);
         assert_eq!((problems.len(), starts(&problems)), (6, vec![]));
         assert!(
             problems
@@ -266,7 +265,7 @@ mod tests {
         );
 
         let cluster = ClusterState::example(&[2, 3], &[(&[1, 2, 3], &[1], 1)]);
-        let report = assess_with_faults(&cluster, &faults);
+        let report = assess(&cluster, &faults);
         assert_eq!(starts(&report.problems), ["start node 3 on its machine"; 3]);
     }
 
@@ -278,8 +277,7 @@ mod tests {
             node: NodeId(node),
             ..of_node_2(BrokerFault::DiskHangs)
         };
-        let start_count =
-            |faults: &[NodeFault]| starts(&assess_with_faults(&cluster, faults).problems).len();
+        let start_count = |faults: &[NodeFault]| starts(&assess(&cluster, faults).problems).len();
         assert_eq!(
             (start_count(&[hung(1)]), start_count(&[hung(1), hung(2)])),
             (1, 0)
@@ -292,7 +290,7 @@ mod tests {
         cluster.controller = None;
         let faults = [of_node_2(BrokerFault::DiskHangs)];
         for (viewpoint, start_count) in [(1, 1), (2, 0)] {
-            let mut problems = assess_with_faults(&cluster, &faults).problems;
+            let mut problems = assess(&cluster, &faults).problems;
             allow_for_own_fault(NodeId(viewpoint), &faults, &mut problems);
             assert_eq!(starts(&problems).len(), start_count);
         }
@@ -304,14 +302,14 @@ mod tests {
             directory: String::new(),
             ..of_node_2(BrokerFault::DiskHangs)
         };
-        let report = assess_with_faults(&ClusterState::example(&[2], &[]), &[remembered]);
+        let report = assess(&ClusterState::example(&[2], &[]), &[remembered]);
         assert_eq!(starts(&report.problems), ["start node 2 on its machine"; 2]);
     }
 
     #[test]
     fn a_replica_on_an_offline_disk_is_not_expected_to_catch_up() {
         let cluster = ClusterState::example(&[], &[(&[1, 2, 3], &[1, 3], 2)]);
-        let report = assess_with_faults(&cluster, &[of_node_2(BrokerFault::DiskOffline)]);
+        let report = assess(&cluster, &[of_node_2(BrokerFault::DiskOffline)]);
         let commands = report.problems[1]
             .remedies
             .iter()
@@ -324,8 +322,8 @@ mod tests {
         let faults = [NodeFault::of_log_dir(NodeId(2), "/disk 2")];
         let faults = NodeFault::decode_all(&NodeFault::encode_all(&faults));
         let cluster = ClusterState::example(&[], &[(&[1, 2, 3], &[1, 3], 2), (&[2], &[], 1)]);
-        let mut problems = assess_with_faults(&cluster, &faults).problems;
-        ConnectionFlags::new(&["a:1".into()]).add_to(&mut problems);
+        let mut problems = assess(&cluster, &faults).problems;
+        add_connection_flags(&ConnectionFlags::new(&["a:1".into()]), &mut problems);
         assert_eq!(problems.len(), 3);
         assert_eq!(
             problems[0].summary,
@@ -347,11 +345,11 @@ mod tests {
     fn a_voter_with_an_offline_log_directory_counts_towards_the_quorum() {
         let mut cluster = ClusterState::example(&[], &[]);
         let faults = [1, 2].map(|node| NodeFault::of_log_dir(NodeId(node), "/b"));
-        let report = assess_with_faults(&cluster, &faults);
+        let report = assess(&cluster, &faults);
         assert_eq!(report.verdict, Verdict::Degraded);
         cluster.controller = None;
         assert_eq!(
-            starts(&assess_with_faults(&cluster, &faults).problems),
+            starts(&assess(&cluster, &faults).problems),
             ["start or reconnect a majority of the voters (nodes 1, 2, 3)"]
         );
     }

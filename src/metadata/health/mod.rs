@@ -10,36 +10,20 @@ mod can_stop;
 mod command;
 mod disks;
 mod faults;
-mod full_report;
 mod problem;
-mod released;
+pub mod released_names;
 mod state;
 mod store;
 mod uploads;
 mod verdict;
 
+pub use can_stop::{StopReport, can_stop};
 #[doc(hidden)]
-pub use command::{ConnectionFlags, shell_word};
+pub use command::{ConnectionFlags, add_connection_flags, shell_word};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};
-pub use faults::NodeFault;
-pub use problem::Remedy;
-pub use released::{
-    AffectedPartition, ClusterState, HealthReport, PartitionState, Problem, ProblemKind,
-    StopReport, TopicState, assess, can_stop,
-};
-pub use state::METADATA_AGE_MAX;
-pub use verdict::Verdict;
-
-/// The types that the command line and the console use. The public types of release 0.2.0 cannot get new fields or variants, so `FullReport`
-/// holds the newer kinds of problems.
-#[doc(hidden)]
-pub mod detailed {
-    pub use super::can_stop::{StopReport, can_stop, can_stop_with_faults};
-    pub use super::faults::allow_for_own_fault;
-    pub use super::full_report::{Finding, FindingKind, FullReport};
-    pub use super::problem::{AffectedPartition, Problem, ProblemKind};
-    pub use super::state::{ClusterState, PartitionState, TopicState};
-    pub use super::store::{StoreFault, StoreFaultKind};
-    pub use super::uploads::StalledUploads;
-    pub use super::verdict::{HealthReport, assess, assess_with_faults};
-}
+pub use faults::{NodeFault, allow_for_own_fault};
+pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
+pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
+pub use store::{StoreFault, StoreFaultKind};
+pub use uploads::StalledUploads;
+pub use verdict::{HealthReport, Verdict, assess};

@@ -25,6 +25,9 @@ pub enum ProblemKind {
     // Only the console reports full and nearly full disks, because the metadata has no disk usage.
     DiskUnwritable,
     DiskNearlyFull,
+    StoreUnusable,
+    StoreConflict,
+    StoreReadOnly,
     UploadsStalled,
     // The following kinds describe what stopping a node would cause.
     QuorumLoss,

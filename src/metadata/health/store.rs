@@ -3,9 +3,8 @@
 use serde::Serialize;
 
 use super::command::ConnectionFlags;
-use super::full_report::{Finding, FindingKind, FullReport};
-use super::problem::Remedy;
-use super::verdict::Verdict;
+use super::problem::{Problem, ProblemKind, Remedy};
+use super::verdict::{HealthReport, Verdict};
 use corelog_base::model::NodeId;
 
 /// Why a broker cannot use the remote store (the object store of tiered storage) that the cluster's topics need.
@@ -77,10 +76,11 @@ impl StoreFault {
     }
 }
 
-impl FullReport {
+impl HealthReport {
     pub fn add_store_fault(&mut self, node: NodeId, fault: &StoreFault, flags: &ConnectionFlags) {
-        let (effect, fix, takeover) = match fault.kind {
+        let (kind, effect, fix, takeover) = match fault.kind {
             StoreFaultKind::ReadOnly => (
+                ProblemKind::StoreReadOnly,
                 "uploads, evicts and deletes nothing",
                 Remedy::new(
                     "unless this cluster is a copy, remove that config and restart the broker",
@@ -89,6 +89,7 @@ impl FullReport {
                 "",
             ),
             StoreFaultKind::Conflict => (
+                ProblemKind::StoreConflict,
                 "has stopped its uploads and deletions in the remote store",
                 Remedy::new(
                     "if this cluster is a copy, stop it, or restart it with remote.storage.read.only=true",
@@ -97,6 +98,7 @@ impl FullReport {
                 "if no other copy of this cluster will run again, take the store over; this deletes the records that only another copy has uploaded",
             ),
             StoreFaultKind::Unusable => (
+                ProblemKind::StoreUnusable,
                 "cannot use the remote store",
                 Remedy::new(
                     format!(
@@ -113,14 +115,40 @@ impl FullReport {
             Remedy::new(takeover, flags.command(&arguments))
         });
         if fault.kind != StoreFaultKind::ReadOnly {
-            self.cluster.verdict = self.cluster.verdict.max(Verdict::Degraded);
+            self.verdict = self.verdict.max(Verdict::Degraded);
         }
-        self.store_faults.push(Finding {
-            kind: FindingKind::Store(fault.kind),
+        let problem = Problem {
+            kind,
             summary: format!("broker {node} {effect}: {}", fault.reason),
             nodes: vec![node.0],
             partitions: Vec::new(),
             remedies: [fix].into_iter().chain(takeover).collect(),
-        });
+        };
+        self.problems.push(problem);
+        // Stalled uploads come last, after the fault that causes them.
+        self.problems
+            .sort_by_key(|problem| problem.kind == ProblemKind::UploadsStalled);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::health::{ClusterState, assess};
+
+    #[test]
+    fn a_store_fault_is_listed_before_the_uploads_that_it_stalls() {
+        let mut report = assess(&ClusterState::example(&[], &[]), &[]);
+        report.add_upload_stall(NodeId(1), Duration::from_secs(3600));
+        report.add_store_fault(
+            NodeId(1),
+            &StoreFault::unconfigured(),
+            &ConnectionFlags::default(),
+        );
+        let kinds = report.problems.iter().map(|problem| problem.kind);
+        assert!(kinds.eq([ProblemKind::StoreUnusable, ProblemKind::UploadsStalled]));
+        assert_eq!(report.verdict, Verdict::Degraded);
     }
 }

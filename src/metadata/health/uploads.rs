@@ -68,12 +68,11 @@ fn stall_problem(nodes: &BTreeSet<NodeId>, stall: Duration) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Verdict;
-    use crate::health::detailed::assess;
+    use crate::health::{Verdict, assess};
 
     #[test]
     fn a_long_stall_is_a_warning() {
-        let mut report = assess(&ClusterState::example(&[], &[]));
+        let mut report = assess(&ClusterState::example(&[], &[]), &[]);
         report.add_upload_stall(NodeId(1), STALL_MAX);
         assert!(report.problems.is_empty());
         report.add_upload_stall(NodeId(1), 2 * STALL_MAX);
@@ -86,7 +85,7 @@ mod tests {
     #[test]
     fn stalled_partitions_are_named_with_their_brokers() {
         let cluster = ClusterState::example(&[], &[(&[1], &[1], 1), (&[2], &[2], 1)]);
-        let mut report = assess(&cluster);
+        let mut report = assess(&cluster, &[]);
         report.add_stalled_uploads(&cluster, &StalledUploads::new());
         assert!(report.problems.is_empty());
         let stalled = [(("t".to_owned(), 1), (NodeId(2), STALL_MAX))];

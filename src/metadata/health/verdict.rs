@@ -33,19 +33,15 @@ pub struct HealthReport {
     pub problems: Vec<Problem>,
 }
 
-pub fn assess(cluster: &ClusterState) -> HealthReport {
-    assess_with_faults(cluster, &[])
-}
-
 /// Assesses the cluster's health, including the hung and offline disks in `faults`. The remedies of other problems take those disks into account.
-pub fn assess_with_faults(cluster: &ClusterState, faults: &[NodeFault]) -> HealthReport {
+pub fn assess(cluster: &ClusterState, faults: &[NodeFault]) -> HealthReport {
     let mut problems = Vec::new();
     if cluster.controller.is_none() {
         problems.push(Problem::no_controller(cluster, faults));
     }
     let mut affected: BTreeMap<ProblemKind, Vec<AffectedPartition>> = BTreeMap::new();
     for (topic, partition) in cluster.partitions() {
-        if let Some(kind) = partition.problem() {
+        if let Some(kind) = ProblemKind::of_partition(partition) {
             let partitions = affected.entry(kind).or_default();
             partitions.push(AffectedPartition::new(topic, partition));
         }
@@ -75,17 +71,17 @@ pub fn assess_with_faults(cluster: &ClusterState, faults: &[NodeFault]) -> Healt
     report
 }
 
-impl PartitionState {
+impl ProblemKind {
     /// The most severe problem of the partition.
-    pub fn problem(&self) -> Option<ProblemKind> {
-        if self.leader.is_none() {
-            Some(ProblemKind::Offline)
-        } else if !self.awaited.is_empty() {
-            Some(ProblemKind::UnverifiedLeader)
-        } else if self.isr.len() < self.min_isr {
-            Some(ProblemKind::UnderMinIsr)
-        } else if self.isr.len() < self.replicas.len() {
-            Some(ProblemKind::UnderReplicated)
+    pub fn of_partition(partition: &PartitionState) -> Option<Self> {
+        if partition.leader.is_none() {
+            Some(Self::Offline)
+        } else if !partition.awaited.is_empty() {
+            Some(Self::UnverifiedLeader)
+        } else if partition.isr.len() < partition.min_isr {
+            Some(Self::UnderMinIsr)
+        } else if partition.isr.len() < partition.replicas.len() {
+            Some(Self::UnderReplicated)
         } else {
             None
         }
@@ -206,16 +202,16 @@ mod tests {
 
     #[test]
     fn a_cluster_with_all_replicas_in_sync_is_healthy_even_with_single_replicas() {
-        let report = assess(&ClusterState::example(
+        let report = assess(
+            &ClusterState::example(&[], &[(ALL, ALL, 2), (&[1], &[1], 1)]),
             &[],
-            &[(ALL, ALL, 2), (&[1], &[1], 1)],
-        ));
+        );
         assert_eq!((report.verdict, kinds(&report)), (Verdict::Healthy, vec![]));
     }
 
     #[test]
     fn a_lagging_replica_degrades_the_cluster_and_the_remedy_is_to_wait() {
-        let report = assess(&ClusterState::example(&[], &[(ALL, &[1, 2], 2)]));
+        let report = assess(&ClusterState::example(&[], &[(ALL, &[1, 2], 2)]), &[]);
         assert_eq!(report.verdict, Verdict::Degraded);
         assert_eq!(report.problems[0].nodes, [3]);
         assert_eq!(
@@ -232,7 +228,7 @@ mod tests {
             (&[3], &[], 1),
             (&[3, 1], &[], 1),
         ];
-        let report = assess(&ClusterState::example(&[3], &partitions));
+        let report = assess(&ClusterState::example(&[3], &partitions), &[]);
         assert_eq!(report.verdict, Verdict::Unavailable);
         assert_eq!(
             kinds(&report),
@@ -269,7 +265,7 @@ mod tests {
     fn an_unverified_leader_names_the_replicas_that_can_end_its_wait() {
         let mut cluster = ClusterState::example(&[2, 3], &[(ALL, &[1], 1)]);
         cluster.topics[0].partitions[0].awaited = vec![NodeId(3)];
-        let report = assess(&cluster);
+        let report = assess(&cluster, &[]);
         assert_eq!(report.verdict, Verdict::Unavailable);
         let problem = &report.problems[0];
         assert_eq!(
@@ -288,7 +284,7 @@ mod tests {
     #[test]
     fn a_drain_that_would_lack_brokers_is_offered_only_after_adding_one() {
         let asks_for_a_broker = |replicas: &[i32], isr: &[i32]| {
-            let report = assess(&ClusterState::example(&[3], &[(replicas, isr, 1)]));
+            let report = assess(&ClusterState::example(&[3], &[(replicas, isr, 1)]), &[]);
             report.problems[0].remedies[1]
                 .description
                 .contains("add a broker")
@@ -301,7 +297,7 @@ mod tests {
     fn metadata_without_a_controller_is_never_healthy() {
         let mut cluster = ClusterState::example(&[], &[(ALL, ALL, 2)]);
         cluster.controller = None;
-        let report = assess(&cluster);
+        let report = assess(&cluster, &[]);
         assert_eq!(report.verdict, Verdict::Unavailable);
         assert_eq!(kinds(&report), [NoController]);
     }

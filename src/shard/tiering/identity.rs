@@ -10,7 +10,7 @@ use corelog_controller::{ControllerCommand, METADATA_DIRECTORY};
 use corelog_io::clock::Monotonic;
 use corelog_io::{blocking, executor, fs};
 use corelog_metadata::MetadataImage;
-use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
+use corelog_metadata::health::{StoreFault, StoreFaultKind};
 use corelog_metadata::store_identity::StoreIdentity;
 use corelog_tiering::identity::{Broker, IdentityCheck};
 

@@ -16,7 +16,7 @@ use corelog_base::model::Offset;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_io::semaphore::Semaphore;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::StoreFault;
 use corelog_storage::log::LogId;
 use corelog_storage::retention::{DueSegments, RetentionRules};
 use corelog_tiering::{Failure, StoreError};

@@ -154,14 +154,9 @@ impl Manifest {
         fits
     }
 
-    /// Invalidates the journal entries of all partitions except `held`, which may have up to `HELD_PARTITIONS_MAX` members. Needs no disk space.
-    pub fn hold(&mut self, data: &Path, held: BTreeSet<TopicPartition>) -> Result<(), FileError> {
-        assert!(held.len() <= HELD_PARTITIONS_MAX, "the list fits its slot");
-        self.hold_among(data, held, &BTreeSet::new())
-    }
-
-    /// Like `hold`, but for any number of partitions. `journaled` are all partitions with journal entries, which the bitmap refers to.
-    pub(super) fn hold_among(
+    /// Invalidates the journal entries of all partitions except `held`. Needs no disk space.
+    /// `journaled` are all partitions with journal entries, which the bitmap refers to.
+    pub(crate) fn hold_among(
         &mut self,
         data: &Path,
         held: BTreeSet<TopicPartition>,

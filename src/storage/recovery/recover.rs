@@ -71,16 +71,9 @@ pub enum RecoveryError {
 /// after the recovery point is checked. The log ends before the first bad batch: that file is truncated and later segments are set aside,
 /// so that the later records never reappear. After a clean shutdown nothing follows the recovery point, and nothing is scanned.
 ///
+/// With `Repair::Salvage`, the log instead continues after the damage.
+///
 /// A second crash during recovery is harmless: until the new checkpoint is written, the old checkpoint leads to the same result.
-pub fn recover(
-    dir: &Path,
-    partition: TopicPartition,
-    rules: &RecoveryRules,
-) -> Result<Recovered, RecoveryError> {
-    recover_after(Crash::Kill, dir, partition, rules, Repair::FromLeader)
-}
-
-/// Like [`recover`], after any kind of crash, and for a partition with or without other replicas.
 pub fn recover_after(
     crash: Crash,
     dir: &Path,

@@ -179,17 +179,6 @@ impl SealedSegments {
 
     /// Returns the reason why retention deletes each of the oldest segments, and stops at the first segment that is kept. `log_bytes` is the log's
     /// size, and `start` its start offset. A segment is kept if it ends above `below` or is not sealed yet. All are kept during a compaction swap.
-    pub fn due(
-        &self,
-        rules: RetentionRules,
-        log_bytes: u64,
-        start: Offset,
-        below: Offset,
-        now: TimestampMs,
-    ) -> Vec<Due> {
-        self.due_by(AgeBasis::Records, rules, log_bytes, start..below, now)
-    }
-
     pub(crate) fn due_by(
         &self,
         basis: AgeBasis,

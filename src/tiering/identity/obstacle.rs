@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use corelog_metadata::MetadataImage;
-use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
+use corelog_metadata::health::{StoreFault, StoreFaultKind};
 
 use crate::StoreError;
 

@@ -9,7 +9,7 @@ use corelog_base::model::{
     LeaderEpoch, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, TopicPartition,
 };
 use corelog_io::clock::Clock;
-use corelog_metadata::health::detailed::{StoreFault, StoreFaultKind};
+use corelog_metadata::health::{StoreFault, StoreFaultKind};
 use corelog_metadata::{
     ClusterId, ClusterLevel, MetadataRecord, NodeRecord, Partition, Registration, RemotePointer,
     RemoteRecord,

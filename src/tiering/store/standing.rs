@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use corelog_base::model::TopicPartition;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::health::detailed::StoreFault;
+use corelog_metadata::health::StoreFault;
 
 /// What a broker may do in the store. Each level includes the levels before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

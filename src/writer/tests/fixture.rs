@@ -31,7 +31,8 @@ use corelog_storage::journal::stored::StoredJournal;
 use corelog_storage::log::{Log, LogId, LogSettings};
 use corelog_storage::reading::open_files::OpenFiles;
 use corelog_storage::reading::read_ahead::ReadAhead;
-use corelog_storage::recovery::recover::{FoundLog, RecoveryRules, recover};
+use corelog_storage::recovery::recover::{FoundLog, RecoveryRules};
+use corelog_storage::released_names::recover;
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_times::SegmentTimes;
 

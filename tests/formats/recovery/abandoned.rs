@@ -6,7 +6,7 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_storage::checkpoint::CHECKPOINT_FILE;
 use corelog_storage::index::index_builder::IndexLengths;
 use corelog_storage::index::index_files::IndexTail;
-use corelog_storage::recovery::recover::recover;
+use corelog_storage::released_names::recover;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use rand::RngExt;
 use rand::rngs::StdRng;

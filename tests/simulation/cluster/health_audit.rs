@@ -12,8 +12,9 @@ use corelog_base::model::{NodeId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
 use corelog_controller::ClusterView;
 use corelog_io::simulation::{Files, NodeId as Host, World};
-use corelog_metadata::health::detailed::{self, ClusterState, PartitionState, TopicState};
-use corelog_metadata::health::{NodeFault, Verdict};
+use corelog_metadata::health::{
+    self, ClusterState, NodeFault, PartitionState, TopicState, Verdict,
+};
 use corelog_metadata::{MetadataImage, Topic};
 use corelog_storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
 
@@ -119,7 +120,7 @@ fn verdict(view: &ClusterView, faults: &[NodeFault]) -> Verdict {
             .map(|topic| topic_state(topic))
             .collect(),
     };
-    detailed::assess_with_faults(&cluster, faults).verdict
+    health::assess(&cluster, faults).verdict
 }
 
 /// The offsets below which partitions are known to be committed. This covers the logs whose batches no client knows, or that are compacted.

@@ -39,8 +39,7 @@ use corelog_base::model::NodeId;
 use corelog_controller::ClusterView;
 use corelog_metadata::Topic;
 use corelog_metadata::authorizer::{Operation, Resource};
-use corelog_metadata::health::ConnectionFlags;
-use corelog_metadata::health::detailed::{ClusterState, TopicState};
+use corelog_metadata::health::{ClusterState, ConnectionFlags, TopicState};
 use corelog_registry::{ApiError, Reader};
 
 pub(super) trait Page: Serialize {

@@ -15,10 +15,9 @@ use crate::console::lock;
 use crate::console::query::Query;
 use crate::console::survey::{Coverage, Nodes, Surveyed};
 use corelog_base::metrics::Gauge;
-use corelog_metadata::health::Verdict;
-use corelog_metadata::health::detailed::{
-    self, AffectedPartition, ClusterState, Finding, FindingKind, FullReport, ProblemKind,
-    StoreFault, StoreFaultKind,
+use corelog_metadata::health::{
+    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
+    StoreFaultKind, Verdict,
 };
 
 /// The description of a problem lists at most this many topics, and this many partitions of each. A link leads to the rest.
@@ -28,7 +27,7 @@ const PARTITIONS_NAMED_MAX: usize = 8;
 #[derive(Serialize)]
 pub struct Overview {
     #[serde(flatten)]
-    health: FullReport,
+    health: HealthReport,
     /// `null` until this node has joined its cluster.
     quorum: Option<Quorum>,
     nodes: Vec<NodeRow>,
@@ -46,7 +45,7 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         None => (ClusterState::default(), Vec::new()),
     };
     let faults = context.console.node.cluster.disk_health().faults();
-    let mut health = detailed::assess_with_faults(&cluster, &faults);
+    let mut health = health::assess(&cluster, &faults);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
     let node = context.console.node.config.node_id;
     let shards = node_summary::shards(context, None).iter();
@@ -55,10 +54,9 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
         .max();
     health.add_upload_stall(node, Duration::from_secs(stall_seconds.unwrap_or(0)));
-    detailed::allow_for_own_fault(node, &faults, &mut health.problems);
+    health::allow_for_own_fault(node, &faults, &mut health.problems);
     let flags = context.connection_flags();
-    flags.add_to(&mut health.problems);
-    let mut health = FullReport::new(health);
+    health::add_connection_flags(&flags, &mut health.problems);
     for (gauge, kind) in [
         (Gauge::RemoteStoreUnusable, StoreFaultKind::Unusable),
         (Gauge::RemoteStoreConflict, StoreFaultKind::Conflict),
@@ -94,7 +92,7 @@ impl Page for Overview {
 
     fn headline(&self) -> Markup {
         html! {
-            (verdict(self.health.cluster.verdict))
+            (verdict(self.health.verdict))
             @if self.quorum.is_none() {
                 p.notice.warn { "This node has not joined its cluster yet, so the cluster itself may be healthy. Ask another node." }
             }
@@ -102,7 +100,7 @@ impl Page for Overview {
     }
 
     fn body(&self, _: &Query) -> Markup {
-        let health = &self.health.cluster;
+        let health = &self.health;
         let affected = |tone: Tone, label, kind| {
             let problem = health.problems.iter().find(|problem| problem.kind == kind);
             let count = problem.map_or(0, |problem| problem.partitions.len());
@@ -118,7 +116,7 @@ impl Page for Overview {
                 (affected(Tone::Bad, "below min ISR", ProblemKind::UnderMinIsr))
                 (affected(Tone::Warn, "under-replicated", ProblemKind::UnderReplicated))
             }
-            @for found in &self.health.findings() { (problem(found)) }
+            @for found in &health.problems { (problem(found)) }
             @if let Some(quorum) = &self.quorum {
                 h2 { "Nodes" a href="/brokers" { "Details" } }
                 (brokers::short_table(&self.nodes))
@@ -153,16 +151,12 @@ fn verdict(verdict: Verdict) -> Markup {
     }
 }
 
-fn problem(problem: &Finding) -> Markup {
+fn problem(problem: &Problem) -> Markup {
     let (tone, state) = match problem.kind {
-        FindingKind::Cluster(ProblemKind::Offline) => (Tone::Bad, "offline"),
-        FindingKind::Cluster(ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader) => {
-            (Tone::Bad, "under_min_isr")
-        }
-        FindingKind::Cluster(ProblemKind::UnderReplicated) => (Tone::Warn, "under_replicated"),
-        FindingKind::Cluster(ProblemKind::NoController | ProblemKind::DiskUnwritable) => {
-            (Tone::Bad, "")
-        }
+        ProblemKind::Offline => (Tone::Bad, "offline"),
+        ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader => (Tone::Bad, "under_min_isr"),
+        ProblemKind::UnderReplicated => (Tone::Warn, "under_replicated"),
+        ProblemKind::NoController | ProblemKind::DiskUnwritable => (Tone::Bad, ""),
         _ => (Tone::Warn, ""),
     };
     let topics: Vec<_> = problem

@@ -14,7 +14,7 @@ use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::NodeId;
 use corelog_client::metadata::TopicPartition;
-use corelog_metadata::health::detailed::{PartitionState, ProblemKind, TopicState};
+use corelog_metadata::health::{PartitionState, ProblemKind, TopicState};
 
 #[derive(Serialize)]
 pub struct Partitions {
@@ -64,7 +64,7 @@ pub(super) struct Volume {
 
 impl State {
     pub(super) fn of(partition: &PartitionState) -> Self {
-        match partition.problem() {
+        match ProblemKind::of_partition(partition) {
             None => Self::Healthy,
             Some(ProblemKind::Offline) => Self::Offline,
             Some(ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader) => Self::UnderMinIsr,

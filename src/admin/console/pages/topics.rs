@@ -12,7 +12,7 @@ use crate::console::html::units::{known, length, size};
 use crate::console::query::{Paged, Query};
 use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::internal_topic::is_internal;
-use corelog_metadata::health::detailed::TopicState;
+use corelog_metadata::health::{ProblemKind, TopicState};
 
 #[derive(Serialize)]
 pub struct Topics {
@@ -66,9 +66,7 @@ impl TopicRow {
             internal: is_internal(&topic.name),
             state: worst_state(topic),
             partition_count: topic.partitions.len(),
-            unhealthy_partition_count: partitions()
-                .filter_map(|partition| partition.problem())
-                .count(),
+            unhealthy_partition_count: partitions().filter_map(ProblemKind::of_partition).count(),
             replication_factor: partitions()
                 .map(|partition| partition.replicas.len())
                 .max()

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use super::*;
 use crate::appender::{Appender, Urgency};
 use crate::checkpoint::CHECKPOINT_FILE;
-use crate::recovery::recover::{Recovered, RecoveryError, RecoveryRules, recover};
-use crate::released_names::recover_only_replica;
+use crate::recovery::recover::{Recovered, RecoveryError, RecoveryRules};
+use crate::released_names::{recover, recover_only_replica};
 use crate::set_aside;
 use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
 use corelog_base::model::{

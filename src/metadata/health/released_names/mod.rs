@@ -1,14 +1,16 @@
 //! The health types as release 0.1.2 published them in the Rust API. `Cluster::cluster_state` returns them to programs.
 //!
 //! A program may build, destructure and exhaustively match these types, so they must not change. They have no problem kind for a leader that is
-//! read-only after a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. The health checks themselves
-//! use the types of the module `detailed`.
+//! read-only after a crash (see `verification.rs`), so its partition counts as under-replicated or below its min ISR. New code uses the types
+//! of the parent module.
+
+pub mod detailed;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{DiskState, Remedy, Verdict, detailed};
+use super::{DiskState, Remedy, Verdict};
 use corelog_base::model::NodeId;
 
 /// A cluster as one node sees it.

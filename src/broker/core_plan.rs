@@ -1,7 +1,7 @@
 //! Assigns CPU cores to the shards and the controller.
 
-use super::StartError;
 use super::shard_limit::ShardLimit;
+use super::{StartError, smt};
 use corelog_base::config::{BrokerConfig, Cores};
 use corelog_base::model::counted;
 use corelog_io::cpu_quota::CpuQuota;
@@ -21,17 +21,13 @@ pub struct CorePlan {
 }
 
 impl CorePlan {
-    pub fn of_process(config: &BrokerConfig) -> Result<Self, StartError> {
-        Self::with_shortage(config).map(|(plan, _)| plan)
-    }
-
     /// Plans the cores of this process. If too little memory or too few file descriptors make `cores=auto` run fewer shards than the CPUs
     /// allow, the second result is a message that names that resource.
     #[doc(hidden)]
     pub fn with_shortage(config: &BrokerConfig) -> Result<(Self, Option<String>), StartError> {
         let (available, quota) = (executor::available_cores(), CpuQuota::in_force());
         let may_pin = may_pin(config, pod::is_in_pod());
-        let plan = Self::new(config, &available, quota, may_pin)?;
+        let plan = Self::new(config, &available, quota, may_pin, smt::physical_core)?;
         let limit = match config.cores {
             Cores::Auto => ShardLimit::of_process(config, plan.shards.len()),
             Cores::List(_) => None,
@@ -54,6 +50,7 @@ impl CorePlan {
         available: &[usize],
         quota: Option<CpuQuota>,
         may_pin: bool,
+        physical_core: impl Fn(usize) -> usize,
     ) -> Result<Self, StartError> {
         let wanted = match &config.cores {
             Cores::Auto => available,
@@ -63,6 +60,17 @@ impl CorePlan {
             return Err(StartError::NoSuchCore(*missing));
         }
         let quota = quota.filter(|quota| quota.cpus < wanted.len() as f64);
+        if config.cores == Cores::Auto
+            && may_pin
+            && quota.is_none()
+            && let Some((shards, controller)) = smt::isolate_controller(available, physical_core)
+        {
+            return Ok(Self {
+                shards: shards.into_iter().map(Core::Pinned).collect(),
+                controller: Core::Pinned(controller),
+                quota,
+            });
+        }
         let mut cores: Vec<Core> = match (&config.cores, &quota) {
             // A cgroup CPU quota reserves no particular core. If shards were pinned, all containers on the host would compete for the first cores.
             (Cores::Auto, Some(quota)) => vec![Core::Unpinned; quota.cpus.ceil() as usize],
@@ -112,7 +120,7 @@ mod tests {
         config.cores = Cores::parse(cores).unwrap();
         let source = "cpu.max".into();
         let quota = cpus.map(|cpus| CpuQuota { cpus, source });
-        let plan = CorePlan::new(&config, available, quota, true).unwrap();
+        let plan = CorePlan::new(&config, available, quota, true, |cpu| cpu / 2).unwrap();
         (plan.shards, plan.controller)
     }
 
@@ -154,5 +162,22 @@ mod tests {
     #[test]
     fn an_unreadable_affinity_mask_gives_one_shard() {
         assert_eq!(plan("auto", &[], None), (vec![Unpinned], Unpinned));
+    }
+
+    #[test]
+    fn only_auto_with_pinning_leaves_the_controllers_sibling_idle() {
+        let host = Vec::from_iter(0..16);
+        let pinned = |count| (Vec::from_iter((0..count).map(Pinned)), Pinned(15));
+        assert_eq!(plan("auto", &host, None), pinned(14));
+        assert_eq!(plan("0-15", &host, None), pinned(15));
+        let unpinned = CorePlan::new(&BrokerConfig::default(), &host, None, false, |cpu| cpu / 2);
+        assert_eq!(unpinned.unwrap().shards, [Unpinned; 15]);
+    }
+
+    #[test]
+    fn a_list_may_name_1024_cores() {
+        let (shards, controller) = plan("0-1023", &Vec::from_iter(0..1024), None);
+        assert_eq!((shards.len(), controller), (1023, Pinned(1023)));
+        assert!(Cores::parse("0-1024").is_err());
     }
 }

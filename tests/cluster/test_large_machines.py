@@ -82,4 +82,4 @@ def test_cores_auto_runs_the_shards_that_fit_into_the_memory_of_the_compose_file
         pattern = r"(\d+) shards, not pinned; the memory limit of 2048 MiB is too low for 127 shards"
         logged = re.search(pattern, cluster.path(1, "broker.log").read_text())
         assert logged and 4 <= int(logged[1]) < 20
-        assert logged[0] in run(limited, "preflight", "--data", folder / "preflight")
+        assert logged[0] in run(limited, "preflight", "--set=cores.pinned=false", "--data", folder / "preflight")

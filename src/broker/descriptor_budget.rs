@@ -8,6 +8,8 @@
 //! Connections and segment files are counted against their own shares, so neither can take descriptors from the other. The reserve is sized
 //! for the most descriptors that all other users have open at one time.
 
+use std::sync::OnceLock;
+
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
@@ -21,7 +23,7 @@ const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
 /// admin listener with its runtime, process metrics, signals, a log file, and a few descriptors that libraries open briefly.
 const PROCESS_RESERVE: u64 = 32 + EXECUTOR_DESCRIPTORS;
 
-/// The file descriptors of one executor: its io_uring, glommio's three unused io_urings, and their eventfds.
+/// The file descriptors of one executor: its io_uring, glommio's three unused io_urings, and their eventfds. epoll needs fewer.
 const EXECUTOR_DESCRIPTORS: u64 = 8;
 
 /// The descriptors that one blocking call has open at a time: a segment, an index and a directory.
@@ -138,9 +140,15 @@ impl Demand {
 
 /// The number of file descriptors that the process has open, or 0 if /proc is missing. Returning 0 is safe, because the budget's fixed reserve
 /// covers the few descriptors inherited from a shell.
+///
+/// Only the first call counts, so that preflight and the start compute the same budget. The reserve
+/// covers what a start opens in between: the directory locks and the signal pipe.
 pub(crate) fn already_open() -> u64 {
-    let count = OpenDescriptors::new().and_then(|open| open.count());
-    count.unwrap_or_default()
+    static COUNT: OnceLock<u64> = OnceLock::new();
+    *COUNT.get_or_init(|| {
+        let count = OpenDescriptors::new().and_then(|open| open.count());
+        count.unwrap_or_default()
+    })
 }
 
 impl DescriptorBudget {

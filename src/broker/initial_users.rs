@@ -39,9 +39,7 @@ pub(super) fn read(
     let Some(path) = path.filter(|_| !image.has_had_scram_credential()) else {
         return Ok(Vec::new());
     };
-    let passwords = (fs::read(&path).map_err(|error| error.to_string()))
-        .and_then(|bytes| parse(&bytes))
-        .map_err(|reason| InitialUsersError { path, reason })?;
+    let passwords = read_passwords(path)?;
     let changes = passwords.into_iter().map(|(user, password)| {
         let credentials = ScramMechanism::ALL.map(|mechanism| {
             let (salt, iterations) = (scram::new_salt(), scram::ITERATIONS_MIN);
@@ -68,6 +66,12 @@ pub(super) fn admit(users: &[ScramChange], rules: &ConnectionRules, image: &Meta
              or run `corelog user create` with another login"
         );
     }
+}
+
+pub(super) fn read_passwords(path: PathBuf) -> Result<BTreeMap<String, String>, InitialUsersError> {
+    (fs::read(&path).map_err(|error| error.to_string()))
+        .and_then(|bytes| parse(&bytes))
+        .map_err(|reason| InitialUsersError { path, reason })
 }
 
 fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {

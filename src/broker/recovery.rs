@@ -21,6 +21,12 @@ use corelog_storage::recovery::recover::Recovered;
 const THREADS_MIN: usize = 8;
 const THREADS_PER_LOG_DIR: usize = 2;
 
+pub(super) fn threads_needed(shard_count: usize, log_dir_count: usize) -> usize {
+    shard_count
+        .max(THREADS_PER_LOG_DIR * log_dir_count)
+        .max(THREADS_MIN)
+}
+
 const NO_PANIC: &str = "a panic in a recovery thread ends the start";
 
 /// Receives the progress of recovery.
@@ -118,11 +124,11 @@ pub fn recover_all(
             |to_open: &&PartitionToOpen| log_dirs.directory_to_open(to_open.partition) == Ok(index);
         opening::replay_journal(to_open.iter().filter(is_here), log_dir, thread_count);
     }
-    let thread_count = thread_count.max(THREADS_PER_LOG_DIR * log_dirs.all().len());
+    let thread_count = threads_needed(thread_count, log_dirs.all().len());
     let all_count = to_open.len();
     let done_count = AtomicUsize::new(0);
     let partitions = Mutex::new(partitions);
-    let opened = parallel::for_all(to_open, thread_count.max(THREADS_MIN), |to_open| {
+    let opened = parallel::for_all(to_open, thread_count, |to_open| {
         let mut found = RecoveredAll::default();
         let recovered = open(log_dirs, config, &to_open, &mut found)?;
         let done = done_count.fetch_add(1, Ordering::Relaxed) + 1;

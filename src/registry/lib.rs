@@ -26,5 +26,5 @@ pub use error::ApiError;
 pub use metrics::{BackupMetrics, MetricKind, MetricValue};
 pub use reader::{Described, Reader};
 pub use registry::Registry;
-pub use rest::{RegistryError, RegistryServer};
+pub use rest::{RegistryError, RegistryServer, check_own_client};
 pub use state::definition::Definition;

@@ -17,6 +17,8 @@ use corelog_shard::log_dirs::{Home, LogDirsError, find_home, offline_at_start};
 /// The name of the check that looks at all log directories together. A starting broker repeats that check once it has locked the directories.
 pub(in crate::cli) const LOG_DIRS: &str = "log directories";
 
+pub(super) const CHECK_MOUNTS: &str = "check log.dirs, metadata.log.dir and the mounts: findmnt";
+
 const OFFLINE: &str = "offline directory";
 const SHARED: &str = "shared file system";
 
@@ -28,8 +30,7 @@ pub(super) fn checks(
     let (Home { source, .. }, offline) = match survey(&mut config) {
         Ok(surveyed) => surveyed,
         Err(error) => {
-            let fix = "check log.dirs, metadata.log.dir and the mounts: findmnt";
-            return vec![Finding::fail(LOG_DIRS, error.to_string(), fix)];
+            return vec![Finding::fail(LOG_DIRS, error.to_string(), CHECK_MOUNTS)];
         }
     };
     let (log_dirs, home) = (config.log_dirs(), &config.log_dir);

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use super::distribution::kernel_upgrade;
 use super::report::Finding;
 
 /// Older kernels lack operations that the executor needs.
@@ -15,19 +16,17 @@ pub(super) fn kernel() -> Finding {
 
 fn kernel_finding(release: &str) -> Finding {
     const CHECK: &str = "kernel";
-    const UPGRADE: &str = "sudo apt-get install linux-image-generic && sudo reboot (or your distribution's \
-         equivalent)";
     let (minimum, advised) = (version_text(KERNEL_MIN), version_text(KERNEL_ADVISED));
     match version(release) {
         Some(found) if found < KERNEL_MIN => Finding::fail(
             CHECK,
             format!("Linux {release}; {minimum} or newer is required"),
-            UPGRADE,
+            kernel_upgrade(),
         ),
         Some(found) if found < KERNEL_ADVISED => Finding::warn(
             CHECK,
             format!("Linux {release}; {advised} or newer is recommended"),
-            UPGRADE,
+            kernel_upgrade(),
         ),
         // An unparsable kernel release passes. The other checks test the features themselves.
         Some(_) | None => Finding::ok(CHECK, format!("Linux {release}")),

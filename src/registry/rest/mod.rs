@@ -53,6 +53,12 @@ pub struct RegistryServer {
     thread: Option<JoinHandle<()>>,
 }
 
+/// Checks that the registry has the credentials to connect to its own cluster.
+pub fn check_own_client(config: &BrokerConfig) -> Result<(), RegistryError> {
+    own_client::security(config).map_err(RegistryError::Security)?;
+    Ok(())
+}
+
 impl RegistryServer {
     /// Starts the registry, or returns `None` if it is off. Requests get the status 503 until [`Self::open`] is called. The threads inherit the
     /// caller's CPU affinity, so call this from a thread that is not pinned to a core.
@@ -65,7 +71,7 @@ impl RegistryServer {
         let Some(own) = config.schema_registry()? else {
             return Ok(None);
         };
-        own_client::security(config).map_err(RegistryError::Security)?;
+        check_own_client(config)?;
         let logins = Logins::start(
             "the schema registry",
             "registry-login",

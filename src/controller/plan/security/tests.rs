@@ -154,3 +154,17 @@ fn items_beyond_a_limit_are_refused_and_the_largest_acl_table_fits_a_snapshot() 
     assert_eq!(refused(&plan), 1);
     assert!(encode_records(&plan.records).len() < CHANGE_BYTES_MAX / 2);
 }
+
+#[test]
+fn quota_entities_and_acls_of_the_largest_size_are_accepted_up_to_their_limits() {
+    let first_refused = |plan: SecurityPlan<()>| plan.results.iter().position(Result::is_err);
+    let quotas = (0..=QUOTA_ENTITIES_MAX).map(|index| quota(&index.to_string(), Some(1.0)));
+    let plan = alter_client_quotas(&empty(), &Vec::from_iter(quotas));
+    assert_eq!(first_refused(plan), Some(QUOTA_ENTITIES_MAX));
+
+    let name_bytes = ACL_BYTES_MAX - acl("").text_bytes();
+    let count = ACLS_TEXT_BYTES_MAX / ACL_BYTES_MAX;
+    let acls = (0..=count).map(|index| acl(&format!("{index:<name_bytes$}")));
+    let plan = create_acls(&empty(), &Vec::from_iter(acls));
+    assert_eq!(first_refused(plan), Some(count));
+}

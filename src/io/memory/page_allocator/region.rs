@@ -23,6 +23,8 @@ pub struct HugePage {
     pub below: AtomicU32,
     /// While the huge page is in use: the index of the arena (per-thread allocator) that owns it. That arena's lock guards `marks`.
     pub arena: AtomicUsize,
+    /// While the huge page is resident: the index of the NUMA node for which it was touched.
+    pub node: AtomicUsize,
     /// For each 4 KiB page: whether a free block starts there, and that block's order (log2 of its page count).
     pub marks: [AtomicU8; HUGE_PAGE_BYTES / PAGE_BYTES],
 }

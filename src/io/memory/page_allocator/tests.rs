@@ -36,10 +36,10 @@ fn freed_small_blocks_merge_into_huge_pages_that_go_back_to_the_kernel() {
     let allocator = PageAllocator::new();
     let small: Vec<_> = (0..2048).map(|_| take(&allocator, 0)).collect();
     small.iter().for_each(|block| allocator.give_back(*block));
-    assert_eq!(allocator.spare.size_bytes(), 4 * HUGE_PAGE_BYTES);
+    assert_eq!(allocator.spare_bytes(), 4 * HUGE_PAGE_BYTES);
     assert!(small.iter().all(|block| is_resident(*block)));
     allocator.return_spare(usize::MAX);
-    assert_eq!(allocator.spare.size_bytes(), 0);
+    assert_eq!(allocator.spare_bytes(), 0);
     assert!(!small.iter().any(|block| is_resident(*block)));
     assert!(
         small.contains(&take(&allocator, 0)),
@@ -85,7 +85,7 @@ fn a_thread_allocates_and_frees_while_another_arena_is_locked() {
     for order in 0..=ORDER_MAX {
         allocator.give_back(allocator.take_from(other_arena, order).unwrap());
     }
-    assert!(allocator.add_spare());
+    assert!(allocator.add_spare(0));
     allocator.return_spare(usize::MAX);
     assert_eq!(allocator.used_bytes(), HUGE_PAGE_BYTES);
 }
@@ -132,10 +132,10 @@ fn prefaulted_memory_matches_the_memory_in_use_within_its_limits() {
     let allocator = PageAllocator::new();
     let spare_with = |ahead_bytes_max: usize| {
         allocator.ahead_bytes_max.store(ahead_bytes_max, Relaxed);
-        while allocator.lacks_spare() {
-            assert!(allocator.add_spare());
+        while allocator.lacks_spare(0) {
+            assert!(allocator.add_spare(0));
         }
-        allocator.spare.size_bytes()
+        allocator.spare_bytes()
     };
     assert_eq!(spare_with(4 * HUGE_PAGE_BYTES), 4 * HUGE_PAGE_BYTES);
     assert_eq!(spare_with(usize::MAX), PREFAULT_BYTES_MIN);
@@ -144,6 +144,32 @@ fn prefaulted_memory_matches_the_memory_in_use_within_its_limits() {
         take(&allocator, ORDER_MAX);
     }
     assert_eq!(spare_with(usize::MAX), used_bytes);
+}
+
+#[test]
+fn a_thread_gets_the_spare_pages_of_its_own_numa_node() {
+    let allocator = PageAllocator::new();
+    allocator.separate_nodes(&[vec![], crate::executor::available_cores()]);
+    allocator.ahead_bytes_max.store(usize::MAX, Relaxed);
+    let [remote, local] = [0, 1].map(|node| allocator.take_huge_page(node).unwrap());
+    allocator.give_back(local);
+    allocator.give_back(remote);
+    assert_eq!(take(&allocator, ORDER_MAX), local);
+    assert_ne!(take(&allocator, ORDER_MAX), remote);
+    assert_eq!(allocator.take_huge_page(0), Some(remote));
+}
+
+#[test]
+fn resident_memory_does_not_grow_when_the_load_moves_between_numa_nodes() {
+    let allocator = PageAllocator::new();
+    allocator.separate_nodes(&[vec![0], vec![1], vec![2]]);
+    for node in [0, 1, 2, 0] {
+        let pages: Vec<_> = (0..8)
+            .map(|_| allocator.take_huge_page(node).unwrap())
+            .collect();
+        assert_eq!(allocator.resident_bytes.load(Relaxed), 8 * HUGE_PAGE_BYTES);
+        pages.into_iter().for_each(|page| allocator.give_back(page));
+    }
 }
 
 #[test]

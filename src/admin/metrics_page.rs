@@ -76,6 +76,14 @@ impl ShardCollector {
             MetricType::Gauge,
         )?;
         write_gauge(info, &build, 1)?;
+        let info = encoder.encode_descriptor(
+            "corelog_io_backend_info",
+            "Always 1; the label is io_uring or epoll",
+            None,
+            MetricType::Gauge,
+        )?;
+        let backend = corelog_io::executor::backend::current();
+        write_gauge(info, &[("backend", backend.name())], 1)?;
 
         let cpu = ConstCounter::new(process.cpu_seconds);
         cpu.encode(encoder.encode_descriptor(

@@ -13,6 +13,7 @@ pub mod descriptor_budget;
 mod directory_locks;
 mod disk_probe;
 mod initial_users;
+pub mod io_backend;
 mod journal_start;
 mod leftovers;
 mod log_start;
@@ -26,6 +27,8 @@ mod released_names;
 mod shard_executor;
 mod shard_limit;
 mod shard_queues;
+mod smt;
+pub mod start_checks;
 mod tls_stores;
 
 use std::net::SocketAddr;
@@ -160,6 +163,7 @@ impl Broker {
         if let Some(warning) = memory.too_large_setting(&config) {
             tracing::warn!("{warning}");
         }
+        io_backend::apply(&mut config, shard_count)?;
         let cache = CacheBudget::growing_while(
             memory.tail_cache_bytes,
             shard_count,
@@ -320,7 +324,7 @@ pub enum StopError {
 
 /// Returns the number of shards of a broker with this config. Returns 1 if the config names a missing core, which would fail the startup.
 pub fn shard_count(config: &BrokerConfig) -> usize {
-    CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
+    CorePlan::with_shortage(config).map_or(1, |(plan, _)| plan.shards.len())
 }
 
 /// Starts the admin (metrics and health) listener. If its default port is in use, it takes a free port, so that several nodes can share a

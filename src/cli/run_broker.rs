@@ -8,9 +8,11 @@ use super::exit::{CliError, Outcome};
 use super::preflight::{self, Status};
 use super::recovery_bar::RecoveryBar;
 use super::{logging, signals};
-use corelog_base::config::{BrokerConfig, HostName, LoadError, Loaded, Sources, config_variables};
+use corelog_base::config::{
+    BrokerConfig, HostName, IoBackend, LoadError, Loaded, Sources, config_variables,
+};
 use corelog_broker::Broker;
-use corelog_io::net;
+use corelog_io::{executor, net};
 use corelog_metadata::health::shell_word;
 
 /// Runs a broker, and returns once it has shut down.
@@ -63,6 +65,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     tracing::info!(
         %node,
         shards = broker.shard_count(),
+        io_backend = %executor::backend::current(),
         %data,
         metadata,
         "ready: {serves}, console on {scheme}://{}/",
@@ -109,7 +112,9 @@ pub(super) fn load(
 /// Runs the preflight checks. A failed check stops the start, and a warning is only logged with its fix.
 fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
     let report = preflight::run(&config.log_dir, config);
-    for finding in report.with_status(Status::Warn) {
+    // `Broker::start` itself warns if it falls back to epoll.
+    let warnings = report.with_status(Status::Warn);
+    for finding in warnings.filter(|finding| finding.check != preflight::IO_URING) {
         tracing::warn!(
             fix = finding.fix,
             "preflight: {}: {}",
@@ -136,6 +141,9 @@ fn check_machine(config: &BrokerConfig) -> Result<(), CliError> {
                 shell_word(&home.to_string_lossy())
             );
         }
+    }
+    if let Some(backend) = IoBackend::configured_in(config) {
+        flags += &format!(" --set io.backend={backend}");
     }
     Err(CliError::Preflight(failed.join("\n"), flags))
 }

@@ -1,6 +1,6 @@
 //! Disk, sockets, memory, time and the executors that drive them.
 //!
-//! Owns: all use of glommio and io_uring, and all `unsafe` code in the product; O_DIRECT files, Kafka connections as byte streams, the buffers for both,
+//! Owns: all use of glommio, io_uring and epoll, and all `unsafe` code in the product; O_DIRECT files, Kafka connections as byte streams, the buffers for both,
 //! the bounded queues between executors, and the clock.
 //! Must never know: what the bytes mean. This module has no notion of records, requests or partitions.
 //! Runs on: every executor. Each has its own pools, files, sockets and queues, which must not move to another executor. The types that may
@@ -17,6 +17,7 @@ pub mod archive;
 pub mod clock;
 pub mod disk;
 pub mod download;
+mod driver;
 pub mod executor;
 mod files;
 pub mod fs;
@@ -27,7 +28,6 @@ pub mod net;
 pub mod os_error;
 pub mod random;
 mod released_names;
-mod ring;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod sync;

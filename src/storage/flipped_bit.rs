@@ -51,6 +51,7 @@ impl FlippedBit {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_base::record::crc;
 
     #[test]
     fn one_flipped_bit_is_corrected_and_two_are_not() {
@@ -58,7 +59,7 @@ mod tests {
         for crc in [Crc::Crc32, Crc::Crc32c] {
             let sum = |bytes: &[u8]| match crc {
                 Crc::Crc32 => crc32fast::hash(bytes),
-                Crc::Crc32c => crc32c::crc32c(bytes),
+                Crc::Crc32c => crc::crc32c(bytes),
             };
             let locate = |bytes: &[u8]| FlippedBit::locate(crc, sum(&data) ^ sum(bytes), 40);
             for bit in 0..8 * data.len() {

@@ -183,6 +183,14 @@ fn preflight_names_seccomp_however_a_filter_refuses_io_uring() {
             let mut command = Command::new(CORELOG);
             command.args(["preflight", "--data"]).arg(directory.path());
             refuse_system_call(&mut command, call, errno);
+            let fallback = [
+                "WARN io_uring",
+                "backend is epoll",
+                "seccomp",
+                "a test file was opened",
+            ];
+            expect_report(&command.output().unwrap(), 0, &fallback);
+            command.arg("--set=io.backend=io_uring");
             expect_report(&command.output().unwrap(), 3, &["FAIL io_uring", "seccomp"]);
         }
     }

@@ -102,6 +102,7 @@ pub fn measure(plan: &BaselinePlan, mut now_measuring: impl FnMut(&str)) -> Base
                     error @ (DiskError::File { .. }
                     | DiskError::Io { .. }
                     | DiskError::Ring(_)
+                    | DiskError::Transfer(_)
                     | DiskError::Short { .. }),
                 ) => DiskOutcome::NotMeasured {
                     reason: error.to_string(),

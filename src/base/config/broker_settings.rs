@@ -102,7 +102,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
          every core available to the process, but reserves one for the controller if there are 4 \
          or more. Under a lower cgroup CPU quota, auto uses the quota, rounded up, as the core \
          count and pins no thread. If the memory or the open file limit is too low for that many \
-         shards, auto runs fewer and pins no thread. Kafka has no such config.",
+         shards, auto runs fewer and pins no thread. With 8 or more physical cores, auto pins no \
+         shard to an SMT sibling of the controller. Kafka has no such config.",
     ),
     Setting::boolean("cores.pinned", "true")
         .doc("Whether each shard's thread is pinned to its core. Set it to false when several \
@@ -150,6 +151,11 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         "On a broker without a controller listener, the peer listener binds to the host of this \
          listener. Replication always uses the peer listener, with mutual TLS if this listener uses SSL. \
          If unset, the listener named by security.inter.broker.protocol is used, or else the first listener.",
+    ),
+    Setting::string("io.backend", "auto").check(Check::OneOf(&["auto", "io_uring", "epoll"])).doc(
+        "How the node does its I/O. auto uses io_uring where it is allowed, and otherwise epoll, \
+         with a warning. Files and guarantees are the same, so it can change at any restart. \
+         DescribeConfigs reports the backend in use. Kafka has no such config.",
     ),
     Setting::long("leader.imbalance.check.interval.seconds", "300")
         .at_least(1)

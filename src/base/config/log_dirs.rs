@@ -11,7 +11,7 @@ use super::values::Values;
 pub(super) const METADATA_LOG_DIR: &str = "metadata.log.dir";
 
 /// The most entries in `log.dirs`. Each log directory costs every shard a log writer and two open files.
-const LOG_DIRS_MAX: usize = 128;
+pub const LOG_DIRS_MAX: usize = 128;
 
 impl BrokerConfig {
     /// The directories that hold replicas. `log_dir` holds the metadata log, and is one of them unless `metadata.log.dir` is separate.

@@ -24,6 +24,7 @@ mod error;
 mod group_settings;
 #[doc(hidden)]
 pub mod healing;
+mod io_backend;
 mod java_pattern;
 mod kafka_settings;
 mod layers;
@@ -74,6 +75,7 @@ pub use group_settings::{
     Assignor, ConsumerGroupConfig, GROUP_SETTINGS, GroupTiming, MigrationPolicy,
 };
 pub use healing::{CORDONED_LOG_DIRS, HealingConfig, check_not_cordoned, is_cordoned};
+pub use io_backend::{IO_BACKEND, IoBackend};
 #[doc(hidden)]
 pub use java_pattern::{JavaPattern, Replacement, UnsupportedText};
 pub use layers::{Candidate, Source};

@@ -1,13 +1,32 @@
 //! CRC-32C (Castagnoli), the checksum of record batches.
 
 /// The checksum of `bytes`, as Kafka stores it.
+#[inline]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    ::crc32c::crc32c(bytes)
+    crc32c_append(0, bytes)
 }
 
 /// Extends `crc`, the checksum of the preceding bytes, over `bytes`.
+#[inline]
 pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
+    #[cfg(target_arch = "aarch64")]
+    if bytes.len() >= ARM_BYTES_MIN {
+        return append_on_arm(crc, bytes);
+    }
     ::crc32c::crc32c_append(crc, bytes)
+}
+
+/// Shorter inputs are not worth setting up a `Digest`.
+#[cfg(target_arch = "aarch64")]
+const ARM_BYTES_MIN: usize = 64;
+
+/// On Arm, the crate `crc32c` makes a function call for every 8 bytes, unless the whole build targets `+crc`. This crate needs no such flag.
+#[cfg(any(target_arch = "aarch64", test))]
+fn append_on_arm(crc: u32, bytes: &[u8]) -> u32 {
+    use crc_fast::{CrcAlgorithm, Digest};
+    let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
+    digest.update(bytes);
+    digest.finalize() as u32
 }
 
 /// The checksum of a message whose head changed in place, computed without reading the `rest_bytes` after the head.
@@ -76,6 +95,20 @@ mod tests {
     fn is_castagnolis_polynomial() {
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
         assert_eq!(crc32c(b""), 0);
+    }
+
+    #[test]
+    fn arm_and_x86_compute_the_same_checksums() {
+        let bytes: Vec<u8> = (0..5_000_u32)
+            .map(|index| (index * 31 % 251) as u8)
+            .collect();
+        for split in (0..bytes.len()).step_by(37) {
+            let (head, rest) = bytes.split_at(split);
+            assert_eq!(
+                append_on_arm(append_on_arm(0, head), rest),
+                ::crc32c::crc32c(&bytes)
+            );
+        }
     }
 
     #[test]

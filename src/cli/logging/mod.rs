@@ -38,7 +38,7 @@ const FLUSH_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A log filter that hides glommio's warning that the locked-memory limit is too low to register its read buffers with the kernel. The broker
 /// does not use those buffers, so there is nothing for an operator to do. That glommio module logs no other warning.
-const QUIET_BUFFER_REGISTRATION: &str = "glommio::sys::uring=error";
+const QUIET_BUFFER_REGISTRATION: &str = "glommio_ng::sys::uring=error";
 
 static QUEUE: LineQueue = LineQueue::new(QUEUE_BYTES_MAX);
 

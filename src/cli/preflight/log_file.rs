@@ -21,7 +21,7 @@ struct Trial {
     is_read_back: bool,
 }
 
-/// Writes and reads back a test file in `directory`. Call this only if the io_uring check has passed: without io_uring, glommio panics or exits.
+/// Writes and reads back a test file in `directory`. Call this only after a backend has been selected.
 pub(super) fn check(directory: &Path) -> Finding {
     let path = directory.join(format!(".corelog-preflight-{}", uuid::Uuid::new_v4()));
     let trial = match executor::spawn("preflight", Core::Unpinned, move || try_file(path)) {

@@ -5,6 +5,7 @@
 
 mod data_directory;
 mod discard;
+mod distribution;
 mod io_uring;
 mod log_dirs;
 mod log_file;
@@ -12,11 +13,13 @@ mod machine;
 mod remote_store;
 mod report;
 mod resource_limits;
+mod start;
 
 use std::path::Path;
 
 use corelog_base::config::BrokerConfig;
 
+pub(super) use io_uring::IO_URING;
 pub(super) use log_dirs::LOG_DIRS;
 pub use report::{Finding, Report, Status};
 
@@ -26,18 +29,19 @@ pub fn run(data: &Path, config: &BrokerConfig) -> Report {
     Report::new(data, check_machine(data, config))
 }
 
-/// Like `run`, but also checks the remote store of tiered storage. A starting broker skips that check, because it must start while the store is down.
+/// Like `run`, but also tries the steps of a start, and checks the remote store. A starting broker
+/// skips the store, because it must start while the store is down.
 pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
     let mut findings = check_machine(&config.log_dir, config);
+    findings.extend(start::checks(config));
     findings.extend(config.remote_store().as_ref().map(remote_store::check));
     Report::new(&config.log_dir, findings).with_log_dirs(config.log_dirs())
 }
 
 fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
     // These checks run first, because they raise the resource limits (`ulimit`) that the other checks run under.
-    let locked_memory = resource_limits::locked_memory();
     let open_files = resource_limits::open_files(config);
-    let rings = io_uring::rings_and_operations();
+    let [rings, locked_memory] = io_uring::checks(config);
     let can_run_executor = [&locked_memory, &open_files, &rings]
         .iter()
         .all(|finding| finding.status != Status::Fail);

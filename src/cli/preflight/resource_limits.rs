@@ -1,6 +1,4 @@
-//! Preflight checks of locked memory, open files, memory and cores.
-
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+//! Preflight checks of open files, memory and cores.
 
 use super::report::Finding;
 use corelog_base::config::{BrokerConfig, Cores};
@@ -9,33 +7,11 @@ use corelog_broker::descriptor_budget::DescriptorBudget;
 use corelog_broker::memory_budget::MemoryBudget;
 use corelog_broker::shard_count;
 
-/// The locked memory that a shard's executor requires for its io_uring rings.
-const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
-
 /// Each connection and each open log file uses one file descriptor.
 const OPEN_FILES_ADVISED: u64 = 16_384;
 
-pub(super) const RAISE_LOCKED_MEMORY: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
-     for all logins: add '* - memlock unlimited' to /etc/security/limits.conf)";
-
 pub(super) const RAISE_OPEN_FILES: &str = "ulimit -Hn 1048576 && ulimit -n 1048576 (needs root; for a systemd service: LimitNOFILE=1048576; \
      for all logins: add '* - nofile 1048576' to /etc/security/limits.conf)";
-
-pub(super) fn locked_memory() -> Finding {
-    const CHECK: &str = "locked memory";
-    match raise(Resource::Memlock) {
-        None => Finding::ok(CHECK, "unlimited"),
-        Some(bytes) if bytes < LOCKED_MEMORY_BYTES_MIN => {
-            let needed = LOCKED_MEMORY_BYTES_MIN / 1024;
-            Finding::fail(
-                CHECK,
-                format!("{} KiB; each shard's rings need {needed} KiB", bytes / 1024),
-                RAISE_LOCKED_MEMORY,
-            )
-        }
-        Some(bytes) => Finding::ok(CHECK, format!("{} KiB", bytes / 1024)),
-    }
-}
 
 pub(super) fn open_files(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "open files";
@@ -100,22 +76,10 @@ pub(super) fn cores(config: &BrokerConfig) -> Finding {
     }
 }
 
-/// Raises the soft limit to the hard limit, and returns the limit in effect. `None` means unlimited.
-fn raise(resource: Resource) -> Option<u64> {
-    let limit = getrlimit(resource);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    match setrlimit(resource, raised) {
-        Ok(()) => limit.maximum,
-        // A sandbox may forbid raising the limit, and the old soft limit then stays in effect.
-        Err(_) => limit.current,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use rustix::process::{Resource, getrlimit};
+
     use super::*;
 
     #[test]

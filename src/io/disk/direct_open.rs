@@ -8,7 +8,7 @@ use rustix::fs::{FileType, OFlags};
 use rustix::io::Errno;
 
 use super::OpenMode;
-use crate::ring;
+use crate::driver;
 
 /// Opens the file, and returns its descriptor and whether O_DIRECT is enabled.
 pub(super) async fn open(path: &Path, mode: OpenMode) -> io::Result<(OwnedFd, bool)> {
@@ -18,7 +18,7 @@ pub(super) async fn open(path: &Path, mode: OpenMode) -> io::Result<(OwnedFd, bo
         OpenMode::Create => OFlags::RDWR | OFlags::CREATE,
         OpenMode::ReadOnly => OFlags::RDONLY,
     };
-    let file = ring::file::open(path, flags).await?;
+    let file = driver::file::open(path, flags).await?;
     let is_direct = request_direct_io(&file);
     if is_direct.is_err() && mode == OpenMode::CreateNew {
         // Remove the new file, or a retry would fail because it exists. If the removal fails too, the retry reports that error.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use super::direct_open;
 use super::{DiskError, DiskOperation, ReadBytes};
+use crate::driver::file as driver;
 use crate::memory::chunk::Chunk;
-use crate::ring::file as ring;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, DeviceFile, SimulatedOpen};
 use crate::sync::fifo_lock::FifoLock;
@@ -115,7 +115,7 @@ impl LogFile {
         assert!(!chunk.is_empty(), "an empty chunk has nothing to write");
         let wanted_bytes = chunk.padded_len();
         let written = match &self.0.file {
-            Handle::Real(file) => ring::write(file, chunk, position.0).await,
+            Handle::Real(file) => driver::write(file, chunk, position.0).await,
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.write(position.0, chunk.padded_bytes()).await,
         };
@@ -148,7 +148,7 @@ impl LogFile {
         let wanted_bytes = (lead_bytes + len_bytes).next_multiple_of(PAGE_BYTES);
         let failed = |cause| self.range_error(DiskOperation::Read, position, len_bytes, cause);
         let result = match &self.0.file {
-            Handle::Real(file) => ring::read(file, start, wanted_bytes).await,
+            Handle::Real(file) => driver::read(file, start, wanted_bytes).await,
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.read(start, wanted_bytes).await.map(Into::into),
         };
@@ -172,7 +172,7 @@ impl LogFile {
     /// file longer than it was.
     pub async fn allocate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let allocated = match &self.0.file {
-            Handle::Real(file) => ring::allocate(file, size_bytes).await,
+            Handle::Real(file) => driver::allocate(file, size_bytes).await,
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.allocate(size_bytes).await,
         };
@@ -201,7 +201,7 @@ impl LogFile {
         let _guard = self.0.syncs.take().await;
         let synced = match &self.0.file {
             _ if self.0.has_sync_failed.get() => Err(io::Error::from_raw_os_error(libc::EIO)),
-            Handle::Real(file) => ring::fdatasync(file).await,
+            Handle::Real(file) => driver::fdatasync(file).await,
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.sync().await,
         };

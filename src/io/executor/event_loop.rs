@@ -1,6 +1,6 @@
-//! The event loop: the task that submits the executor's io_uring operations and handles their completions.
+//! The event loop: the task that submits the executor's I/O operations and handles their completions.
 //!
-//! After each iteration it yields to the back of glommio's only task queue. If no other task has run by the time it is polled again, then no task
+//! After each iteration it yields to the back of the executor's only task queue. If no other task has run by the time it is polled again, then no task
 //! is runnable: none was queued ahead of it, and nothing ran that could have queued one after it. Only then does the executor sleep.
 
 use std::future::poll_fn;
@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use super::scheduler::Scheduler;
 use super::watchdog::Progress;
-use crate::ring::{Ring, Wait};
+use crate::driver::{Driver, Wait};
 
-/// The minimum interval between two polls of io_uring while tasks are runnable. It is checked once per pass through the task queue.
+/// The minimum interval between two polls of the driver while tasks are runnable. It is checked once per pass through the task queue.
 const BUSY_POLL_INTERVAL: Duration = Duration::from_micros(100);
 
 /// Runs the event loop. The future never completes.
@@ -29,17 +29,17 @@ pub(super) async fn run(progress: Arc<Progress>) {
         let is_idle = seen_run_count.replace(run_count) == Some(run_count);
         progress.on_iteration();
         if is_idle || polled_at.elapsed() >= BUSY_POLL_INTERVAL {
-            let ring = Ring::current();
+            let driver = Driver::current();
             if is_idle && !scheduler.has_background_tasks() {
-                progress.asleep(|| scheduler.mailbox().sleep(&ring, &mut mailbox_poll));
+                progress.asleep(|| scheduler.mailbox().sleep(&driver, &mut mailbox_poll));
             } else {
-                ring.poll(Wait::No);
+                driver.poll(Wait::No);
             }
             polled_at = Instant::now();
             scheduler.admit_background_tasks(is_idle, polled_at);
         }
         scheduler.deliver_messages();
-        // Yield. glommio requeues this task when the poll returns, so it runs after the tasks that were woken above.
+        // Yield. This task is queued again when the poll returns, so it runs after the tasks that were woken above.
         cx.waker().wake_by_ref();
         Poll::Pending
     })

@@ -9,8 +9,8 @@ use crossbeam::queue::SegQueue;
 use futures_lite::FutureExt;
 use rustix::event::{EventfdFlags, eventfd};
 
-use crate::ring::readiness::Readiness;
-use crate::ring::{Ring, Wait};
+use crate::driver::readiness::Readiness;
+use crate::driver::{Driver, Wait};
 
 pub(super) struct Mailbox<T> {
     /// Unbounded, but each task's waker queues at most one wake-up at a time.
@@ -43,8 +43,8 @@ impl<T> Mailbox<T> {
         (0..self.messages.len()).map_while(|_| self.messages.pop())
     }
 
-    /// Blocks in io_uring until an event arrives, unless a message is queued. `armed` holds the eventfd's poll request between calls.
-    pub fn sleep(&self, ring: &Ring, armed: &mut Option<Readiness>) {
+    /// Blocks in the driver until an event arrives, unless a message is queued. `armed` holds the eventfd's poll request between calls.
+    pub fn sleep(&self, driver: &Driver, armed: &mut Option<Readiness>) {
         let cx = &mut Context::from_waker(Waker::noop());
         if armed.as_mut().is_none_or(|poll| poll.poll(cx).is_ready()) {
             let _was_zero = rustix::io::read(&self.event, &mut [0; 8]);
@@ -52,7 +52,7 @@ impl<T> Mailbox<T> {
         }
         self.is_asleep.store(true, Ordering::Relaxed);
         fence(Ordering::SeqCst);
-        ring.poll(if self.messages.is_empty() {
+        driver.poll(if self.messages.is_empty() {
             Wait::ForEvent
         } else {
             Wait::No

@@ -1,24 +1,20 @@
 //! Builds an executor and runs a main task on it to completion.
 
 use std::future::Future;
+use std::io;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
+use glommio::LocalExecutor;
 
 use super::scheduler::{Priority, Scheduled, Scheduler};
 use super::thread::{Core, ExecutorError};
-use super::{event_loop, outside_work, time, watchdog};
-use crate::ring::{Features, Ring};
+use super::{backend, event_loop, outside_work, rings, task, task_queue, time, watchdog};
+use crate::driver::{Driver, Features};
 use crate::threads::worker_pool::WorkerPool;
+use corelog_base::config::IoBackend;
 use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
-
-/// A preemption interval so long that glommio's own I/O reactor never runs. glommio runs it only when it preempts its task queue, or when that
-/// queue is empty, and our event loop task is always in the queue.
-const NEVER_PREEMPT: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
-
-/// The number of entries in each io_uring instance that glommio creates for itself. Corelog does not use those instances.
-const UNUSED_RING_DEPTH: usize = 16;
 
 /// How long an exiting executor waits for file operations whose futures were dropped. After that, their buffers and descriptors are leaked.
 const EXIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -26,74 +22,88 @@ const EXIT_WAIT_MAX: Duration = Duration::from_secs(1);
 /// An executor for the current thread.
 pub(super) struct Runtime {
     name: String,
-    executor: LocalExecutor,
+    /// `None` with the epoll backend.
+    glommio: Option<LocalExecutor>,
     scheduler: Rc<Scheduler>,
-    ring: Rc<Ring>,
+    driver: Rc<Driver>,
     blocking_threads: WorkerPool,
 }
 
 impl Runtime {
-    pub fn new(name: &str, allowed: Features) -> Result<Self, ExecutorError> {
-        Self::with_blocking_threads(name, allowed, BLOCKING_THREADS_PER_EXECUTOR)
-    }
-
-    pub fn with_blocking_threads(
+    pub fn new(
         name: &str,
+        backend: IoBackend,
         allowed: Features,
-        thread_count: usize,
+        blocking_threads: WorkerPool,
     ) -> Result<Self, ExecutorError> {
-        let failed = |error: &dyn std::error::Error| ExecutorError::Ring {
-            name: name.to_owned(),
-            reason: error.to_string(),
+        let (driver, glommio) = match backend {
+            IoBackend::IoUring => {
+                let (driver, glommio) =
+                    rings::set_up(name, allowed).map_err(|error| ExecutorError::Ring {
+                        name: name.to_owned(),
+                        reason: error.to_string(),
+                    })?;
+                (driver, Some(glommio))
+            }
+            IoBackend::Epoll => (
+                Driver::with_epoll(allowed).map_err(not_started(name))?,
+                None,
+            ),
         };
-        let ring = Ring::new(allowed).map_err(|error| failed(&error))?;
-        let scheduler = Scheduler::new().map_err(|error| failed(&error))?;
-        let executor = LocalExecutorBuilder::new(Placement::Unbound)
-            .name(name)
-            .io_memory(0)
-            .ring_depth(UNUSED_RING_DEPTH)
-            .preempt_timer(NEVER_PREEMPT)
-            .make()
-            .map_err(|error| failed(&error))?;
-        let blocking_threads = WorkerPool::with_niceness(name, thread_count, 0);
-        let blocking_threads = blocking_threads.map_err(|source| ExecutorError::Thread {
-            name: name.to_owned(),
-            source,
-        })?;
         Ok(Self {
             name: name.to_owned(),
-            executor,
-            scheduler: Rc::new(scheduler),
-            ring: Rc::new(ring),
+            glommio,
+            scheduler: Rc::new(Scheduler::new().map_err(not_started(name))?),
+            driver: Rc::new(driver),
             blocking_threads,
         })
     }
 
     pub fn run<T>(self, main: impl Future<Output = T>) -> T {
-        let (scheduler, ring) = (self.scheduler, self.ring);
+        let mut result = None;
+        let main = Box::pin(main);
+        self.run_to_end(Box::pin(async { result = Some(main.await) }));
+        result.expect("the main task has completed")
+    }
+
+    /// Not generic, so that it compiles once and not for each test.
+    fn run_to_end(self, main: Pin<Box<dyn Future<Output = ()> + '_>>) {
+        let (scheduler, driver) = (self.scheduler, self.driver);
         scheduler.make_current();
-        ring.make_current();
+        driver.make_current();
         outside_work::open(self.blocking_threads);
         let progress = watchdog::watch(&self.name);
-        let main = Box::pin(main);
         let whole = async {
-            let _event_loop = glommio::spawn_local(event_loop::run(progress));
-            let result = main.await;
+            let _event_loop = task::start_now(event_loop::run(progress));
+            main.await;
             outside_work::close().await;
-            // Wait for the file operations that are still in flight. Sleep at least once, which also lets glommio drop the cancelled tasks.
+            // Wait for the file operations that are still in flight. Sleep at least once, which also drops the cancelled tasks.
             let started = Instant::now();
             loop {
                 time::sleep(Duration::from_millis(1)).await;
-                if !ring.has_file_operations() || started.elapsed() >= EXIT_WAIT_MAX {
+                if !driver.has_file_operations() || started.elapsed() >= EXIT_WAIT_MAX {
                     break;
                 }
             }
             scheduler.close();
-            result
         };
-        self.executor
-            .run(Scheduled::new(whole, Priority::Foreground))
+        let whole = Scheduled::new(whole, Priority::Foreground);
+        match self.glommio {
+            Some(glommio) => glommio.run(whole),
+            None => task_queue::run(whole),
+        }
     }
+}
+
+pub(super) fn not_started(name: &str) -> impl Fn(io::Error) -> ExecutorError {
+    |source| ExecutorError::Thread {
+        name: name.to_owned(),
+        source,
+    }
+}
+
+pub(super) fn blocking_threads(name: &str, count: usize) -> Result<WorkerPool, ExecutorError> {
+    WorkerPool::with_niceness(name, count, 0).map_err(not_started(name))
 }
 
 /// Pins this thread to `core`. Threads that it starts later inherit the pinning.
@@ -116,8 +126,9 @@ fn pin_this_thread(core: usize) -> bool {
 /// Runs `main` on a new executor on this thread, for tests and tools. Detached tasks that are still pending when `main` completes are
 /// leaked, with everything that they hold.
 ///
-/// Panics if it is called inside an executor, or if io_uring is not available.
+/// Panics if it is called inside an executor, or if the system refuses its threads or descriptors.
 pub fn block_on<T>(main: impl Future<Output = T>) -> T {
-    let runtime = Runtime::new("block-on", Features::ALL);
+    let runtime = blocking_threads("block-on", BLOCKING_THREADS_PER_EXECUTOR)
+        .and_then(|threads| Runtime::new("block-on", backend::current(), Features::ALL, threads));
     runtime.unwrap_or_else(|error| panic!("{error}")).run(main)
 }

@@ -3,6 +3,8 @@
 //! - A count of task polls, from which the event loop detects that no task is runnable.
 //! - Wakers that reach a sleeping executor from any thread.
 //! - Time slices, and a lower priority for background tasks.
+//!
+//! What this file says of glommio's tasks and wakers also holds for those of `task_queue`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Stress tests of the event loop and io_uring, which the simulation does not cover. Each test also runs with every fallback for older kernels.
+//! Stress tests of the event loop and both drivers, which the simulation does not cover. Each test also runs with every fallback for older kernels.
 
 use std::cell::Cell;
 use std::future::{pending, poll_fn};
@@ -15,25 +15,38 @@ use futures_lite::future::{self, poll_once};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::runtime::Runtime;
+use super::runtime::{Runtime, blocking_threads};
 use super::scheduler::Scheduler;
 use super::*;
 use crate::chunk::{Chunk, ChunkPool};
 use crate::disk::{LogFile, OpenMode, test_directory};
+use crate::driver::readiness::Readiness;
+use crate::driver::{Driver, Features};
 use crate::mesh::foreign_queue;
 use crate::net::{Connection, bind};
 use crate::oneshot::oneshot;
 use crate::random::test_seed;
-use crate::ring::readiness::Readiness;
-use crate::ring::{Features, Ring};
+use corelog_base::config::IoBackend;
 use corelog_base::model::FilePosition;
 
 const PAGE: u64 = 4096;
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// Runs `test` with the io_uring features of Linux 5.8, 5.11, 5.15, 5.19 and 6.15. A lost wake-up makes the test hang, which counts as a failure.
+/// Runs `test` with epoll, and also with io_uring unless the machine denies it.
 fn for_each_kernel(test: fn(Runtime)) {
-    for age in 0..5 {
+    with_backend(IoBackend::Epoll, test);
+    if backend::current() == IoBackend::IoUring {
+        with_backend(IoBackend::IoUring, test);
+    }
+}
+
+/// Runs `test` with the features of Linux 5.8, 5.11, 5.15, 5.19 and 6.15. A lost wake-up makes the test hang, which counts as a failure.
+fn with_backend(backend: IoBackend, test: fn(Runtime)) {
+    let kernel_count = match backend {
+        IoBackend::IoUring => 5,
+        IoBackend::Epoll => 2,
+    };
+    for age in 0..kernel_count {
         let features = Features {
             timeout_argument: age > 0,
             worker_limit: age > 1,
@@ -42,21 +55,22 @@ fn for_each_kernel(test: fn(Runtime)) {
         };
         let (done, is_done) = mpsc::channel();
         thread::spawn(move || {
-            test(Runtime::new("stress", features).unwrap());
+            let threads = blocking_threads("stress", 2).unwrap();
+            test(Runtime::new("stress", backend, features, threads).unwrap());
             done.send(())
         });
         assert_eq!(
             is_done.recv_timeout(Duration::from_secs(300)),
             Ok(()),
-            "{features:?}"
+            "{backend} {features:?}"
         );
     }
 }
 
-/// Waits until the only io_uring operation in flight is the poll on the mailbox's eventfd.
-async fn until_ring_is_empty() {
+/// Waits until the only operation in flight is the poll on the mailbox's eventfd.
+async fn until_driver_is_idle() {
     sleep(MOMENT).await;
-    while Ring::current().entry_count() > 1 {
+    while Driver::current().entry_count() > 1 {
         sleep(MOMENT).await;
     }
 }
@@ -202,7 +216,7 @@ fn timers_never_fire_early_and_dropped_timers_leave_nothing() {
             for task in (0..2_000).map(start).collect::<Vec<_>>() {
                 assert_eq!(task.await, Ok(true));
             }
-            until_ring_is_empty().await;
+            until_driver_is_idle().await;
         });
     });
 }
@@ -215,7 +229,7 @@ fn more_operations_than_both_queues_hold_all_complete_or_are_cancelled() {
             let mut polls: Vec<_> = (0..6_000).map(|_| Readiness::to_read(&reader)).collect();
             sleep(MOMENT).await;
             polls.truncate(3_000);
-            while Ring::current().entry_count() > 3_001 {
+            while Driver::current().entry_count() > 3_001 {
                 sleep(MOMENT).await;
             }
             for poll in &mut polls {
@@ -225,7 +239,7 @@ fn more_operations_than_both_queues_hold_all_complete_or_are_cancelled() {
             for poll in polls {
                 poll.await;
             }
-            until_ring_is_empty().await;
+            until_driver_is_idle().await;
         });
     });
 }
@@ -254,7 +268,7 @@ fn abandoned_file_operations_finish_and_leak_nothing() {
                 }
             }
             drop(file);
-            until_ring_is_empty().await;
+            until_driver_is_idle().await;
         });
         assert_eq!((pool.bytes_in_use(), descriptor_count(&path)), (0, 0));
         let expected = (0..600).flat_map(|page| [page as u8; PAGE as usize]);
@@ -264,15 +278,103 @@ fn abandoned_file_operations_finish_and_leak_nothing() {
 
 #[test]
 fn an_executor_exits_although_a_write_hangs_and_never_reuses_its_buffer() {
-    for_each_kernel(|runtime| {
+    // Only io_uring can write to a pipe at a position. With epoll, a thread owns the buffer of its call.
+    if backend::current() == IoBackend::Epoll {
+        return with_backend(IoBackend::Epoll, serve_beside_hung_calls_and_exit);
+    }
+    with_backend(IoBackend::IoUring, |runtime| {
         let (pool, (_reader, writer)) = (ChunkPool::new(1 << 20), std::io::pipe().unwrap());
         let pipe = std::sync::Arc::new(writer.into());
         runtime.run(async {
             for _ in 0..300 {
-                poll_once(crate::ring::file::write(&pipe, &page_of(&pool, 1), 0)).await;
+                poll_once(crate::driver::file::write(&pipe, &page_of(&pool, 1), 0)).await;
             }
         });
         assert!(pool.bytes_in_use() > 0);
+    });
+}
+
+/// Opening a FIFO blocks until it has a writer, as any call does on a hung disk.
+fn serve_beside_hung_calls_and_exit(runtime: Runtime) {
+    let directory = test_directory();
+    let [hung, healthy] = ["hung", "healthy"].map(|disk| {
+        let partition = directory.path().join(disk).join("topic-0");
+        fs::create_dir_all(&partition).unwrap();
+        partition.join("log")
+    });
+    rustix::fs::mkfifoat(rustix::fs::CWD, &hung, rustix::fs::Mode::RWXU).unwrap();
+    runtime.run(async {
+        for _ in 0..1_000 {
+            assert!(
+                poll_once(LogFile::open(&hung, OpenMode::ReadOnly))
+                    .await
+                    .is_none()
+            );
+        }
+        let file = LogFile::open(&healthy, OpenMode::CreateNew).await.unwrap();
+        file.write(&page_of(&ChunkPool::new(0), 7), FilePosition::ZERO)
+            .await
+            .unwrap();
+        file.fdatasync().await.unwrap();
+        assert_eq!(*file.read(FilePosition::ZERO, 3).await.unwrap(), [7; 3]);
+        assert!(Driver::current().entry_count() >= 1_000);
+        assert!(fs::read_dir("/proc/self/task").unwrap().count() < 1_000);
+    });
+    fs::OpenOptions::new().write(true).open(hung).unwrap();
+}
+
+#[test]
+fn calls_on_a_hung_disk_take_few_threads_and_delay_neither_another_disk_nor_the_exit() {
+    with_backend(IoBackend::Epoll, serve_beside_hung_calls_and_exit);
+}
+
+#[test]
+fn a_reader_and_a_writer_wait_on_one_socket_whose_number_was_used_before() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            for _ in 0..100 {
+                let (socket, mut peer) = std::os::unix::net::UnixStream::pair().unwrap();
+                let mut readable = Readiness::to_read(&socket);
+                Readiness::to_write(&socket).await;
+                assert!(poll_once(&mut readable).await.is_none());
+                peer.write_all(b"x").unwrap();
+                readable.await;
+                let abandoned = Readiness::to_read(&peer);
+                drop((peer, abandoned));
+            }
+            until_driver_is_idle().await;
+        });
+    });
+}
+
+#[test]
+fn glommios_unused_buffers_lock_no_memory() {
+    const CHILD: &str = "CORELOG_TEST_LOCKED_MEMORY";
+    if std::env::var_os(CHILD).is_none() {
+        // The counters are those of a whole process.
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = child
+            .arg("glommios_unused_buffers")
+            .env(CHILD, "1")
+            .output()
+            .unwrap();
+        return assert!(output.status.success(), "{output:?}");
+    }
+    let bytes = backend::raise_locked_memory_limit().or(Some(8 << 20));
+    let limit = rustix::process::Rlimit {
+        current: bytes,
+        maximum: bytes,
+    };
+    rustix::process::setrlimit(rustix::process::Resource::Memlock, limit).unwrap();
+    block_on(async {
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let pinned = status
+            .lines()
+            .find(|line| line.starts_with("VmPin:"))
+            .unwrap();
+        let is_old_kernel = backend::current() == IoBackend::IoUring
+            && !Driver::current().can_unregister_while_busy();
+        assert!(is_old_kernel || pinned.ends_with(" 0 kB"), "{pinned}");
     });
 }
 

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use super::scheduler::{self, Priority, Scheduled};
+use super::task_queue::TaskQueue;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
@@ -15,7 +16,8 @@ pub struct Task<T>(Handle<T>);
 
 #[derive(Debug)]
 enum Handle<T> {
-    Real(glommio::Task<T>),
+    Glommio(glommio::Task<T>),
+    Queued(async_task::Task<T>),
     #[cfg(feature = "simulation")]
     Simulated(simulation::SimulatedTask<T>),
 }
@@ -24,7 +26,8 @@ impl<T> Task<T> {
     /// Lets the task keep running after this handle is gone.
     pub fn detach(self) {
         match self.0 {
-            Handle::Real(task) => drop(task.detach()),
+            Handle::Glommio(task) => drop(task.detach()),
+            Handle::Queued(task) => task.detach(),
             #[cfg(feature = "simulation")]
             Handle::Simulated(task) => task.detach(),
         }
@@ -33,7 +36,8 @@ impl<T> Task<T> {
     /// Cancels the task and waits until its future is dropped. Returns the result if the task had already completed.
     pub async fn cancel(self) -> Option<T> {
         match self.0 {
-            Handle::Real(task) => task.cancel().await,
+            Handle::Glommio(task) => task.cancel().await,
+            Handle::Queued(task) => task.cancel().await,
             #[cfg(feature = "simulation")]
             Handle::Simulated(task) => task.cancel().await,
         }
@@ -45,7 +49,8 @@ impl<T> Future for Task<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         match &mut self.0 {
-            Handle::Real(task) => Pin::new(task).poll(cx),
+            Handle::Glommio(task) => Pin::new(task).poll(cx),
+            Handle::Queued(task) => Pin::new(task).poll(cx),
             #[cfg(feature = "simulation")]
             Handle::Simulated(task) => Pin::new(task).poll(cx),
         }
@@ -59,8 +64,17 @@ pub fn spawn_local<T: 'static>(future: impl Future<Output = T> + 'static) -> Tas
     if simulation::here().is_some() {
         return Task(Handle::Simulated(simulation::spawn(future, true)));
     }
-    let future = Scheduled::new(future, scheduler::current_priority());
-    Task(Handle::Real(glommio::spawn_local(future)))
+    start_now(Scheduled::new(future, scheduler::current_priority()))
+}
+
+/// Spawns `future` as it is, without the scheduler's wrapper, and polls it once.
+pub(super) fn start_now<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
+    if let Some(queue) = TaskQueue::current() {
+        let (runnable, task) = queue.spawn(Box::pin(future));
+        runnable.run();
+        return Task(Handle::Queued(task));
+    }
+    Task(Handle::Glommio(glommio::spawn_local(future)))
 }
 
 /// Starts a low-priority task, for work such as segment preparation, retention and statistics. The task is first polled after this call returns.
@@ -70,8 +84,13 @@ pub fn spawn_background<T: 'static>(future: impl Future<Output = T> + 'static) -
         return Task(Handle::Simulated(simulation::spawn(future, false)));
     }
     let future = Scheduled::new(future, Priority::Background);
+    if let Some(queue) = TaskQueue::current() {
+        let (runnable, task) = queue.spawn(Box::pin(future));
+        runnable.schedule();
+        return Task(Handle::Queued(task));
+    }
     let task = glommio::spawn_local_into(future, glommio::executor().current_task_queue());
-    Task(Handle::Real(
+    Task(Handle::Glommio(
         task.expect("an executor's queues are never removed"),
     ))
 }

@@ -5,11 +5,12 @@ use std::thread;
 
 use crossbeam::channel;
 
-use super::abort;
 use super::runtime::{self, Runtime};
-use crate::ring::Features;
+use super::{abort, backend};
+use crate::driver::Features;
 #[cfg(feature = "simulation")]
 use crate::simulation;
+use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
 
 /// The stack size of an executor's thread. Only the pages that the thread touches use memory.
 const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
@@ -105,6 +106,23 @@ where
     spawn_with(name, core, Size::Small, main)
 }
 
+/// Pins this thread before it builds the executor, whose memory then comes from the core's NUMA node.
+fn build_here(name: &str, core: Core, size: Size) -> Result<Runtime, ExecutorError> {
+    let threads = match size {
+        // New threads inherit the CPU affinity. So pin a shard only after its blocking threads have started, or their work would delay the shard.
+        Size::Full => {
+            let threads = runtime::blocking_threads(name, BLOCKING_THREADS_PER_EXECUTOR)?;
+            runtime::pin(name, core)?;
+            threads
+        }
+        Size::Small => {
+            runtime::pin(name, core)?;
+            runtime::blocking_threads(name, SMALL_BLOCKING_THREADS)?
+        }
+    };
+    Runtime::new(name, backend::current(), Features::ALL, threads)
+}
+
 fn spawn_with<T, F, M>(
     name: &str,
     core: Core,
@@ -126,16 +144,7 @@ where
     let thread_name = name.to_owned();
     let run = move || {
         abort::abort_process_on_panic_here();
-        let pin = || runtime::pin(&thread_name, core);
-        // New threads inherit the CPU affinity. So pin a shard only after its blocking threads have started, or their work would delay the shard.
-        let built = match size {
-            Size::Full => Runtime::new(&thread_name, Features::ALL)
-                .and_then(|runtime| pin().map(|()| runtime)),
-            Size::Small => pin().and_then(|()| {
-                Runtime::with_blocking_threads(&thread_name, Features::ALL, SMALL_BLOCKING_THREADS)
-            }),
-        };
-        let (executor, built) = match built {
+        let (executor, built) = match build_here(&thread_name, core, size) {
             Ok(executor) => (Some(executor), Ok(())),
             Err(error) => (None, Err(error)),
         };
@@ -148,10 +157,7 @@ where
         .name(name.to_owned())
         .stack_size(EXECUTOR_STACK_BYTES)
         .spawn(run)
-        .map_err(|source| ExecutorError::Thread {
-            name: name.to_owned(),
-            source,
-        })?;
+        .map_err(runtime::not_started(name))?;
     verdict_from_thread
         .recv()
         .expect("the thread reports its start result first")?;

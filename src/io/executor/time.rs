@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_lite::future;
 
-use crate::ring::timer::Timer;
+use crate::driver::timer::Timer;
 #[cfg(feature = "simulation")]
 use crate::simulation;
 use corelog_base::model::limits::TICK_MS;

@@ -1,6 +1,6 @@
-//! A watchdog thread that logs when an executor is stalled: it neither sleeps in io_uring nor completes an event-loop iteration.
+//! A watchdog thread that logs when an executor is stalled: it neither sleeps in its driver nor completes an event-loop iteration.
 //!
-//! The watchdog also wakes a stalled executor through glommio's waker. This works around glommio 0.9: if a stray completion ever makes it preempt
+//! The watchdog also wakes a stalled executor through glommio's waker. This works around glommio: if a stray completion ever makes it preempt
 //! its task queue, it can go to sleep in its own reactor although tasks are runnable.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,8 +12,8 @@ use std::time::Duration;
 const PERIOD_MS: u64 = 500;
 const PERIODS_UNTIL_WARNING: u64 = 2;
 
-/// The most wake-ups that the watchdog sends to one executor. After that it only logs stalls. Each unnecessary wake-up leaks a reference to the
-/// event loop task, and glommio's reference count has only 16 bits.
+/// The most wake-ups that the watchdog sends to one executor. After that it only logs stalls. Each unnecessary wake-up stays queued for glommio's
+/// reactor, which does not run.
 const WAKES_PER_EXECUTOR_MAX: u32 = 30_000;
 
 /// The state of one executor that the watchdog checks.

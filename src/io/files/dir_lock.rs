@@ -9,11 +9,11 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -65,11 +65,11 @@ fn describe(owner_pid: Option<u32>) -> String {
 }
 
 /// Exclusive use of a directory, until this value is dropped or the process exits. After `tie_to_rings`, the lock also lasts until the
-/// io_uring rings have closed.
+/// executors' drivers have closed.
 #[derive(Debug)]
 pub struct DirLock {
     /// The open lock file, which holds the flock.
-    file: File,
+    file: Arc<File>,
 }
 
 impl DirLock {
@@ -97,7 +97,9 @@ impl DirLock {
                         .map_err(failed)?
                         .write_to(&file)
                         .map_err(failed)?;
-                    return Ok(Self { file });
+                    return Ok(Self {
+                        file: Arc::new(file),
+                    });
                 }
                 Err(Errno::WOULDBLOCK) => {}
                 Err(error) => return Err(failed(error.into())),
@@ -127,11 +129,11 @@ impl DirLock {
         }
     }
 
-    /// Registers the lock files with the io_uring instance of every executor, so that the locks outlast all in-flight writes. Returns the number
-    /// of instances. Call it once, after the executors have started and before the first write.
+    /// Registers the lock files with the driver of every executor, so that the locks outlast all in-flight writes. Returns the number
+    /// of drivers. Call it once, after the executors have started and before the first write.
     pub fn tie_to_rings(locks: &[DirLock]) -> Result<usize, DirLockError> {
-        let files: Vec<RawFd> = locks.iter().map(|lock| lock.file.as_raw_fd()).collect();
-        crate::ring::tied_files::tie_to_all_rings(&files).map_err(DirLockError::Tie)
+        let files: Vec<_> = locks.iter().map(|lock| Arc::clone(&lock.file)).collect();
+        crate::driver::tied_files::tie_to_all_drivers(&files).map_err(DirLockError::Tie)
     }
 }
 
@@ -264,8 +266,15 @@ mod tests {
         let directory = PathBuf::from(directory);
         block_on(async move {
             let lock = DirLock::acquire(&directory).expect("the lock");
-            assert!(DirLock::tie_to_rings(&[lock]).expect("rings") > 0);
-            // The `DirLock` has been dropped, so only the io_uring instances hold the lock.
+            let others = (1..crate::driver::tied_files::TIED_FILES_MAX).map(|number| {
+                let other = directory.join(number.to_string());
+                fs::create_dir(&other).expect("a directory");
+                DirLock::acquire(&other).expect("another lock")
+            });
+            let locks: Vec<_> = others.chain([lock]).collect();
+            assert!(DirLock::tie_to_rings(&locks).expect("rings") > 0);
+            drop(locks);
+            // The `DirLock` has been dropped, so only the drivers hold the lock.
             let error = DirLock::acquire(&directory).expect_err("the rings have not ended");
             assert!(matches!(error, DirLockError::Held { .. }), "{error}");
             println!("\nthe rings hold the directory");

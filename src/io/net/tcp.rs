@@ -1,4 +1,4 @@
-//! Real (not simulated) TCP sockets. No call blocks: a task waits until the executor's io_uring reports that the socket is ready.
+//! Real (not simulated) TCP sockets. No call blocks: a task waits until the executor's driver reports that the socket is ready.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, IoSlice};
@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use futures_lite::FutureExt;
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::ring::readiness::Readiness;
+use crate::driver::readiness::Readiness;
 
 /// The most buffers that one vectored write accepts (the kernel's UIO_MAXIOV).
 const SLICES_PER_CALL_MAX: usize = 1024;

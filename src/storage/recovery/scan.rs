@@ -3,6 +3,7 @@ use std::path::Path;
 
 use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::record::crc;
 use corelog_base::record::header::CRC_COVERS_FROM;
 use corelog_base::record::{HeaderError, RecordBatchHeader};
 use corelog_io::fs::File;
@@ -292,7 +293,7 @@ fn crc_of_rest(
     header: &[u8; RECORD_BATCH_HEADER_BYTES],
     rest_bytes: u64,
 ) -> io::Result<(u32, u64)> {
-    let mut crc = crc32c::crc32c(&header[CRC_COVERS_FROM..]);
+    let mut crc = crc::crc32c(&header[CRC_COVERS_FROM..]);
     let mut read = 0;
     while read < rest_bytes {
         let buffered = match source.fill_buf() {
@@ -303,7 +304,7 @@ fn crc_of_rest(
             break;
         }
         let taken = (rest_bytes - read).min(buffered.len() as u64) as usize;
-        crc = crc32c::crc32c_append(crc, &buffered[..taken]);
+        crc = crc::crc32c_append(crc, &buffered[..taken]);
         source.consume(taken);
         read += taken as u64;
     }
@@ -499,7 +500,7 @@ mod tests {
         let mut header = RecordBatchHeader::parse(&batch(0, 0, 1)).unwrap();
         (header.record_count, header.last_offset_delta) = (i32::MAX, i32::MAX - 1);
         let mut lying = header.to_array();
-        let crc = crc32c::crc32c(&lying[CRC_COVERS_FROM..]);
+        let crc = crc::crc32c(&lying[CRC_COVERS_FROM..]);
         lying[17..21].copy_from_slice(&crc.to_be_bytes());
         header.batch_length = 49;
         lying[8..12].copy_from_slice(&header.batch_length.to_be_bytes());

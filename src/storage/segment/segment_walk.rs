@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::crc;
 use corelog_base::record::header::CRC_COVERS_FROM;
 
 use crate::journal::overlay::{OverlaidFile, SegmentOverlay};
@@ -143,7 +144,7 @@ impl SegmentWalk {
             }));
         }
         self.read(size_bytes - RECORD_BATCH_HEADER_BYTES as u64)?;
-        let computed = crc32c::crc32c(&self.batch[CRC_COVERS_FROM..]);
+        let computed = crc::crc32c(&self.batch[CRC_COVERS_FROM..]);
         Ok(Found::Batch {
             header,
             crc: (computed != header.crc).then_some(computed),

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::appends::PacedAppends;
-use super::ring::{AlignedBuffer, Direction, Until, transfer};
+use super::ring::AlignedBuffer;
 use super::scratch_file::ScratchFile;
 use super::sustained::SustainedWrite;
+use super::transfer::{Direction, Method, Until, transfer};
 use crate::input::quantity::Bytes;
 use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 
@@ -33,6 +34,8 @@ pub enum DiskError {
     },
     #[error("io_uring: {0}")]
     Ring(io::Error),
+    #[error("a disk transfer failed: {0}")]
+    Transfer(io::Error),
     #[error("the disk transferred {done_bytes} of {wanted_bytes} bytes")]
     Short {
         wanted_bytes: usize,
@@ -45,6 +48,7 @@ pub struct DiskBaseline {
     pub directory: PathBuf,
     /// False if the file system does not support O_DIRECT. The results then measure the page cache.
     pub o_direct: bool,
+    pub method: Method,
     pub file_bytes: u64,
     /// None if the sustained write was disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -150,6 +154,7 @@ pub fn measure(
     Ok(DiskBaseline {
         directory: directory.to_owned(),
         o_direct: file.is_o_direct(),
+        method: Method::of_this_process(),
         file_bytes,
         sustained_write,
         writes,

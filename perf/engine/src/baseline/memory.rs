@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
+use corelog_base::record::crc;
+
 const COPY_BYTES: usize = 64 * 1024 * 1024;
 const CRC_BYTES: usize = 1024 * 1024;
 
@@ -22,7 +24,7 @@ pub fn measure(each: Duration) -> MemoryBaseline {
             black_box(&mut target[..]).copy_from_slice(black_box(&source))
         }),
         crc32c_gb_per_s: gb_per_s(each, CRC_BYTES, || {
-            black_box(crc32c::crc32c(black_box(&source[..CRC_BYTES])));
+            black_box(crc::crc32c(black_box(&source[..CRC_BYTES])));
         }),
     }
 }

@@ -8,3 +8,4 @@ pub mod network;
 mod ring;
 mod scratch_file;
 pub mod sustained;
+mod transfer;

@@ -6,11 +6,12 @@ use std::fs::File;
 use std::ops::{Deref, DerefMut};
 use std::os::fd::AsRawFd;
 use std::ptr::NonNull;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use io_uring::{IoUring, opcode, types};
 
 use super::disk::DiskError;
+use super::transfer::{Direction, Plan, Transferred};
 use crate::probe::histogram::LatencyHistogram;
 
 /// The alignment that O_DIRECT requires of addresses, lengths and file positions.
@@ -69,43 +70,18 @@ impl Drop for AlignedBuffer {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Direction {
-    Read,
-    Write,
+/// A seccomp filter may allow a ring's setup and still refuse submissions.
+pub fn is_available() -> bool {
+    IoUring::new(1).and_then(|ring| ring.submit()).is_ok()
 }
 
-pub struct Transferred {
-    pub bytes: u64,
-    pub elapsed: Duration,
-    pub latency: LatencyHistogram,
-}
-
-/// When `transfer` stops.
-#[derive(Clone, Copy, Debug)]
-pub enum Until {
-    EndOfFile,
-    /// Stops after this time. A transfer that reaches the end of the file sooner wraps around to the file's start.
-    Elapsed(Duration),
-    /// Stops at the end of the file or after this time, whichever comes first.
-    EndOfFileOr(Duration),
-}
-
-/// Reads or writes the file sequentially from its start, in blocks of `block_bytes`, with up to `depth` operations in flight.
-pub fn transfer(
-    file: &File,
-    file_bytes: u64,
-    block_bytes: usize,
-    depth: usize,
-    direction: Direction,
-    until: Until,
-) -> Result<Transferred, DiskError> {
-    let block_count = file_bytes / block_bytes as u64;
-    let (block_limit, how_long) = match until {
-        Until::EndOfFile => (block_count, Duration::MAX),
-        Until::Elapsed(how_long) => (u64::MAX, how_long),
-        Until::EndOfFileOr(how_long) => (block_count, how_long),
-    };
+pub fn transfer(file: &File, plan: Plan) -> Result<Transferred, DiskError> {
+    let Plan {
+        block_bytes,
+        depth,
+        direction,
+        ..
+    } = plan;
     let mut ring = IoUring::new(depth as u32).map_err(DiskError::Ring)?;
     let mut buffers: Vec<AlignedBuffer> = (0..depth)
         .map(|_| AlignedBuffer::filled(block_bytes))
@@ -117,10 +93,10 @@ pub fn transfer(
     let mut idle: Vec<usize> = (0..depth).collect();
     let mut failure = None;
     loop {
-        // Transfer at least one block, even if this thread was scheduled late, so that there is a rate.
-        let continues = failure.is_none() && (next_block == 0 || begin.elapsed() < how_long);
-        while let Some(slot) = idle.pop_if(|_| continues && next_block < block_limit) {
-            let position = next_block % block_count * block_bytes as u64;
+        while failure.is_none()
+            && let Some(position) = plan.position_of(next_block, begin)
+            && let Some(slot) = idle.pop()
+        {
             next_block += 1;
             let (fd, buffer) = (types::Fd(file.as_raw_fd()), &mut buffers[slot]);
             let entry = match direction {
@@ -159,7 +135,9 @@ pub fn transfer(
                     latency.record_ns(started[slot].elapsed().as_nanos() as u64);
                 }
                 error if error < 0 => {
-                    failure = Some(DiskError::Ring(std::io::Error::from_raw_os_error(-error)))
+                    failure = Some(DiskError::Transfer(std::io::Error::from_raw_os_error(
+                        -error,
+                    )))
                 }
                 done => {
                     failure = Some(DiskError::Short {

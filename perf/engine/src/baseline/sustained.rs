@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::disk::DiskError;
-use super::ring::{Direction, Until, transfer};
 use super::scratch_file::ScratchFile;
+use super::transfer::{Direction, Until, transfer};
 use crate::probe::cpu::device_name;
 
 const BLOCK_BYTES: usize = 512 * 1024;

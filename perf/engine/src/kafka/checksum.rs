@@ -2,6 +2,8 @@
 //! `crc(a ^ b) = crc(a) ^ crc(b) ^ crc(zeros)`. So each byte at a known position contributes an independent term, its "share", to the
 //! CRC. An update then takes a table look-up instead of a pass over all bytes.
 
+use corelog_base::record::crc;
+
 /// Computes how a share (the contribution of some bytes to a CRC) changes when a fixed number of zero bytes is appended to those bytes.
 #[derive(Clone)]
 pub struct Shift {
@@ -39,7 +41,7 @@ impl Shift {
 
 /// Returns the share (contribution) of `field` in a CRC: the CRC of `field` XOR the CRC of the same number of zero bytes.
 pub fn share_of<const BYTES: usize>(field: &[u8; BYTES]) -> u32 {
-    crc32c::crc32c(field) ^ crc32c::crc32c(&[0; BYTES])
+    crc::crc32c(field) ^ crc::crc32c(&[0; BYTES])
 }
 
 #[cfg(test)]
@@ -54,12 +56,12 @@ mod tests {
     fn a_known_tail_is_appended_without_reading_it_again() {
         for tail_bytes in [0, 1, 7, 8, 996, 100_000] {
             let tail = some_bytes(tail_bytes);
-            let (shift, tail_crc) = (Shift::new(tail_bytes), crc32c::crc32c(&tail));
+            let (shift, tail_crc) = (Shift::new(tail_bytes), crc::crc32c(&tail));
             for head in [&b""[..], b"a", b"a head of some length"] {
                 let whole = [head, &tail].concat();
                 assert_eq!(
-                    shift.append(crc32c::crc32c(head), tail_crc),
-                    crc32c::crc32c(&whole),
+                    shift.append(crc::crc32c(head), tail_crc),
+                    crc::crc32c(&whole),
                     "{tail_bytes} after {head:?}"
                 );
             }
@@ -72,11 +74,11 @@ mod tests {
             let mut bytes = some_bytes(100 + behind_bytes);
             let field = [1, 0, 200, 255, 9];
             bytes[95..100].fill(0);
-            let with_zeros = crc32c::crc32c(&bytes);
+            let with_zeros = crc::crc32c(&bytes);
             bytes[95..100].copy_from_slice(&field);
             assert_eq!(
                 with_zeros ^ Shift::new(behind_bytes).of(share_of(&field)),
-                crc32c::crc32c(&bytes)
+                crc::crc32c(&bytes)
             );
         }
     }

@@ -11,6 +11,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use corelog_base::record::crc;
+
 /// The first four bytes of every record value that this tool writes: "CLP1" in ASCII.
 const MAGIC: u32 = u32::from_le_bytes(*b"CLP1");
 
@@ -83,8 +85,8 @@ impl Stamp {
     /// Reads the stamp and verifies the checksum of the whole value.
     pub fn decode_checked(value: &[u8]) -> Result<Self, StampError> {
         let stamp = Self::decode(value)?;
-        let crc = crc32c::crc32c_append(
-            crc32c::crc32c(&value[..STAMP_CHECKED_BYTES]),
+        let crc = crc::crc32c_append(
+            crc::crc32c(&value[..STAMP_CHECKED_BYTES]),
             &value[STAMP_BYTES..],
         );
         match value[STAMP_CHECKED_BYTES..STAMP_BYTES] == crc.to_le_bytes() {
@@ -110,7 +112,7 @@ mod tests {
             intended_unix_ns: 1_795_974_668_031_000_000,
         };
         let checked = stamp.encode();
-        let crc = crc32c::crc32c_append(crc32c::crc32c(&checked), filler);
+        let crc = crc::crc32c_append(crc::crc32c(&checked), filler);
         (stamp, [&checked, &crc.to_le_bytes()[..], filler].concat())
     }
 

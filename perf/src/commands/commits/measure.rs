@@ -301,9 +301,7 @@ fn run_arguments(arguments: &CommitsArgs) -> Result<RunArgs, CommitsError> {
 fn broker(cluster: &Cluster) -> Result<Broker, ClientError> {
     let brokers = cluster.brokers()?;
     let mut broker = Broker::new(cluster.bootstrap(), &brokers, &[]);
-    broker.settings = brokers
-        .first()
-        .and_then(|(id, _)| cluster.broker_settings(*id).ok());
+    broker.read_configs(cluster, &brokers);
     broker.topic_settings = cluster.topic_settings(OFFSETS_TOPIC).ok();
     Ok(broker)
 }

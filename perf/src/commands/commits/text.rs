@@ -21,7 +21,7 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
     writeln!(
         out,
         "offset commits at {}: {} without members, {} with at most {} in flight each, {} partition{} per commit, {}",
-        report.broker.bootstrap,
+        report.broker.label(),
         counted(load.groups, "group"),
         counted(load.connections as usize * load.coordinators, "connection"),
         load.in_flight,

@@ -25,7 +25,13 @@ pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) 
         ("Broker CPU", fastest.and_then(cpu)),
         ("Audit", Some(audit(report))),
         ("Warning", warning(report)),
-        ("Brokers", Some(brokers.to_owned())),
+        (
+            "Brokers",
+            Some(match &report.provenance.broker.io_backend {
+                Some(backend) => format!("{brokers}; {backend}"),
+                None => brokers.to_owned(),
+            }),
+        ),
     ];
     let rows = rows
         .into_iter()

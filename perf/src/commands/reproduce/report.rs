@@ -37,6 +37,7 @@ pub struct ReproduceReport {
     pub checks_prediction: bool,
     pub plan: Plan,
     pub brokers: Vec<BrokerMachine>,
+    pub io_backend: Option<String>,
     pub shares_disk: bool,
     pub workers: Vec<WorkerReport>,
     /// The steps of the sizing example that `size --reference` prints, each with a name, a value and a unit.
@@ -185,6 +186,7 @@ impl ReproduceReport {
             checks_prediction: true,
             plan,
             brokers: Vec::new(),
+            io_backend: None,
             shares_disk: false,
             workers: Vec::new(),
             text: Vec::new(),

@@ -496,7 +496,8 @@ fn catch_up(catch_up: CatchUp, shares_disk: bool) -> Section<'static> {
 fn machines(report: &ReproduceReport) -> Section<'static> {
     let machine = &report.provenance.machine;
     let text = format!(
-        "From the brokers' admin endpoints. corelog-perf ran on {}, {}, kernel {}.",
+        "From the brokers' admin endpoints. I/O backend: {}. corelog-perf ran on {}, {}, kernel {}.",
+        report.io_backend.as_deref().unwrap_or("not reported"),
         machine.cpu_model,
         counted(machine.cores, "core"),
         machine.kernel

@@ -64,6 +64,7 @@ impl<'a> Steps<'a> {
         interrupt: &'a Interrupt,
     ) -> Self {
         let mut report = ReproduceReport::new(flags.argv_without_secrets(), survey.plan.clone());
+        report.io_backend.clone_from(&survey.io_backend);
         report.brokers = survey
             .brokers
             .values()

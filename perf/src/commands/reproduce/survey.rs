@@ -12,6 +12,7 @@ use crate::kafka::client::cluster::{BrokerAddress, Cluster};
 use crate::kafka::client::connection::{Connection, security};
 use crate::probe::broker_metrics::{BrokerMachine, MetricsUrl};
 use crate::probe::clock::Clock;
+use crate::results::report::provenance::io_backend_of;
 
 /// The extra space required on each disk, for the maximum-rate runs of `unit-costs` and for preallocated segments.
 const SPARE_DISK_BYTES: f64 = 2e9;
@@ -26,6 +27,7 @@ pub struct Survey {
     pub cluster: Cluster,
     /// By node id.
     pub brokers: BTreeMap<i32, Broker>,
+    pub io_backend: Option<String>,
     pub shares_disk: bool,
     pub plan: Plan,
     /// None without `--full-load`.
@@ -57,6 +59,7 @@ impl Survey {
             Err(error) => return Err([problems, vec![error.to_string()]].concat()),
         };
         let broker_count = addresses.len();
+        let io_backend = io_backend_of(&addresses);
         let brokers = pair(addresses, pages, &mut problems);
         if broker_count < REPLICATION_FACTOR.into() {
             problems.push(format!("replication factor {REPLICATION_FACTOR} needs as many brokers, but the cluster has {broker_count}"));
@@ -115,6 +118,7 @@ impl Survey {
         Ok(Self {
             cluster,
             brokers,
+            io_backend,
             shares_disk,
             plan,
             full_load,

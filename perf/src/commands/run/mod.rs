@@ -172,10 +172,7 @@ fn run(
     let mut broker = Broker::new(cluster.bootstrap(), &brokers, &measured_brokers.pids());
     broker.is_remote = measured_brokers.is_remote;
     broker.machines = measured_brokers.machines();
-    // Ignore errors: a broker that does not support DescribeConfigs can still be measured.
-    broker.settings = brokers
-        .first()
-        .and_then(|(id, _)| cluster.broker_settings(*id).ok());
+    broker.read_configs(&cluster, &brokers);
     let disks = Disks::find(arguments, &broker);
 
     let baseline_before = take_baseline(

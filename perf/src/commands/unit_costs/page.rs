@@ -37,7 +37,7 @@ pub fn page(report: &UnitCostsReport) -> String {
         (command_lines([report.provenance.argv.join(" ")].into_iter().chain(runs_argv)))
     };
     framed(
-        &format!("Unit costs of {}", report.provenance.broker.bootstrap),
+        &format!("Unit costs of {}", report.provenance.broker.label()),
         &body,
     )
 }

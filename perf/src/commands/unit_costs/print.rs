@@ -210,7 +210,7 @@ pub fn verdict(check: &Check) -> String {
 }
 
 fn write_all(out: &mut String, report: &UnitCostsReport, columns: Columns) -> std::fmt::Result {
-    writeln!(out, "Unit costs of {}", report.provenance.broker.bootstrap)?;
+    writeln!(out, "Unit costs of {}", report.provenance.broker.label())?;
     let costs = cost_rows(report)
         .into_iter()
         .map(|(name, value, source)| vec![format!("  {name}"), value, source]);

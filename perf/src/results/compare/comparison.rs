@@ -97,6 +97,8 @@ pub struct SideSummary {
     /// Notes on the latencies that were kept although the load generator lagged, and so are only upper bounds.
     pub lagged: Vec<String>,
     pub checks: Vec<StepChecks>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub io_backends: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -189,6 +191,7 @@ impl Comparison {
                     left_out: side.left_out.clone(),
                     lagged: side.lagged.clone(),
                     checks: side.checks(),
+                    io_backends: side.io_backends.iter().cloned().collect(),
                 })
                 .collect(),
         }

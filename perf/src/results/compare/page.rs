@@ -44,6 +44,7 @@ pub fn sides(comparison: &Comparison) -> Markup {
                 @match side.runs { 0 => "no valid run",
                     1 => "one run", runs => { (runs) " runs: median (minimum and maximum)" } }
             }
+            @if !side.io_backends.is_empty() { p class="soft" { "I/O backend: " (side.io_backends.join(", ")) } }
             @for checks in &side.checks {
                 p class=(if checks.consumers_fell_behind() { "bad" } else { "soft" }) { (checks.in_words()) }
             }

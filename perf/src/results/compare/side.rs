@@ -42,6 +42,8 @@ pub type Key = (Phase, Metric);
 pub struct Side {
     pub name: String,
     pub run_count: usize,
+    /// The I/O backends that the runs name.
+    pub io_backends: BTreeSet<String>,
     pub samples: BTreeMap<Key, Sample>,
     /// The offered rate of each step, as written in the report.
     pub rates: Vec<String>,
@@ -127,6 +129,7 @@ impl Side {
         Self {
             name: name.to_owned(),
             run_count: 0,
+            io_backends: BTreeSet::new(),
             samples: BTreeMap::new(),
             rates: Vec::new(),
             left_out: Vec::new(),
@@ -143,6 +146,10 @@ impl Side {
 
     pub(super) fn push(&mut self, path: &Path, report: &StoredReport) -> Result<(), StoredError> {
         self.run_count += 1;
+        for pointer in ["/provenance/broker/io_backend", "/broker/io_backend"] {
+            self.io_backends
+                .extend(report.at(pointer).as_str().map(str::to_owned));
+        }
         let conditions = conditions_of(report);
         if self.run_count == 1 {
             self.conditions = conditions;

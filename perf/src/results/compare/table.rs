@@ -25,6 +25,9 @@ fn write_head(out: &mut String, comparison: &Comparison) -> std::fmt::Result {
             count => format!("median of {count} runs, with minimum and maximum"),
         };
         writeln!(out, "{}: {} ({runs})", letter(number), side.name)?;
+        if !side.io_backends.is_empty() {
+            writeln!(out, "  I/O backend: {}", side.io_backends.join(", "))?;
+        }
         for checks in &side.checks {
             writeln!(out, "  {}", checks.in_words())?;
         }

@@ -66,14 +66,15 @@ impl Display for BaselineLines<'_> {
 fn write_disk(out: &mut Formatter<'_>, disk: &DiskBaseline) -> fmt::Result {
     writeln!(
         out,
-        "disk at {}: O_DIRECT {}; sequential overwrites and reads of a {} MB file",
+        "disk at {}: O_DIRECT {}; sequential overwrites and reads of a {} MB file, through {}",
         disk.directory.display(),
         if disk.o_direct {
             "on"
         } else {
             "NOT SUPPORTED, so this measures the page cache"
         },
-        disk.file_bytes / 1_000_000
+        disk.file_bytes / 1_000_000,
+        disk.method.name()
     )?;
     writeln!(
         out,

@@ -1,13 +1,15 @@
 //! The provenance of a report: the tool, machine, storage and cluster that are needed to interpret its results.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use corelog_base::config::IO_BACKEND;
 use serde::{Deserialize, Serialize};
 
 use crate::baseline::network::congestion_control;
-use crate::kafka::client::cluster::{BrokerAddress, Settings};
+use crate::kafka::client::cluster::{BrokerAddress, Cluster, Settings};
 use crate::kafka::client::connection::security;
 pub use crate::probe::broker_metrics::BrokerMachine;
 use crate::probe::cpu::Pid;
@@ -193,6 +195,9 @@ pub struct Broker {
     pub process: Option<BrokerProcess>,
     /// All brokers on this machine that are measured.
     pub processes: Vec<BrokerProcess>,
+    /// `io_uring`, `epoll`, or `epoll and io_uring` if the brokers differ. None for other products and for Corelog 0.3.0 or older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub io_backend: Option<String>,
     /// The configs from DescribeConfigs. None if that request failed.
     pub settings: Option<Settings>,
     pub topic_settings: Option<Settings>,
@@ -248,6 +253,21 @@ impl BrokerProcess {
     }
 }
 
+/// Asks each broker itself, because one node may have fallen back to epoll. None unless all of them name a backend.
+pub fn io_backend_of(brokers: &[(i32, BrokerAddress)]) -> Option<String> {
+    let backend_of = |(id, address): &(i32, BrokerAddress)| {
+        Cluster::connect(&address.0)
+            .ok()?
+            .broker_settings(*id)
+            .ok()?
+            .remove(IO_BACKEND)?
+    };
+    let backends: BTreeSet<String> = brokers.iter().map(backend_of).collect::<Option<_>>()?;
+    backends
+        .into_iter()
+        .reduce(|one, other| format!("{one} and {other}"))
+}
+
 impl Broker {
     pub fn new(bootstrap: &str, brokers: &[(i32, BrokerAddress)], pids: &[Pid]) -> Self {
         let processes: Vec<_> = pids.iter().copied().map(BrokerProcess::of).collect();
@@ -263,8 +283,25 @@ impl Broker {
             machines: Vec::new(),
             process: processes.first().cloned(),
             processes,
+            io_backend: None,
             settings: None,
             topic_settings: None,
+        }
+    }
+
+    /// Ignores errors: a broker that does not support DescribeConfigs can still be measured.
+    pub fn read_configs(&mut self, cluster: &Cluster, brokers: &[(i32, BrokerAddress)]) {
+        self.settings = brokers
+            .first()
+            .and_then(|(id, _)| cluster.broker_settings(*id).ok());
+        self.io_backend = io_backend_of(brokers);
+    }
+
+    /// The bootstrap address, with the I/O backend if it is known.
+    pub fn label(&self) -> String {
+        match &self.io_backend {
+            Some(backend) => format!("{} on {backend}", self.bootstrap),
+            None => self.bootstrap.clone(),
         }
     }
 

@@ -44,6 +44,9 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
             .map_or(String::new(), |name| format!(" over {name}")),
         durability(report)
     )?;
+    if let Some(backend) = &broker.io_backend {
+        writeln!(out, "I/O backend: {backend}")?;
+    }
     settings::write(out, load)?;
     workers::write(out, report)?;
     writeln!(

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::record::crc;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -87,7 +88,7 @@ impl SegmentBytes {
     pub fn crc_of(&mut self, range: Range<u64>) -> Result<u32, FileError> {
         let mut crc = 0;
         self.for_each_part(range, |part| {
-            crc = crc32c::crc32c_append(crc, part);
+            crc = crc::crc32c_append(crc, part);
             Ok(())
         })?;
         Ok(crc)

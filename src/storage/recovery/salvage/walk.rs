@@ -24,6 +24,7 @@ use crate::segment::segment_name::SegmentFileKind;
 use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::crc;
 use corelog_base::record::header::{CRC_COVERS_FROM, MAGIC};
 use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
 use corelog_io::file_error::FileError;
@@ -371,7 +372,7 @@ impl<'a> Walk<'a> {
         let mut batch = self.bytes.at(position, header.size_bytes())?.to_vec();
         bit.correct(&mut batch[CRC_COVERS_FROM..]);
         let header = RecordBatchHeader {
-            crc: crc32c::crc32c(&batch[CRC_COVERS_FROM..]),
+            crc: crc::crc32c(&batch[CRC_COVERS_FROM..]),
             leader_epoch: header.leader_epoch.max(self.place.leader_epoch),
             ..header
         };

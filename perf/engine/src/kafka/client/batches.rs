@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use corelog_base::record::crc;
+
 use super::wire::{Cursor, Truncated};
 use crate::kafka::compression::Compression;
 
@@ -86,11 +88,9 @@ impl<'a> Batch<'a> {
                 base_offset: *base_offset,
                 magic: *magic,
             }),
-            _ if crc32c::crc32c(&self.bytes[CRC_COVERS_FROM..]) != self.crc => {
-                Err(BatchError::Crc {
-                    base_offset: self.base_offset,
-                })
-            }
+            _ if crc::crc32c(&self.bytes[CRC_COVERS_FROM..]) != self.crc => Err(BatchError::Crc {
+                base_offset: self.base_offset,
+            }),
             _ => Ok(()),
         }
     }

@@ -180,6 +180,7 @@ fn ledger_of<'a>(
 
 #[cfg(test)]
 mod tests {
+    use corelog_base::record::crc;
     use std::collections::BTreeMap;
 
     use super::*;
@@ -307,7 +308,7 @@ mod tests {
         let (ledger, mut log) = sent();
         let batch = &mut log[7];
         batch[BATCH_HEADER_BYTES + 50] ^= 1;
-        let crc = crc32c::crc32c(&batch[21..]);
+        let crc = crc::crc32c(&batch[21..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
         let findings = audit(ledger, &log);
         assert_eq!(count(&findings, Anomaly::Corrupted), 1);

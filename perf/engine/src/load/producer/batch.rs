@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use corelog_base::record::crc;
+
 use super::record_sums::{HEADER_COUNT_BYTES, RecordSums, Shares};
 use super::span::BatchSpan;
 use crate::kafka::checksum::Shift;
@@ -276,7 +278,7 @@ impl BatchTemplate {
         self.header
             .write(&mut slot[..size_bytes], span, schedule, clock);
 
-        let mut crc = crc32c::crc32c(&slot[CRC_COVERS_FROM..BATCH_HEADER_BYTES]);
+        let mut crc = crc::crc32c(&slot[CRC_COVERS_FROM..BATCH_HEADER_BYTES]);
         let mut shares_of = self.sums.of_batch();
         for (index, place) in self.places[..count].iter().enumerate() {
             let sequence = span.first_sequence + index as u64;

@@ -1,6 +1,8 @@
 //! Encodes a batch into a slot, one of a request's reusable batch buffers. Without compression, it patches the slot in place. Otherwise it
 //! patches a separate buffer and compresses that into the slot.
 
+use corelog_base::record::crc;
+
 use super::batch::{
     ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchHeader, BatchTemplate, CRC_AT, CRC_COVERS_FROM,
     LENGTH_AT, LENGTH_COUNTS_FROM, ProducerIdentity,
@@ -188,7 +190,7 @@ impl BatchEncoder {
         let length = (slot.len() - LENGTH_COUNTS_FROM) as i32;
         slot[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
         slot[ATTRIBUTES_AT + 1] |= self.compressor.codec().in_attributes() as u8;
-        let crc = crc32c::crc32c(&slot[CRC_COVERS_FROM..]);
+        let crc = crc::crc32c(&slot[CRC_COVERS_FROM..]);
         slot[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
         slot.len()
     }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
+use corelog_base::record::crc;
+
 use super::ProducerPlan;
 use super::batch::{BATCH_HEADER_BYTES, BatchHeader, CRC_AT, CRC_COVERS_FROM, put_record_head};
 use super::batch_limit::RECORD_OVERHEAD_BYTES;
@@ -84,13 +86,13 @@ impl MixedBatches {
                 intended_unix_ns: clock.unix_ns(span.intended_ns(schedule, index)),
             }
             .encode();
-            let crc = crc32c::crc32c_append(crc32c::crc32c(&stamp), filler);
+            let crc = crc::crc32c_append(crc::crc32c(&stamp), filler);
             stamp_bytes[..STAMP_CHECKED_BYTES].copy_from_slice(&stamp);
             stamp_bytes[STAMP_CHECKED_BYTES..].copy_from_slice(&crc.to_le_bytes());
             values_bytes += value_bytes;
         }
         self.header.write(out, span, schedule, clock);
-        let crc = crc32c::crc32c(&out[CRC_COVERS_FROM..]);
+        let crc = crc::crc32c(&out[CRC_COVERS_FROM..]);
         out[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
         out.len()
     }

@@ -1,6 +1,8 @@
 //! Computes the checksums of a batch's records without reading the batch. Only the sequence number, scheduled send time and key differ from
 //! the pre-encoded template batch, so look-up tables for these fields suffice.
 
+use corelog_base::record::crc;
+
 use crate::kafka::checksum::{Shift, share_of};
 use crate::load::keys::KEY_BYTES;
 use crate::load::record::{INTENDED_AT, SEQUENCE_AT, STAMP_BYTES, STAMP_CHECKED_BYTES};
@@ -23,12 +25,12 @@ impl Shares {
     pub fn of_record(record: &mut [u8], stamp_start: usize) -> Self {
         let stamp_end = stamp_start + STAMP_BYTES;
         let checksum_at = stamp_start + STAMP_CHECKED_BYTES;
-        let own = crc32c::crc32c_append(
-            crc32c::crc32c(&record[stamp_start..checksum_at]),
+        let own = crc::crc32c_append(
+            crc::crc32c(&record[stamp_start..checksum_at]),
             &record[stamp_end..record.len() - HEADER_COUNT_BYTES],
         );
         record[checksum_at..stamp_end].copy_from_slice(&own.to_le_bytes());
-        Self::new(own, crc32c::crc32c(record))
+        Self::new(own, crc::crc32c(record))
     }
 
     /// The checksum in the record's stamp.

@@ -366,6 +366,7 @@ pub fn settings(report: &Report) -> Markup {
             @for broker in &provenance.broker.machines {
                 (row(&format!("machine of broker {}", broker.node_id), &format!("{}, {:.1} GiB, disk of {:.0} GB", counted(broker.cores, "core"), broker.memory_bytes as f64 / f64::from(1 << 30), broker.disk_bytes as f64 / 1e9)))
             }
+            @if let Some(backend) = &provenance.broker.io_backend { (row("I/O backend", backend)) }
             @if let Some(process) = &provenance.broker.process {
                 (row("cores of the broker process", &process.cores))
             }

@@ -1,13 +1,15 @@
-//! io_uring's submission and completion queues, and the differences between kernels. Everything that is not in [`Features`] works on Linux 5.8.
+//! The default driver: io_uring's submission and completion queues, and the differences between kernels. Everything that is not in [`Features`] works on Linux 5.8.
 
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
-use io_uring::types::{SubmitArgs, Timespec};
+use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, opcode, squeue};
 
+use super::Features;
+use super::request::{FileRequest, NEW_FILE_MODE, Request};
 use super::tied_files::Registration;
 
 /// The size of the submission queue. Submitting more entries than this at once takes an additional system call.
@@ -26,29 +28,7 @@ const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
 /// The `user_data` value of submission entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
 
-/// Optional io_uring features, each used if the kernel supports it. Tests turn each one off.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Features {
-    /// `io_uring_enter` takes a timeout argument (Linux 5.11). Without it, each wait submits a timeout operation.
-    pub timeout_argument: bool,
-    /// The limit on kernel worker threads can be set (Linux 5.15).
-    pub worker_limit: bool,
-    /// A completion does not interrupt the running thread (`IORING_SETUP_COOP_TASKRUN`, Linux 5.19).
-    pub cooperative: bool,
-    /// Sleeping in io_uring does not count as iowait in the CPU statistics (Linux 6.15).
-    pub no_iowait: bool,
-}
-
-impl Features {
-    pub const ALL: Self = Self {
-        timeout_argument: true,
-        worker_limit: true,
-        cooperative: true,
-        no_iowait: true,
-    };
-}
-
-pub(super) struct Queues {
+pub(super) struct Uring {
     /// Keeps this io_uring instance in the process-wide list of `tied_files`. Declared before `ring`, so that it is dropped before `ring` closes.
     _registration: Registration,
     ring: IoUring,
@@ -60,7 +40,7 @@ pub(super) struct Queues {
     timeout: Box<Timespec>,
 }
 
-impl Queues {
+impl Uring {
     pub fn new(allowed: Features) -> io::Result<Self> {
         let build = |is_cooperative| {
             let mut builder = IoUring::builder();
@@ -88,10 +68,8 @@ impl Queues {
             EnterFlags::NO_IOWAIT,
             allowed.no_iowait && ring.params().is_feature_no_iowait(),
         );
-        ring.submitter()
-            .register_files(&Registration::EMPTY_TABLE)?;
         Ok(Self {
-            _registration: Registration::new(ring.as_raw_fd()),
+            _registration: Registration::of_ring(&ring)?,
             queued: VecDeque::new(),
             has_timeout_argument: allowed.timeout_argument && ring.params().is_feature_ext_arg(),
             wait_flags,
@@ -100,9 +78,19 @@ impl Queues {
         })
     }
 
+    pub fn has_resource_tags(&self) -> bool {
+        self.ring.params().is_feature_resource_tagging()
+    }
+
     /// # Safety
-    /// All memory that the entry refers to must stay valid until `next_completion` has returned its key.
-    pub unsafe fn push(&mut self, entry: squeue::Entry, key: usize) {
+    /// The request must not be dropped until `next_completion` has returned its key.
+    pub unsafe fn push(&mut self, request: &Request, key: usize) {
+        let entry = match *request {
+            Request::Poll { descriptor, events } => {
+                opcode::PollAdd::new(Fd(descriptor), events).build()
+            }
+            Request::File(ref request) => file_entry(request),
+        };
         self.queued.push_back(entry.user_data(key as u64));
     }
 
@@ -164,5 +152,39 @@ impl Queues {
             .completion()
             .find(|entry| entry.user_data() != NO_KEY)?;
         Some((entry.user_data() as usize, entry.result()))
+    }
+}
+
+/// The entry points only to heap memory that the request owns.
+fn file_entry(request: &FileRequest) -> squeue::Entry {
+    match request {
+        FileRequest::Open { path, flags } => opcode::OpenAt::new(Fd(libc::AT_FDCWD), path.as_ptr())
+            .flags(flags.bits() as i32)
+            .mode(NEW_FILE_MODE)
+            .build(),
+        FileRequest::Write {
+            file,
+            chunk,
+            position,
+        } => {
+            let bytes = chunk.padded_bytes();
+            opcode::Write::new(Fd(file.as_raw_fd()), bytes.as_ptr(), bytes.len() as u32)
+                .offset(*position)
+                .build()
+        }
+        FileRequest::Read {
+            file,
+            memory,
+            len_bytes,
+            position,
+        } => opcode::Read::new(Fd(file.as_raw_fd()), memory.start(), *len_bytes)
+            .offset(*position)
+            .build(),
+        FileRequest::Allocate { file, size_bytes } => {
+            opcode::Fallocate::new(Fd(file.as_raw_fd()), *size_bytes).build()
+        }
+        FileRequest::Fdatasync { file } => opcode::Fsync::new(Fd(file.as_raw_fd()))
+            .flags(FsyncFlags::DATASYNC)
+            .build(),
     }
 }

@@ -10,9 +10,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_lite::FutureExt;
-use io_uring::{opcode, types};
 
-use super::operation::{Held, Operation};
+use super::operation::Operation;
+use super::request::Request;
 use super::timer::Timer;
 
 /// The delay before a retry when a poll has failed, or has reported only events that were not asked for. io_uring always reports the peer's
@@ -38,9 +38,8 @@ impl Readiness {
 
     fn new(descriptor: &impl AsRawFd, events: libc::c_short) -> Self {
         let events = (events | libc::POLLERR | libc::POLLHUP) as u32;
-        let entry = opcode::PollAdd::new(types::Fd(descriptor.as_raw_fd()), events);
-        // SAFETY: the submission entry points to no memory.
-        let poll = unsafe { Operation::start(entry.build(), Held::Poll) };
+        let descriptor = descriptor.as_raw_fd();
+        let poll = Operation::start(Request::Poll { descriptor, events });
         Self {
             events,
             poll,

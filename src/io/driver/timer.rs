@@ -1,4 +1,4 @@
-//! Timers. Setting or dropping one costs no system call: the earliest deadline becomes the timeout of the executor's sleep in io_uring.
+//! Timers. Setting or dropping one costs no system call: the earliest deadline becomes the timeout of the executor's sleep.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -7,14 +7,14 @@ use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use super::Ring;
+use super::Driver;
 
 /// The upper bound on one sleep of an executor. If no timer is due when it ends, the executor just sleeps again.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
-    /// The deadline, in nanoseconds since the executor's `Ring` was created.
+    /// The deadline, in nanoseconds since the executor's `Driver` was created.
     due_ns: u64,
     sequence: u64,
 }
@@ -57,10 +57,10 @@ impl Timers {
     }
 }
 
-/// A future that completes the first time that the event loop polls io_uring after the deadline.
+/// A future that completes the first time that the event loop polls the driver after the deadline.
 #[derive(Debug)]
 pub struct Timer {
-    ring: Weak<Ring>,
+    driver: Weak<Driver>,
     key: Key,
 }
 
@@ -74,8 +74,8 @@ impl Timer {
     }
 
     fn new(due_ns: impl FnOnce(u64) -> u64) -> Self {
-        let ring = Ring::current();
-        let mut timers = ring.timers.borrow_mut();
+        let driver = Driver::current();
+        let mut timers = driver.timers.borrow_mut();
         timers.set_count += 1;
         let key = Key {
             due_ns: due_ns(saturating_ns(timers.started.elapsed())),
@@ -83,7 +83,7 @@ impl Timer {
         };
         timers.waiting.insert(key, Waker::noop().clone());
         Self {
-            ring: Rc::downgrade(&ring),
+            driver: Rc::downgrade(&driver),
             key,
         }
     }
@@ -93,8 +93,8 @@ impl Future for Timer {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let ring = self.ring.upgrade().expect("the timer's executor runs");
-        let mut timers = ring.timers.borrow_mut();
+        let driver = self.driver.upgrade().expect("the timer's executor runs");
+        let mut timers = driver.timers.borrow_mut();
         let Some(waker) = timers.waiting.get_mut(&self.key) else {
             return Poll::Ready(());
         };
@@ -105,8 +105,8 @@ impl Future for Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        if let Some(ring) = self.ring.upgrade() {
-            let _waker = ring.timers.borrow_mut().waiting.remove(&self.key);
+        if let Some(driver) = self.driver.upgrade() {
+            let _waker = driver.timers.borrow_mut().waiting.remove(&self.key);
         }
     }
 }

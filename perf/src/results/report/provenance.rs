@@ -88,7 +88,14 @@ pub struct Machine {
 
 impl Machine {
     pub fn this() -> Self {
-        let cpu_model = value_in("/proc/cpuinfo", "model name");
+        let cpu = |name| value_in("/proc/cpuinfo", name);
+        // Linux names no model on Arm.
+        let cpu_model = if cfg!(target_arch = "aarch64") {
+            let (implementer, part) = (cpu("CPU implementer"), cpu("CPU part"));
+            format!("Arm, implementer {implementer}, part {part}")
+        } else {
+            cpu("model name")
+        };
         let memory_kib = value_in("/proc/meminfo", "MemTotal")
             .split(' ')
             .next()

@@ -279,7 +279,7 @@ def test_a_broker_serves_as_many_connections_as_its_budget_names(optimized_binar
 @pytest.mark.alone
 def test_64_nodes_hold_64_replicas_and_a_further_node_cannot_join(start_cluster, optimized_binary, folder):
     cluster = start_cluster(
-        64, [*large_machine.CONFIGS, "log.tail.cache.bytes=4194304", "default.replication.factor=64"], binary=optimized_binary
+        64, [*large_machine.CONFIGS, "log.tail.cache.bytes=16777216", "default.replication.factor=64"], binary=optimized_binary
     )
     run(cluster.binary, "topic", "create", "everywhere", "--set", "min.insync.replicas=64", "-b", cluster.bootstrap)
     large_machine.write_everywhere(cluster, "everywhere", 1)

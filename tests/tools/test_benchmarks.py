@@ -47,5 +47,5 @@ def test_a_benchmark_reports_and_removes_its_data(name, checkout):
     if name in PRINTED:
         assert PRINTED[name] in output
     else:
-        assert list(checkout.path.glob("results/*/report.*"))
+        assert list(checkout.path.glob("results/*/clients.txt" if name == "generator" else "results/*/report.*"))
     assert [path.name for path in checkout.path.glob("target/*")] == ["release"]

@@ -10,7 +10,7 @@ import time
 
 from .ports import reserve
 
-READY_TIMEOUT_S = 60
+READY_TIMEOUT_S = 180
 STOP_TIMEOUT_S = 60
 # Tests run several brokers at once, and by default each would take half of the memory for its cache.
 TEST_CACHE_BYTES = 256 << 20

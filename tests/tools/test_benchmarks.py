@@ -23,7 +23,7 @@ OPTIONS = {
     "restart": "--no-build --rounds 1 --partitions 100",
     "security": f"{BINARIES} --acl-rate 5MB/s --flood-rate 1MB/s --key-type ec --seconds 1 --runs 1",
     "share-groups": f"{BINARIES} --only workers --rounds 1 --warmup-rounds 0 --seconds 1 --workers 2 --data target --out results/share",
-    "sizing": "--cases lost-broker --warmup 1 --duration 3",
+    "sizing": "--cases lost-broker --warmup 5 --duration 10",
     "tiering": f"{BINARY} --baseline target/release/corelog --store file --rounds 1 --seconds 2 --rate 5 --segment-mb 2 --read-mb 40"
     " --replace-mb 100 --fill-rate 50 --segments 200",
     "validation": "--no-build --cases lz4 --runs 1",

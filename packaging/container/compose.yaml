@@ -2,6 +2,7 @@
 #   docker compose up --build --wait
 #
 # Clients on the host use 127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094. Clients in the compose network use corelog-1:9092.
+# Docker's default seccomp profile blocks io_uring, so the brokers use epoll. compose.io-uring.yaml allows io_uring.
 name: corelog
 
 x-broker: &broker
@@ -10,8 +11,6 @@ x-broker: &broker
     dockerfile: packaging/container/Dockerfile
     args: [CORELOG_COMMIT]
   security_opt:
-    # Docker's default profile blocks io_uring.
-    - seccomp=./seccomp.json
     - no-new-privileges:true
   cap_drop: [ALL]
   read_only: true

@@ -37,7 +37,7 @@ storage:
   className: ""
 
 seccomp:
-  # The RuntimeDefault profile of containerd 2 blocks io_uring. Choose Localhost or Unconfined there.
+  # The RuntimeDefault profile of containerd 2 blocks io_uring, so brokers use epoll there. Localhost and Unconfined allow io_uring.
   type: RuntimeDefault
   # For Localhost without the installer: where you put seccomp.json, relative to the kubelet's seccomp directory.
   localhostProfile: corelog/seccomp.json

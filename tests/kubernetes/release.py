@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import subprocess
 import sys
 
@@ -89,6 +90,9 @@ class Release:
 
     def log(self, broker):
         return self.kubectl("logs", f"corelog-{broker}", "--container=broker", code=None)
+
+    def io_backend(self, broker):
+        return re.search(r"io_backend=(\w+)", self.log(broker))[1]
 
     def volume(self, broker, index=0):
         return self.node.folder / "volumes" / self.get(f"pvc/data-{index}-corelog-{broker}")["spec"]["volumeName"]

@@ -67,6 +67,11 @@ class TestChartValues:
         lines = helm("template", "corelog", values=values).stdout.split()
         assert {"log.segment.bytes=1073741824", "log.dirs.high.watermark=0.9", "a.flag=false", r"a.rule=RULE:\\d/$1/"} <= set(lines)
 
+    @pytest.mark.parametrize("profile", ["RuntimeDefault", "Localhost", "Unconfined"])
+    def test_no_seccomp_type_sets_a_config_that_earlier_images_lack(self, helm, profile):
+        text = helm("template", "corelog", f"--set=seccomp.type={profile}").stdout
+        assert f"type: {profile}\n" in text and "io.backend" not in text
+
     def test_scaling_restarts_no_broker_and_a_config_change_does(self, helm):
         def pod(*flags):
             return helm("template", "corelog", "--show-only=templates/statefulset.yaml", *flags).stdout.split("  template:\n")[1]

@@ -115,6 +115,7 @@ class TestOnOneNode:
             release.upgrade("--set=image.tag=new")
             release.await_rollout()
         assert {pod["spec"]["containers"][0]["image"] for pod in release.pods().values()} == {"corelog:new"}
+        assert {release.io_backend(broker) for broker in release.pods()} == {"io_uring"}
 
     def test_helm_test_runs_an_audited_load(self, release):
         assert re.search("audit.*passed", release.helm("test", "corelog", "--logs"), re.IGNORECASE)
@@ -206,14 +207,23 @@ class TestOnOneNode:
     def test_an_uninstallation_does_not_wait_for_brokers_that_never_return(self, release):
         release.uninstall()
 
-    def test_a_pod_without_io_uring_names_both_choices_and_unconfined_works(self, node):
+    def test_the_default_profile_gets_epoll_and_no_upgrade_loses_io_uring_unasked(self, node):
         release = Release(node, "seccomp", policy="privileged")
         notes = release.helm("install", "corelog", CHART, "--set=replicas=1,voters=1,image.tag=new,image.pullPolicy=Never")
         assert "rack.source=node" in notes
-        eventually("the pod says what to choose", lambda: "seccomp.type=Localhost" in json.dumps(release.pods()))
-        assert "seccomp.type=Unconfined" in json.dumps(release.pods())
-        release.upgrade("--set=seccomp.type=Unconfined")
         release.await_rollout()
+        assert release.io_backend(0) == "epoll" and "seccomp.type=Localhost" in release.log(0)
+        assert re.search("audit.*passed", release.helm("test", "corelog", "--logs"), re.IGNORECASE)
+        release.shell("echo kept | corelog produce orders --create")
+        for flags in (["--set=seccomp.type=Unconfined"], WITH_IO_URING):
+            release.upgrade(*flags)
+            release.await_rollout()
+            assert release.io_backend(0) == "io_uring"
+        default_profile = "--set=seccomp.type=RuntimeDefault,seccomp.installer.enabled=false"
+        assert "may lose io_uring" in release.upgrade(default_profile, code=1)
+        release.upgrade(default_profile, r"--set=config.io\.backend=auto")
+        release.await_rollout()
+        assert release.io_backend(0) == "epoll" and release.corelog("consume", "orders", "--until-end").strip() == "kept"
         release.uninstall()
 
     def test_tls_logins_node_ports_racks_tiering_and_the_registry_work_together(self, node, folder):

@@ -28,6 +28,8 @@ pytestmark = [pytest.mark.early, pytest.mark.xdist_group("packaging")]
 FOLDER = CHECKOUT / "packaging/container"
 DOCKERFILE = (FOLDER / "Dockerfile").read_text()
 SERVICES: dict[str, Any] = yaml.safe_load((FOLDER / "compose.yaml").read_text())["services"]
+WITH_IO_URING: dict[str, Any] = yaml.safe_load((FOLDER / "compose.io-uring.yaml").read_text())["services"]
+DENIED_BY_DEFAULT = {"io_uring_setup", "io_uring_enter", "io_uring_register"}
 
 
 def instruction(name: str) -> list[str]:
@@ -35,8 +37,15 @@ def instruction(name: str) -> list[str]:
 
 
 def profile_of(service: dict[str, Any]) -> Any:
-    (path,) = (option.removeprefix("seccomp=") for option in service["security_opt"] if option.startswith("seccomp="))
-    return json.loads((FOLDER / path).read_text())
+    paths = [option.removeprefix("seccomp=") for option in service["security_opt"] if option.startswith("seccomp=")]
+    return json.loads(FOLDER.joinpath(*paths).read_text()) if paths else default_profile()
+
+
+def default_profile() -> Any:
+    """Stands in for a runtime's default profile, which allows more calls."""
+    rules = json.loads((FOLDER / "seccomp.json").read_text())["syscalls"]
+    others = [rule | {"names": set(rule["names"]) - DENIED_BY_DEFAULT} for rule in rules]
+    return {"syscalls": [*others, {"action": "SCMP_ACT_ERRNO", "names": DENIED_BY_DEFAULT}]}
 
 
 class Network:
@@ -69,7 +78,8 @@ class Network:
         return re.sub(r"([\w.-]+):(\d+)", translated, config)
 
 
-def test_the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile(installed: Installation) -> None:
+@pytest.mark.parametrize("backend", ["epoll", "io_uring"])
+def test_the_compose_files_brokers_form_a_cluster_under_their_seccomp_profile(installed: Installation, backend: str) -> None:
     """A system call that the profile does not list kills the process here, so that the test notices it."""
     network, home = Network(), installed.new_home()
     image_environment = dict(line.split("=", 1) for line in instruction("ENV"))
@@ -77,6 +87,9 @@ def test_the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile(inst
     with contextlib.ExitStack() as running:
         brokers = {}
         for name, service in SERVICES.items():
+            if backend == "io_uring":
+                added = WITH_IO_URING[name]
+                service = service | added | {"environment": service["environment"] | added["environment"]}
             environment = {key: network.translate(name, value) for key, value in (image_environment | service["environment"]).items()}
             assert [volume.split(":")[1] for volume in service["volumes"]] == [environment["KAFKA_LOG_DIRS"]]
             environment["KAFKA_LOG_DIRS"] = str(home / name)
@@ -95,13 +108,14 @@ def test_the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile(inst
         replicated = ["--replication-factor", "3", "--acks", "all", "--partitions", "3", NO_BASELINE]
         run("corelog-perf", "run", "--bootstrap", network.published("19092"), *replicated, *SHORT_RUN, "--out", "report", **user)
         stop_cleanly(brokers["corelog-1"])
+        assert all(f"io_backend={backend}" in (home / f"{name}.log").read_text() for name in brokers)
 
 
-def test_preflight_fails_under_the_profile_without_its_io_uring_rule(installed: Installation) -> None:
-    profile = profile_of(SERVICES["corelog-1"])
-    profile["syscalls"] = [rule for rule in profile["syscalls"] if "io_uring_setup" not in rule["names"]]
-    confined = seccomp_filter.loader(profile, seccomp_filter.ERRNO | 1)
-    assert "seccomp" in run("corelog", "preflight", code=3, preexec_fn=confined, **installed.as_user(installed.new_home()))
+def test_preflight_fails_under_the_default_profile_only_if_io_uring_is_required(installed: Installation) -> None:
+    confined = seccomp_filter.loader(default_profile(), seccomp_filter.KILL_PROCESS)
+    user = installed.as_user(installed.new_home()) | {"preexec_fn": confined}
+    assert "epoll" in run("corelog", "preflight", **user)
+    assert "seccomp" in run("corelog", "preflight", "--set=io.backend=io_uring", code=3, **user)
 
 
 def test_the_build_context_has_both_programs_and_a_current_lock_file(installed: Installation) -> None:

@@ -73,6 +73,10 @@ def register_schema(guest, subject):
     return guest.shell("pgrep --exact schema-worker")
 
 
+def io_backend(guest):
+    return re.findall(r"io_backend=(\w+)", guest.shell("journalctl --boot --unit=corelog"))[-1]
+
+
 def run_audited_load(guest):
     load = "--rate 200msg/s --duration 3s --warmup 0s --read-duration 0s --baseline-seconds 0s --acks all"
     guest.shell(f"corelog-perf run --bootstrap {ADDRESS}:9092 {load} --json /tmp/report.json")
@@ -136,14 +140,22 @@ class TestUnderSystemd:
         guest.await_ready()
         assert guest.shell(f"corelog consume orders --until-end {CLIENT}") == "kept"
 
-    def test_the_advice_to_enable_io_uring_outlasts_a_reboot(self, guest):
+    def test_the_unit_and_the_playbooks_work_without_io_uring(self, guest, site):
         guest.shell("echo kernel.io_uring_disabled=2 >>/etc/sysctl.conf")
         guest.power_off()
         guest.boot("6.12")
-        (advice,) = re.findall(r"FAIL io_uring.*\n *fix: (.*)", guest.shell(f"corelog preflight --data {DATA}", code=3))
+        guest.await_ready()
+        site.deploy({"num.partitions": 2})
+        assert io_backend(guest) == "epoll"
+        run_audited_load(guest)
+
+    def test_the_advice_to_enable_io_uring_outlasts_a_reboot(self, guest):
+        preflight = "corelog preflight --data /var/tmp --set io.backend=io_uring"
+        (advice,) = re.findall(r"FAIL io_uring.*\n *fix: (.*)", guest.shell(preflight, code=3))
         guest.shell(advice)
-        guest.shell(f"corelog preflight --data {DATA}")
+        guest.shell(preflight)
         guest.power_off()
         guest.boot("6.12")
         guest.await_ready()
+        assert io_backend(guest) == "io_uring"
         run_audited_load(guest)

@@ -64,6 +64,12 @@
 {{- end -}}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- /* An upgrade that forgets the earlier values would succeed, and the brokers would fall back to epoll. */ -}}
+  {{- $profile := dig "securityContext" "seccompProfile" "type" "RuntimeDefault" (first .spec.template.spec.containers) -}}
+  {{- if and (ne $profile "RuntimeDefault") (eq $values.seccomp.type "RuntimeDefault") (not (hasKey $values.config "io.backend")) -}}
+    {{- $advice := printf "keep seccomp.type=%s, or accept epoll with --set 'config.io\\.backend=auto'" $profile -}}
+    {{- $problems = append $problems (print "seccomp.type: the running brokers may lose io_uring under RuntimeDefault; " $advice) -}}
+  {{- end -}}
   {{- $installed := .metadata.annotations | default dict -}}
   {{- $fixed := dict "voters" $values.voters "storage.volumes" $values.storage.volumes "storage.size" $values.storage.size
     "storage.className" $values.storage.className -}}

@@ -4,7 +4,12 @@ from harness.suite import CHECKOUT
 from testkit.sources import imported_packages, python_files
 
 SCRIPTS, TESTS = CHECKOUT / "scripts", CHECKOUT / "tests"
-TESTS_OF_TOOLS = {"bench": "tests/cluster/test_benchmark_*.py", "fault_lab": "tests/lab/*.py", "rust_api": "tests/test_rust_api.py"}
+TESTS_OF_TOOLS = {
+    "bench": "tests/cluster/test_benchmark_*.py",
+    "fault_lab": "tests/lab/*.py",
+    "portable_toolchain": "tests/platforms/*.py",
+    "rust_api": "tests/test_rust_api.py",
+}
 
 
 def importable(folder):

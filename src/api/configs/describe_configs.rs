@@ -13,9 +13,10 @@ use super::config_resource::{GROUP, authorize, config_resource};
 use crate::admin_context::AdminContext;
 use crate::gate::{DENIED, Operation};
 use crate::text::{message, text};
-use corelog_base::config::{BrokerConfig, DescribedSetting, Source};
+use corelog_base::config::{BrokerConfig, DescribedSetting, IO_BACKEND, Source};
 use corelog_base::model::TopicName;
 use corelog_controller::ConfigResource;
+use corelog_io::executor::backend;
 use corelog_io::random::KeyedSet;
 use corelog_metadata::MetadataImage;
 
@@ -105,7 +106,16 @@ fn describe(
             Ok(config.describe_topic(&topic.overrides, topic.replication_factor()))
         }
         ConfigResource::Broker(node) if node == config.node_id => {
-            Ok(config.describe_broker(image.nodes().brokers().count()))
+            let mut described = config.describe_broker(image.nodes().brokers().count());
+            // The config was fixed before the shards started.
+            if backend::has_fallen_back_late()
+                && let Some(entry) = described
+                    .iter_mut()
+                    .find(|entry| entry.setting.name == IO_BACKEND)
+            {
+                entry.value = Some(backend::current().to_string());
+            }
+            Ok(described)
         }
         ConfigResource::Broker(node) => Err(invalid(format!(
             "this is broker {}, but the request is for broker {node}",

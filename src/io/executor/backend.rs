@@ -8,8 +8,7 @@ use io_uring::{IoUring, Probe, opcode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::rings;
-use super::uring_error::UringError;
-use crate::driver::Features;
+use super::uring_error::{RAISE_LOCKED_MEMORY, UringError};
 
 /// glommio refuses to start with less.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
@@ -42,8 +41,16 @@ const OPERATIONS: [u8; 24] = [
     opcode::Writev::CODE,
 ];
 
-fn selected() -> MutexGuard<'static, Option<IoBackend>> {
-    static SELECTED: Mutex<Option<IoBackend>> = Mutex::new(None);
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Selected {
+    Fixed(IoBackend),
+    /// io_uring, until an executor gets no rings.
+    Preferred,
+    FellBackLate,
+}
+
+fn selected() -> MutexGuard<'static, Option<Selected>> {
+    static SELECTED: Mutex<Option<Selected>> = Mutex::new(None);
     SELECTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -76,16 +83,44 @@ pub fn select(
         Some(IoBackend::IoUring) => trial()?,
         None => trial().unwrap_or_else(Selection::Fallback),
     };
-    *selected() = Some(selection.backend());
+    *selected() = Some(match (configured, selection.backend()) {
+        (None, IoBackend::IoUring) => Selected::Preferred,
+        (_, backend) => Selected::Fixed(backend),
+    });
     Ok(selection)
 }
 
 /// The selected backend. Without a call of [`select`], it is io_uring where that is available.
 pub fn current() -> IoBackend {
-    *selected().get_or_insert_with(|| match try_io_uring(1) {
-        Ok(()) => IoBackend::IoUring,
-        Err(_) => IoBackend::Epoll,
-    })
+    let on_trial =
+        || try_io_uring(1).map_or(Selected::Fixed(IoBackend::Epoll), |()| Selected::Preferred);
+    match *selected().get_or_insert_with(on_trial) {
+        Selected::Fixed(backend) => backend,
+        Selected::Preferred => IoBackend::IoUring,
+        Selected::FellBackLate => IoBackend::Epoll,
+    }
+}
+
+/// Whether an executor uses epoll although [`select`] chose io_uring. The executors that started before it keep their rings.
+pub fn has_fallen_back_late() -> bool {
+    *selected() == Some(Selected::FellBackLate)
+}
+
+/// Changes to epoll after an executor got no rings: the user's other processes may have taken the locked memory since the trial.
+/// If io_uring is configured, returns the error with advice instead.
+pub(super) fn fall_back(executor: &str, error: &io::Error) -> Result<(), String> {
+    let mut selected = selected();
+    match *selected {
+        Some(Selected::Preferred) => {
+            *selected = Some(Selected::FellBackLate);
+            tracing::warn!(executor, %error, fix = RAISE_LOCKED_MEMORY, "using epoll from this executor on, because it cannot set up io_uring");
+            Ok(())
+        }
+        Some(Selected::FellBackLate) => Ok(()),
+        Some(Selected::Fixed(_)) | None => Err(format!(
+            "{error}; set io.backend=auto, or {RAISE_LOCKED_MEMORY}"
+        )),
+    }
 }
 
 /// Raises the soft limit on locked memory to the hard limit, and returns the limit in effect. `None` means unlimited.
@@ -129,7 +164,7 @@ fn try_io_uring(executor_count: usize) -> Result<(), UringError> {
         Some(_) => executor_count,
         None => 1,
     };
-    let trials = (0..trial_count).map(|_| rings::set_up("trial", Features::ALL));
+    let trials = (0..trial_count).map(|_| rings::on_trial());
     let all_at_once = trials.collect::<io::Result<Vec<_>>>();
     all_at_once.map(drop).map_err(failed("set up a ring"))
 }

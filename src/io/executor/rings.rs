@@ -2,6 +2,7 @@
 //!
 //! Before Linux 5.12 and since 6.14, rings count as locked memory, and all processes of a user share that limit.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, PoisonError};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io, ptr, thread};
 
 use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
+use io_uring::IoUring;
 use rustix::process::{Resource, getrlimit};
 
 use crate::driver::{Driver, Features};
@@ -48,6 +50,17 @@ pub(super) fn set_up(name: &str, allowed: Features) -> io::Result<(Driver, Local
             .for_each(unregister_buffers);
     }
     Ok((driver, executor))
+}
+
+/// Holds as much locked memory as the rings of one executor. Where it can, it avoids glommio, which panics if it cannot start its thread.
+pub(super) fn on_trial() -> io::Result<Box<dyn Any>> {
+    let driver = awaiting_locked_memory(|| Driver::with_io_uring(Features::ALL))?;
+    if !driver.can_unregister_while_busy() {
+        drop(driver);
+        return Ok(Box::new(set_up("trial", Features::ALL)?));
+    }
+    let unused = || awaiting_locked_memory(|| IoUring::new(UNUSED_RING_DEPTH as u32));
+    Ok(Box::new((driver, [unused()?, unused()?, unused()?])))
 }
 
 pub(super) fn awaiting_locked_memory<T>(attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {

@@ -37,14 +37,16 @@ impl Runtime {
         blocking_threads: WorkerPool,
     ) -> Result<Self, ExecutorError> {
         let (driver, glommio) = match backend {
-            IoBackend::IoUring => {
-                let (driver, glommio) =
-                    rings::set_up(name, allowed).map_err(|error| ExecutorError::Ring {
+            IoBackend::IoUring => match rings::set_up(name, allowed) {
+                Ok((driver, glommio)) => (driver, Some(glommio)),
+                Err(error) => {
+                    backend::fall_back(name, &error).map_err(|reason| ExecutorError::Ring {
                         name: name.to_owned(),
-                        reason: error.to_string(),
+                        reason,
                     })?;
-                (driver, Some(glommio))
-            }
+                    return Self::new(name, IoBackend::Epoll, allowed, blocking_threads);
+                }
+            },
             IoBackend::Epoll => (
                 Driver::with_epoll(allowed).map_err(not_started(name))?,
                 None,

@@ -25,7 +25,7 @@ pub enum UringError {
 
 const UPGRADE: &str = "install Linux 5.15 or newer";
 
-const RAISE_LOCKED_MEMORY: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
+pub(super) const RAISE_LOCKED_MEMORY: &str = "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity; \
      docker or podman: --ulimit memlock=-1; for all logins: add '* - memlock unlimited' to /etc/security/limits.conf)";
 
 const ALLOW_IN_SECCOMP: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile \

@@ -9,7 +9,8 @@ readonly SLOWEST_COUNT=8
 begin_steps() { # RESUME OPTIONS
     local inputs
     inputs=$2\ $({ git ls-files -z --cached --others --exclude-standard | xargs -0 sha256sum || true; } 2>/dev/null | sha256sum)
-    if [ -n "$1" ] && [ "$(cat $progress/inputs 2>/dev/null)" = "$inputs" ]; then
+    # Without git, the list of files is empty and would show no change.
+    if [ -n "$1" ] && git ls-files >/dev/null 2>&1 && [ "$(cat $progress/inputs 2>/dev/null)" = "$inputs" ]; then
         echo "resuming: what has passed does not run again"
         sed -i '/^failed/d' $step_results
         return

@@ -347,25 +347,50 @@ fn a_reader_and_a_writer_wait_on_one_socket_whose_number_was_used_before() {
     });
 }
 
-#[test]
-fn glommios_unused_buffers_lock_no_memory() {
+/// Runs the calling test again in a child process, and returns true only there.
+fn is_alone_in_process(test: &str) -> bool {
     const CHILD: &str = "CORELOG_TEST_LOCKED_MEMORY";
-    if std::env::var_os(CHILD).is_none() {
-        // The counters are those of a whole process.
-        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = child
-            .arg("glommios_unused_buffers")
-            .env(CHILD, "1")
-            .output()
-            .unwrap();
-        return assert!(output.status.success(), "{output:?}");
+    if std::env::var_os(CHILD).is_some() {
+        return true;
     }
-    let bytes = backend::raise_locked_memory_limit().or(Some(8 << 20));
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = child.arg(test).env(CHILD, "1").output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains(" 1 passed"),
+        "{output:?}"
+    );
+    false
+}
+
+fn limit_locked_memory(bytes: u64) {
     let limit = rustix::process::Rlimit {
-        current: bytes,
-        maximum: bytes,
+        current: Some(bytes),
+        maximum: Some(bytes),
     };
     rustix::process::setrlimit(rustix::process::Resource::Memlock, limit).unwrap();
+}
+
+#[test]
+fn an_executor_uses_epoll_if_the_locked_memory_is_gone_after_the_trial() {
+    if !is_alone_in_process("locked_memory_is_gone_after_the_trial") {
+        return;
+    }
+    let selected = backend::select(None, 1).unwrap().backend();
+    limit_locked_memory(0);
+    block_on(sleep(MOMENT));
+    assert_eq!(backend::current(), IoBackend::Epoll);
+    assert_eq!(
+        backend::has_fallen_back_late(),
+        selected == IoBackend::IoUring
+    );
+}
+
+#[test]
+fn glommios_unused_buffers_lock_no_memory() {
+    if !is_alone_in_process("glommios_unused_buffers") {
+        return;
+    }
+    limit_locked_memory(backend::raise_locked_memory_limit().unwrap_or(8 << 20));
     block_on(async {
         let status = fs::read_to_string("/proc/self/status").unwrap();
         let pinned = status

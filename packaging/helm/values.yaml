@@ -132,7 +132,8 @@ restart:
 scaling:
   # Whether an upgrade moves replicas to brokers that are new or have none.
   rebalance: true
-  # The bytes per second that each broker sends and receives for moves.
+  # The bytes per second that each broker sends and receives for moves. Replicas are copied one at a time, so it must exceed the
+  # ingest of the busiest partition. The hook's log names a move that cannot end.
   throttle: 100MB
   # Makes the API server refuse `kubectl scale` to fewer brokers. Needs Kubernetes 1.30 and rights for the whole cluster.
   refuseKubectlScale: false

@@ -154,7 +154,7 @@ pub(super) const PARTITION: &str = "\
 These rules also apply to `cluster rebalance`, `cluster drain` and `topic alter --replication-factor`.
 
 With --yes, a command plans again, starts all moves at once, and finally transfers each moved partition to its preferred leader. The estimated time \
-is what the busiest broker needs at the throttle's rate, or at 100 MB/s, without new records.
+is what the busiest broker needs at the throttle's rate less the ingest, or at 100 MB/s.
 
 A plan file is UTF-8, or UTF-16 with a byte order mark. Its optional log_dirs has an absolute path or \"any\" for each replica:
   {\"version\": 1, \"partitions\": [{\"topic\": \"payments\", \"partition\": 0, \"replicas\": [3, 2]}]}

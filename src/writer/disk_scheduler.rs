@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use crate::disk_limit::DiskLimit;
 use crate::log_dir::LogDir;
-use crate::paid_until::{Background, Throttle};
+use crate::paid_until::{Background, Throttle, ThrottleClaim};
 use crate::sync_interval::SyncInterval;
 use corelog_base::config::{DiskRates, RemoteRates, ThrottleSide};
 use corelog_io::clock::{Clock, Monotonic};
@@ -54,6 +54,10 @@ const COST_SECONDS_MAX: f64 = 60.0;
 
 /// How often a task that waits for a throttle reads the configured rate again.
 const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
+
+/// The longest that a claim waits for replicas of a lower rank. It blocks the other throttled
+/// replicas of its connection meanwhile, and one of those may have come to rank first.
+const CLAIM_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Bytes that were charged to a replication or move throttle. They may be transferred once the throttle's rate has covered ("paid") them.
 /// Charges are paid first come, first served, across all shards.
@@ -228,7 +232,24 @@ impl DiskScheduler {
         }
     }
 
-    pub fn charge_throttle(&self, side: ThrottleSide, size_bytes: usize) -> ThrottleDebt {
+    /// Completes when the replication throttle has admitted `claim` and paid for `size_bytes`.
+    pub async fn pass_throttle(&self, side: ThrottleSide, claim: ThrottleClaim, size_bytes: usize) {
+        let (budgets, since) = (self.log_dir.throttle_budgets(), self.clock.monotonic());
+        loop {
+            let (rate, now) = (self.throttle_rate(side), self.clock.monotonic());
+            match budgets.admit(Throttle::Replication(side), claim, rate, now) {
+                Err(seconds) if now.since(since) < CLAIM_WAIT_MAX => {
+                    let wait = Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS));
+                    executor::sleep(wait.max(WAIT_MIN)).await;
+                }
+                _ => break,
+            }
+        }
+        self.until_paid(self.charge_throttle(side, size_bytes))
+            .await;
+    }
+
+    fn charge_throttle(&self, side: ThrottleSide, size_bytes: usize) -> ThrottleDebt {
         self.charge_to(Throttle::Replication(side), size_bytes)
     }
 

@@ -67,7 +67,7 @@ pub use directory::{Directory, DirectoryLock};
 pub use disk_scheduler::{DiskScheduler, ShardLoad, ThrottleDebt};
 pub use error::WriteError;
 pub use events::{SyncNeed, WaitingAppend, WaitingAppends, WriteEvents};
-pub use paid_until::Background;
+pub use paid_until::{Background, ThrottleClaim};
 pub use partition::PartitionSetup;
 pub use partition_writer::{Appended, PartitionWriter, WriteStatus};
 pub use space_check::note_space;

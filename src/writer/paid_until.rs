@@ -4,6 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use corelog_base::config::ThrottleSide;
+use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
 
 /// The most unused time that a rate limiter credits to later work. It makes up for timers that fire late.
@@ -11,6 +12,9 @@ const UNUSED_MAX: Duration = Duration::from_millis(5);
 
 /// A throttle saves up at most this many seconds of its rate. That makes up for the disk reads and round trips between two transfers.
 const THROTTLE_CREDIT_SECONDS_MAX: f64 = 0.1;
+
+/// A throttle that has saved up this many seconds of its rate has bytes to spare for any replica.
+const THROTTLE_SPARE_SECONDS: f64 = THROTTLE_CREDIT_SECONDS_MAX / 2.0;
 
 /// The kinds of background work that are rate-limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +58,22 @@ pub enum Throttle {
     Moves,
 }
 
+/// A replica that wants to use a replication throttle.
+#[derive(Clone, Copy, Debug)]
+pub struct ThrottleClaim {
+    pub partition: TopicPartition,
+    pub follower: NodeId,
+    /// The lowest rank goes first.
+    pub rank: i64,
+}
+
+impl ThrottleClaim {
+    fn yields_to(self, other: Self) -> bool {
+        self.rank > other.rank
+            && (self.partition, self.follower) != (other.partition, other.follower)
+    }
+}
+
 /// The token buckets of the replication and move throttles. They count bytes instead of time, so a new rate also applies to waiting bytes.
 #[derive(Debug, Default)]
 pub struct ThrottleBudgets(Mutex<[Budget; 3]>);
@@ -63,6 +83,8 @@ struct Budget {
     charged_bytes: u64,
     paid_bytes: f64,
     paid_at: Monotonic,
+    /// The claim that was admitted last.
+    holder: Option<ThrottleClaim>,
 }
 
 impl ThrottleBudgets {
@@ -71,6 +93,28 @@ impl ThrottleBudgets {
         self.with(throttle, rate, now, |budget| {
             budget.charged_bytes += size_bytes;
             budget.charged_bytes
+        })
+    }
+
+    /// Admits `claim`, whose bytes the caller must then charge, or returns the seconds after which
+    /// to ask again. A claim that ranks after the previous one gets only spare bytes, so a replica
+    /// that has stalled or ended needs to release nothing.
+    pub fn admit(
+        &self,
+        throttle: Throttle,
+        claim: ThrottleClaim,
+        rate: f64,
+        now: Monotonic,
+    ) -> Result<(), f64> {
+        self.with(throttle, rate, now, |budget| {
+            let saved_seconds = (budget.paid_bytes - budget.charged_bytes as f64) / rate;
+            if saved_seconds < THROTTLE_SPARE_SECONDS
+                && budget.holder.is_some_and(|holder| claim.yields_to(holder))
+            {
+                return Err(THROTTLE_SPARE_SECONDS - saved_seconds);
+            }
+            budget.holder = Some(claim);
+            Ok(())
         })
     }
 
@@ -96,5 +140,53 @@ impl ThrottleBudgets {
         budget.paid_bytes = paid_bytes_max.min(budget.paid_bytes + earned_bytes);
         budget.paid_at = budget.paid_at.max(now);
         work(budget)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::{PartitionIndex, TopicId};
+
+    const THROTTLE: Throttle = Throttle::Replication(ThrottleSide::Leader);
+    const RATE: f64 = 1_000.0;
+
+    /// Charges 100 ms of the rate if the claim is admitted.
+    fn sends(budgets: &ThrottleBudgets, follower: i32, rank: i64, at_ms: u64) -> bool {
+        let claim = ThrottleClaim {
+            partition: TopicPartition {
+                topic: TopicId::ZERO,
+                partition: PartitionIndex(0),
+            },
+            follower: NodeId(follower),
+            rank,
+        };
+        let now = Monotonic::ZERO + Duration::from_millis(at_ms);
+        let is_admitted = budgets.admit(THROTTLE, claim, RATE, now).is_ok();
+        if is_admitted {
+            budgets.charge(THROTTLE, 100, RATE, now);
+        }
+        is_admitted
+    }
+
+    #[test]
+    fn a_higher_rank_gets_only_what_the_throttle_has_to_spare() {
+        let budgets = ThrottleBudgets::default();
+        for at_ms in [0, 100, 200] {
+            assert!(sends(&budgets, 1, 5, at_ms));
+            assert!(!sends(&budgets, 2, 9, at_ms + 100));
+        }
+        assert!(sends(&budgets, 2, 9, 360));
+        assert!(sends(&budgets, 1, 5, 361));
+        assert!(!sends(&budgets, 2, 9, 400));
+    }
+
+    #[test]
+    fn a_replica_whose_rank_rises_keeps_the_throttle_until_a_lower_rank_claims_it() {
+        let budgets = ThrottleBudgets::default();
+        assert!(sends(&budgets, 1, 5, 0));
+        assert!(sends(&budgets, 1, 10, 100));
+        assert!(sends(&budgets, 2, 9, 150));
+        assert!(!sends(&budgets, 1, 10, 200));
     }
 }

@@ -57,7 +57,7 @@ pub(in crate::cli) fn rebalance(
     options: &MoveOptions,
 ) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let survey = Survey::for_plan(&mut cluster, options)?;
     let proposal = if only == Some(Scope::Disks) {
         survey.check_no_conflict(|_| true)?;
         Proposal::new(&survey, Vec::new(), options.throttle)
@@ -119,7 +119,7 @@ fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal,
 
 pub(in crate::cli) fn drain(node: NodeId, options: &MoveOptions) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let survey = Survey::for_plan(&mut cluster, options)?;
     let proposal = propose_drain(&survey, node, options.throttle)?;
     let is_registered = survey.brokers.contains_key(&node);
     let cordon = |cluster: &mut Cluster| {

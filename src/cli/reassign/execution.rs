@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::cost::Cost;
 use super::disks::DiskProposal;
 use super::progress::{Progress, ProgressBar};
 use super::proposal::{MoveState, Proposal, ProposedMove};
@@ -91,6 +92,15 @@ pub(super) fn conclude(
     result.map(|()| Outcome::Done)
 }
 
+/// With `--json`, the plan is printed only after the moves, which is too late for this warning.
+pub(super) fn warn_of_endless(cost: &Cost, options: &MoveOptions) {
+    if options.json
+        && let Some(warning) = cost.warning()
+    {
+        print_notice(&warning);
+    }
+}
+
 pub(super) fn execute(
     cluster: &mut Cluster,
     proposal: &mut Proposal,
@@ -99,6 +109,7 @@ pub(super) fn execute(
     if proposal.moves.is_empty() {
         return Ok(());
     }
+    warn_of_endless(&proposal.cost, options);
     let throttle = match options.throttle {
         Some(rate) => Throttle::prepare(cluster, proposal, rate)?,
         None => Throttle::default(),

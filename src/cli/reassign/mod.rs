@@ -7,8 +7,10 @@
 //! After a crash: the moves continue in the cluster, and the throttle stays until `corelog partition moves --wait` removes it.
 
 pub(super) mod brokers;
+mod cost;
 pub(super) mod disks;
 mod execution;
+mod ingest;
 pub(super) mod partitions;
 mod plan_file;
 mod progress;

@@ -114,7 +114,7 @@ fn move_partitions(arguments: &MoveArguments) -> Result<Outcome, CliError> {
     };
     let options = &arguments.options;
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let survey = Survey::for_plan(&mut cluster, options)?;
     let proposal = propose_targets(&survey, wanted.targets, options.throttle)?;
     let placements = &wanted.placements;
     if placements.is_empty() {
@@ -216,7 +216,7 @@ pub(in crate::cli) fn change_replication_factor(
 ) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
     cluster.topic(topic)?;
-    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let survey = Survey::for_plan(&mut cluster, options)?;
     let proposal = propose_factor(&survey, topic, replication_factor, options.throttle)?;
     carry_out(&mut cluster, proposal, options)
 }

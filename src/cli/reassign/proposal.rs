@@ -2,21 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Duration;
 
-use indicatif::{DecimalBytes, HumanDuration};
+use indicatif::DecimalBytes;
 use serde::Serialize;
 use serde_json::json;
 
+use super::cost::Cost;
 use super::node_list;
 use super::survey::Survey;
 use crate::cli::table::{Align, Table};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::metadata::TopicPartition;
 use corelog_metadata::balance::Move;
-
-/// The copy rate per broker that the estimated duration assumes if there is no throttle.
-const ASSUMED_BYTES_PER_SECOND: u64 = 100_000_000;
 
 /// The text output lists at most this many moves. The JSON output lists all.
 pub(super) const MOVES_SHOWN_MAX: usize = 20;
@@ -28,6 +25,7 @@ pub(super) struct Proposal {
     pub notes: Vec<String>,
     /// The running brokers that take part in the moves.
     pub involved: BTreeSet<NodeId>,
+    pub cost: Cost,
     loads: BTreeMap<NodeId, LoadChange>,
     throttle: Option<u64>,
 }
@@ -55,18 +53,10 @@ pub(super) enum MoveState {
     Superseded,
 }
 
-/// How many bytes a plan copies, and how fast.
-pub(super) struct Cost {
-    pub copy_bytes: u64,
-    pub busiest_broker_bytes: u64,
-    pub throttle: Option<u64>,
-}
-
 #[derive(Clone, Copy, Debug, Default)]
 struct LoadChange {
     before: Load,
     after: Load,
-    sent_bytes: u64,
     received_bytes: u64,
 }
 
@@ -111,6 +101,8 @@ impl Proposal {
         let mut loads: BTreeMap<_, _> =
             brokers.map(|node| (*node, LoadChange::default())).collect();
         let (mut moves, mut involved) = (Vec::new(), BTreeSet::new());
+        let mut sent: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut received: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (index, partition) in survey.partitions.iter().enumerate() {
             let (current, size_bytes) = (&partition.replicas, partition.size_bytes);
             let target = targets.remove(&index).filter(|target| target != current);
@@ -141,9 +133,11 @@ impl Proposal {
             for node in proposed.adding() {
                 loads.entry(node).or_default().received_bytes += size_bytes;
                 involved.extend(current.iter().copied().chain([node]));
-            }
-            if let Some(leader) = partition.leader {
-                loads.entry(leader).or_default().sent_bytes += proposed.copy_bytes();
+                let transfer = survey.transfer(&partition.name, size_bytes);
+                received.entry(node).or_default().push(transfer);
+                if let Some(leader) = partition.leader {
+                    sent.entry(leader).or_default().push(transfer);
+                }
             }
             moves.push(proposed);
         }
@@ -153,10 +147,16 @@ impl Proposal {
                 .get(node)
                 .is_some_and(|broker| !broker.is_down)
         });
+        let mut cost = Cost::new(moves.iter().map(ProposedMove::copy_bytes).sum(), throttle);
+        for transfers in sent.into_values().chain(received.into_values()) {
+            // A replication throttle serves one replica at a time.
+            cost.add(transfers, 1);
+        }
         Self {
             moves,
             notes: Vec::new(),
             involved,
+            cost,
             loads,
             throttle,
         }
@@ -174,20 +174,6 @@ impl Proposal {
             .count()
     }
 
-    pub fn copy_bytes(&self) -> u64 {
-        self.moves.iter().map(ProposedMove::copy_bytes).sum()
-    }
-
-    fn cost(&self) -> Cost {
-        let loads = self.loads.values();
-        let busiest = loads.map(|load| load.sent_bytes.max(load.received_bytes));
-        Cost {
-            copy_bytes: self.copy_bytes(),
-            busiest_broker_bytes: busiest.max().unwrap_or(0),
-            throttle: self.throttle,
-        }
-    }
-
     /// Returns the plan as JSON, in a superset of the format of `kafka-reassign-partitions.sh`.
     pub fn to_json(&self, status: &str) -> serde_json::Value {
         let partitions = self.moves.iter().map(ProposedMove::to_json);
@@ -199,8 +185,9 @@ impl Proposal {
             "status": status,
             "partitions": partitions.collect::<Vec<_>>(),
             "brokers": brokers.collect::<Vec<_>>(),
-            "copy_bytes": self.copy_bytes(),
-            "estimated_seconds": self.cost().estimated_seconds(),
+            "copy_bytes": self.cost.copy_bytes,
+            "estimated_seconds": self.cost.estimated_seconds(),
+            "needed_throttle_bytes_per_second": self.cost.needed_throttle(),
             "throttle_bytes_per_second": self.throttle,
             "notes": self.notes,
         })
@@ -254,30 +241,6 @@ impl Load {
     }
 }
 
-impl Cost {
-    pub fn estimated_seconds(&self) -> u64 {
-        self.busiest_broker_bytes.div_ceil(self.bytes_per_second())
-    }
-
-    fn bytes_per_second(&self) -> u64 {
-        self.throttle.unwrap_or(ASSUMED_BYTES_PER_SECOND)
-    }
-}
-
-impl fmt::Display for Cost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} to copy, about {} at {}/s per broker ({})",
-            DecimalBytes(self.copy_bytes),
-            HumanDuration(Duration::from_secs(self.estimated_seconds().max(1))),
-            DecimalBytes(self.bytes_per_second()),
-            self.throttle
-                .map_or("assumed; no throttle", |_| "throttled")
-        )
-    }
-}
-
 /// Writes the table of moves and the table of usage before and after. `moves` has only the first `MOVES_SHOWN_MAX` of `move_count` moves.
 pub(super) fn write_tables(
     f: &mut fmt::Formatter<'_>,
@@ -300,7 +263,7 @@ impl fmt::Display for Proposal {
         } else {
             let (moves, loads) = (self.moves_table(), self.loads_table());
             write_tables(f, &moves, self.moves.len(), &loads)?;
-            write!(f, "{}, {}", counted(self.moves.len(), "move"), self.cost())?;
+            write!(f, "{}, {}", counted(self.moves.len(), "move"), self.cost)?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{CANCEL_MOVES, WAIT_FOR_MOVES, some_of};
+use super::cost::Transfer;
+use super::ingest::{self, Ingest};
+use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
+use corelog_base::config::SHARD_COUNT;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::Resource;
@@ -22,6 +25,8 @@ pub(super) struct Survey {
     /// Sorted by name.
     pub partitions: Vec<SurveyedPartition>,
     pub in_progress: BTreeMap<TopicPartition, Reassignment>,
+    /// Measured only for a plan with a throttle.
+    pub ingests: BTreeMap<TopicPartition, Ingest>,
     /// The connection flags of this command, which error messages repeat in the commands that they suggest.
     pub flags: ConnectionFlags,
 }
@@ -39,6 +44,7 @@ pub(super) struct SurveyedBroker {
     pub room_bytes: u64,
     /// Empty for a broker that is down.
     pub directories: Vec<Directory>,
+    pub shard_count: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -87,6 +93,8 @@ impl Survey {
             }
             let broker = brokers.entry(running.node).or_default();
             broker.set_running(directories, disk_percent_max);
+            let shards = configs.iter().find(|entry| entry.name == SHARD_COUNT);
+            broker.shard_count = shards.and_then(|entry| entry.value.as_ref()?.parse().ok());
         }
         let mut partitions = Vec::new();
         for topic in metadata.topics {
@@ -104,8 +112,45 @@ impl Survey {
             brokers,
             partitions,
             in_progress,
+            ingests: BTreeMap::new(),
             flags: arguments.flags(),
         })
+    }
+
+    /// Like `take`. With a throttle, it also measures the ingest, which takes a second.
+    pub fn for_plan(cluster: &mut Cluster, options: &MoveOptions) -> Result<Self, CliError> {
+        let mut survey = Self::take(cluster, &options.cluster, options.max_disk_usage)?;
+        if options.throttle.is_some() {
+            survey.ingests = survey.measure_ingests(cluster)?;
+        }
+        Ok(survey)
+    }
+
+    fn measure_ingests(
+        &self,
+        cluster: &mut Cluster,
+    ) -> Result<BTreeMap<TopicPartition, Ingest>, CliError> {
+        let mut leaders = Vec::new();
+        for broker in cluster.brokers()? {
+            let sizes: BTreeMap<_, _> = (self.partitions.iter())
+                .filter(|partition| partition.leader == Some(broker.node))
+                .map(|partition| (&partition.name, partition.size_bytes))
+                .collect();
+            let surveyed = self.brokers.get(&broker.node);
+            if !sizes.is_empty() && surveyed.is_some_and(|surveyed| !surveyed.is_down) {
+                leaders.push((broker, sizes));
+            }
+        }
+        Ok(ingest::measure(cluster, &leaders))
+    }
+
+    pub fn transfer<'a>(&self, name: &'a TopicPartition, size_bytes: u64) -> Transfer<'a> {
+        let ingest = self.ingests.get(name).copied().unwrap_or_default();
+        Transfer {
+            name,
+            size_bytes,
+            ingest,
+        }
     }
 
     pub fn position(&self, name: &TopicPartition) -> Option<usize> {
@@ -248,6 +293,7 @@ impl Survey {
             brokers: (1..=broker_count).map(broker).collect(),
             partitions: (0..).zip(replica_lists).map(partition).collect(),
             in_progress: BTreeMap::new(),
+            ingests: BTreeMap::new(),
             flags: ConnectionFlags::default(),
         }
     }

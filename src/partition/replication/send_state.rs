@@ -4,7 +4,7 @@
 //!            the follower lags, or its next batches have left memory
 //!    Live  ---------------------------------------------------------->  Backlog or Throttled
 //!          <----------------------------------------------------------
-//!            one run has been sent, or the throttle no longer applies
+//!            one backlog run has been sent, or the throttle no longer applies
 //! ```
 //!
 //! Invariants:

@@ -13,7 +13,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::execution::{conclude, execute};
+use super::execution::{conclude, execute, warn_of_endless};
 use super::plan_file::Placement;
 use super::proposal::{MoveState, Proposal, ProposedMove};
 use super::supervision::Moves;
@@ -61,7 +61,7 @@ pub(super) fn carry_out(
         if options.yes && has_two_steps {
             prepare(cluster)?;
             execute(cluster, &mut proposal, options)?;
-            let survey = Survey::take(cluster, &options.cluster, options.max_disk_usage)?;
+            let survey = Survey::for_plan(cluster, options)?;
             disks = propose(&survey, &[])?;
             show(disks.to_string())?;
         } else {
@@ -72,6 +72,7 @@ pub(super) fn carry_out(
             prepare(cluster)?;
             execute(cluster, &mut proposal, options)?;
         }
+        warn_of_endless(&disks.cost, options);
         execution::execute(cluster, &mut disks.moves, options)
     };
     let result = run();
@@ -85,7 +86,7 @@ pub(in crate::cli) fn drain(
     options: &MoveOptions,
 ) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
-    let survey = Survey::take(&mut cluster, &options.cluster, options.max_disk_usage)?;
+    let survey = Survey::for_plan(&mut cluster, options)?;
     let mut disks = propose::drain(&survey, node, paths, options.limits())?;
     let (all, sources) = propose::find(&survey, node, paths).map_err(CliError::Input)?;
     if !options.json {
@@ -95,6 +96,7 @@ pub(in crate::cli) fn drain(
         cordon(&mut cluster, node, all, |at| {
             all[at].is_cordoned || sources.contains(&at)
         })?;
+        warn_of_endless(&disks.cost, options);
         execution::execute(&mut cluster, &mut disks.moves, options)?;
         if options.no_wait && !disks.moves.is_empty() {
             return Ok(());

@@ -1,18 +1,21 @@
 //! The moves between log directories that a command proposes, as text and as JSON.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use indicatif::DecimalBytes;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cli::reassign::proposal::{Cost, MOVES_SHOWN_MAX, MoveState, write_tables};
+use crate::cli::reassign::cost::Cost;
+use crate::cli::reassign::proposal::{MOVES_SHOWN_MAX, MoveState, write_tables};
 use crate::cli::reassign::survey::Survey;
 use crate::cli::table::{Align, Table};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::directories::Directory;
 use corelog_client::metadata::TopicPartition;
+
+/// How many moves between log directories each shard of a broker runs at once.
+const MOVES_PER_SHARD: usize = 2;
 
 #[derive(Debug, Default)]
 pub(in crate::cli::reassign) struct DiskProposal {
@@ -20,7 +23,7 @@ pub(in crate::cli::reassign) struct DiskProposal {
     pub notes: Vec<String>,
     /// The usage before and after the moves, for each online log directory of the brokers that have moves.
     loads: Vec<LoadChange>,
-    throttle: Option<u64>,
+    pub cost: Cost,
 }
 
 #[derive(Clone, Debug)]
@@ -127,8 +130,15 @@ impl DiskMove {
 impl DiskProposal {
     pub fn new(survey: &Survey, moves: Vec<DiskMove>, throttle: Option<u64>) -> Self {
         let mut loads = Vec::new();
+        let copy_bytes = moves.iter().map(|proposed| proposed.size_bytes).sum();
+        let mut cost = Cost::new(copy_bytes, throttle);
         for (node, broker) in &survey.brokers {
             let own: Vec<_> = moves.iter().filter(|it| it.broker == *node).collect();
+            let transfers = own
+                .iter()
+                .map(|proposed| survey.transfer(&proposed.name, proposed.size_bytes));
+            let concurrent_count = MOVES_PER_SHARD * broker.shard_count.unwrap_or(1);
+            cost.add(transfers.collect(), concurrent_count);
             let all = &broker.directories;
             let shown = all.iter().filter(|it| !own.is_empty() && !it.is_offline);
             loads.extend(shown.map(|directory| LoadChange::of(*node, directory, all, &own)));
@@ -137,7 +147,7 @@ impl DiskProposal {
             moves,
             notes: Vec::new(),
             loads,
-            throttle,
+            cost,
         }
     }
 
@@ -145,23 +155,13 @@ impl DiskProposal {
         self.moves.iter().filter(|it| it.state == state).count()
     }
 
-    fn cost(&self) -> Cost {
-        let mut bytes: BTreeMap<_, u64> = BTreeMap::new();
-        for proposed in &self.moves {
-            *bytes.entry(proposed.broker).or_default() += proposed.size_bytes;
-        }
-        Cost {
-            copy_bytes: bytes.values().sum(),
-            busiest_broker_bytes: bytes.into_values().max().unwrap_or(0),
-            throttle: self.throttle,
-        }
-    }
-
     /// Adds these moves to the JSON of the moves between brokers.
     pub fn add_to_json(&self, plan: &mut Value) {
         plan["log_dir_moves"] = self.moves.iter().map(DiskMove::to_json).collect();
         plan["log_dirs"] = json!(self.loads);
-        let cost = self.cost();
+        let cost = &self.cost;
+        let needed = &mut plan["needed_throttle_bytes_per_second"];
+        *needed = json!(needed.as_u64().max(cost.needed_throttle()));
         for (total, added) in [
             ("copy_bytes", cost.copy_bytes),
             ("estimated_seconds", cost.estimated_seconds()),
@@ -238,7 +238,7 @@ impl fmt::Display for DiskProposal {
             let shown = DiskMove::table(&self.moves[..self.moves.len().min(MOVES_SHOWN_MAX)]);
             write_tables(f, &shown, self.moves.len(), &self.loads_table())?;
             let moves = counted(self.moves.len(), "move");
-            write!(f, "{moves} between log directories, {}", self.cost())?;
+            write!(f, "{moves} between log directories, {}", self.cost)?;
         }
         self.notes.iter().try_for_each(|note| write!(f, "\n{note}"))
     }

@@ -416,9 +416,9 @@ impl ReplicaFetcher {
             epoch: last.leader_epoch,
             offset: last.next_offset(),
         };
-        if subscription.on_run(end, high_watermark, &self.context) {
-            let (disk, ticket) = (self.context.disk(), subscription.ticket());
-            self.held_acks.hold(disk, ticket, end.offset, size_bytes);
+        if let Some(claim) = subscription.on_run(end, size_bytes, high_watermark, &self.context) {
+            let ticket = subscription.ticket();
+            self.held_acks.hold(ticket, end.offset, claim, size_bytes);
         }
         self.parts
             .intake

@@ -8,20 +8,21 @@ use corelog_base::config::ThrottleSide;
 use corelog_base::model::Offset;
 use corelog_io::event::Signal;
 use corelog_peer::replication_message::Ticket;
-use corelog_writer::{DiskScheduler, ThrottleDebt};
+use corelog_writer::{DiskScheduler, ThrottleClaim};
 
 #[derive(Default)]
 pub struct HeldAcks {
-    /// The end offset of each held run of batches, in the order in which the throttle releases them.
-    runs: RefCell<VecDeque<(Ticket, Offset, ThrottleDebt)>>,
+    /// The end offset, claim and bytes of each held run of batches, in the order in which the throttle releases them.
+    runs: RefCell<VecDeque<(Ticket, Offset, ThrottleClaim, usize)>>,
     added: Signal,
 }
 
 impl HeldAcks {
-    /// Charges `size_bytes` to the throttle, and holds the acknowledgement of the batches below `end`.
-    pub fn hold(&self, disk: &DiskScheduler, ticket: Ticket, end: Offset, size_bytes: usize) {
-        let debt = disk.charge_throttle(ThrottleSide::Follower, size_bytes);
-        self.runs.borrow_mut().push_back((ticket, end, debt));
+    /// Holds the acknowledgement of the batches below `end` until the throttle has paid for them.
+    pub fn hold(&self, ticket: Ticket, end: Offset, claim: ThrottleClaim, size_bytes: usize) {
+        self.runs
+            .borrow_mut()
+            .push_back((ticket, end, claim, size_bytes));
         self.added.raise();
     }
 
@@ -30,8 +31,9 @@ impl HeldAcks {
         loop {
             let oldest = self.runs.borrow_mut().pop_front();
             match oldest {
-                Some((ticket, end, debt)) => {
-                    disk.until_paid(debt).await;
+                Some((ticket, end, claim, size_bytes)) => {
+                    disk.pass_throttle(ThrottleSide::Follower, claim, size_bytes)
+                        .await;
                     return (ticket, end);
                 }
                 None => self.added.wait().await,

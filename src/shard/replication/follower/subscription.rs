@@ -8,13 +8,15 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replication::LeaderProcess;
 use crate::hosted::replies::Replies;
 use crate::replication::follower::truncations::Truncations;
-use crate::replication::throttle::Throttles;
+use crate::replication::throttle::{ThrottledRun, Throttles};
+use corelog_base::config::ThrottleSide;
 use corelog_base::model::{FilePosition, LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
 use corelog_metadata::{ClusterLevel, LogEnd, Loss};
 use corelog_partition::replication::receive_state::ReceiveState;
 use corelog_partition::replication::run_check::RunCheck;
 use corelog_peer::replication_message::{FromFollower, Position, Span, Ticket};
+use corelog_writer::ThrottleClaim;
 
 pub struct Subscription {
     partition: Rc<HostedPartition>,
@@ -182,13 +184,29 @@ impl Subscription {
         (self.state.next_run_check(), position)
     }
 
-    /// Records validated batches that end at `end`, and that came with the leader's `high_watermark`. Returns whether their acknowledgement
-    /// must wait for `follower.replication.throttled.rate`.
-    pub fn on_run(&mut self, end: LogEnd, high_watermark: Offset, context: &ShardContext) -> bool {
+    /// Records validated batches that end at `end`, and that came with the leader's `high_watermark`. Returns a claim if their
+    /// acknowledgement must wait for `follower.replication.throttled.rate`.
+    pub fn on_run(
+        &mut self,
+        end: LogEnd,
+        size_bytes: usize,
+        high_watermark: Offset,
+        context: &ShardContext,
+    ) -> Option<ThrottleClaim> {
         let is_throttled =
             end.offset <= high_watermark && self.throttles.current(context).on_follower;
+        let run = ThrottledRun {
+            from: self.state.received().offset,
+            end: end.offset,
+            size_bytes,
+            high_watermark,
+        };
         self.state.on_run(end, is_throttled);
-        is_throttled
+        is_throttled.then(|| {
+            let rate = context.disk().throttle_rate(ThrottleSide::Follower);
+            let now = context.clock().monotonic();
+            self.throttles.claim(&self.partition, run, rate, now)
+        })
     }
 
     pub fn on_throttle_paid(&mut self, end: Offset) {

@@ -25,6 +25,10 @@ use corelog_io::executor;
 use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::{Cut, Span, Ticket};
 
+/// The most throttled partitions that are compared before each run. The queue rotates, so a few
+/// runs find the lowest rank among thousands.
+const COMPARED_COUNT_MAX: usize = 64;
+
 pub struct CatchUp {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
@@ -32,6 +36,8 @@ pub struct CatchUp {
     repairs: RepairRequests,
     backlog: PartitionQueue,
     throttled: PartitionQueue,
+    /// The throttled partition that was chosen last.
+    favoured: Cell<Option<TopicPartition>>,
     /// Partitions that could not be read. They are queued again at the next heartbeat.
     retries: RefCell<FxHashSet<TopicPartition>>,
     is_stopped: Cell<bool>,
@@ -52,6 +58,7 @@ impl CatchUp {
             repairs: RepairRequests::default(),
             backlog: PartitionQueue::default(),
             throttled: PartitionQueue::default(),
+            favoured: Cell::new(None),
             retries: RefCell::default(),
             is_stopped: Cell::new(false),
             stopped: Signal::new(),
@@ -126,10 +133,40 @@ impl CatchUp {
         self.retries.borrow_mut().insert(id);
     }
 
+    /// Chooses the partition that sends next. Unthrottled partitions alternate. Throttled ones stay
+    /// queued while they are throttled and readable, and the lowest rank sends.
+    fn choose(&self, priority: PriorityClass) -> Option<TopicPartition> {
+        if priority != PriorityClass::Throttled {
+            return self.queue(priority).take();
+        }
+        let queued = std::iter::from_fn(|| self.throttled.take());
+        let ranked: Vec<_> = (self.favoured.get().into_iter().chain(queued))
+            .filter_map(|id| self.throttle_rank(id).map(|rank| (id, rank)))
+            .take(COMPARED_COUNT_MAX)
+            .collect();
+        for (id, _) in &ranked {
+            self.throttled.enqueue(*id);
+        }
+        let first = ranked.into_iter().min_by_key(|(_, rank)| *rank);
+        self.favoured.set(first.map(|(id, _)| id));
+        self.favoured.get()
+    }
+
+    /// `None` unless the partition is ready to send a throttled run.
+    fn throttle_rank(&self, id: TopicPartition) -> Option<i64> {
+        if self.retries.borrow().contains(&id) {
+            return None;
+        }
+        self.subscriptions.with(id, |subscription, _| {
+            (subscription.priority() == PriorityClass::Throttled)
+                .then(|| subscription.throttle_rank(&self.context))
+        })?
+    }
+
     async fn run(self: Rc<Self>, priority: PriorityClass) {
         while !self.is_stopped.get() {
             let has_room = self.subscriptions.sender().has_room(priority);
-            let Some(id) = has_room.then(|| self.queue(priority).take()).flatten() else {
+            let Some(id) = has_room.then(|| self.choose(priority)).flatten() else {
                 self.queue(priority).wait().await;
                 continue;
             };
@@ -171,7 +208,9 @@ impl CatchUp {
             let mut throttled = Throttled::default();
             if priority == PriorityClass::Throttled {
                 throttled = subscription.throttled(&self.context);
-                sender.window().set_throttle(self.rate_of(throttled));
+                sender
+                    .window()
+                    .set_throttle(throttled.rate_on_leader(&self.context));
             }
             let max_bytes = sender.run_bytes(priority);
             let in_memory = subscription.read_from_memory(max_bytes);
@@ -209,11 +248,6 @@ impl CatchUp {
                 }
             }
         };
-        if throttled.on_leader {
-            let disk = self.context.disk();
-            let debt = disk.charge_throttle(ThrottleSide::Leader, run.bytes.len());
-            future::or(disk.until_paid(debt), self.stopped.wait()).await;
-        }
         let is_unchanged = |subscription: &Subscription| {
             (
                 subscription.ticket(),
@@ -221,6 +255,17 @@ impl CatchUp {
                 subscription.priority(),
             ) == (ticket, from, priority)
         };
+        let claim = self.subscriptions.with(id, |subscription, _| {
+            (throttled.on_either_side() && is_unchanged(subscription))
+                .then(|| subscription.claim_throttle(&run, &self.context))
+        });
+        if throttled.on_leader
+            && let Some(claim) = claim.flatten()
+        {
+            let disk = self.context.disk();
+            let passed = disk.pass_throttle(ThrottleSide::Leader, claim, run.bytes.len());
+            future::or(passed, self.stopped.wait()).await;
+        }
         self.subscriptions.with(id, |subscription, sender| {
             if is_unchanged(subscription) {
                 subscription.send_run(run, &self.context, sender);
@@ -244,16 +289,6 @@ impl CatchUp {
         {
             self.subscriptions
                 .send_truncation(ticket, Cut::Evicted(pointer.end));
-        }
-    }
-
-    /// The lower of the leader's and the follower's replication throttle rates, as far as they apply and are known, in bytes per second.
-    fn rate_of(&self, throttled: Throttled) -> f64 {
-        let follower = throttled.follower_bytes_per_second.unwrap_or(f64::MAX);
-        if throttled.on_leader {
-            follower.min(self.context.disk().throttle_rate(ThrottleSide::Leader))
-        } else {
-            follower
         }
     }
 }

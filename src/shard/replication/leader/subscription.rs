@@ -7,7 +7,7 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::replication::leader::sender::Sender;
-use crate::replication::throttle::{Throttled, Throttles};
+use crate::replication::throttle::{Throttled, ThrottledRun, Throttles};
 use corelog_base::model::{NodeId, Offset};
 use corelog_partition::followers::{Followers, ProbeRound, SubscriptionId};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
@@ -15,6 +15,7 @@ use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::replication_message::Ticket;
 use corelog_storage::log::ReadPlace;
 use corelog_storage::reading::byte_run::ByteRun;
+use corelog_writer::ThrottleClaim;
 
 pub struct Subscription {
     ticket: Ticket,
@@ -90,6 +91,27 @@ impl Subscription {
         self.throttles.current(context)
     }
 
+    /// The follower's place among the throttled replicas. The lowest rank goes first.
+    pub fn throttle_rank(&mut self, context: &ShardContext) -> i64 {
+        let rate = self.throttled(context).rate_on_leader(context);
+        let high_watermark = self.partition.replica().high_watermark();
+        let now = context.clock().monotonic();
+        self.throttles.rank(self.next(), high_watermark, rate, now)
+    }
+
+    /// Records that `run` is the next throttled run, and returns its claim on the throttle.
+    pub fn claim_throttle(&mut self, run: &Run, context: &ShardContext) -> ThrottleClaim {
+        let rate = self.throttled(context).rate_on_leader(context);
+        let run = ThrottledRun {
+            from: self.next(),
+            end: run.end,
+            size_bytes: run.bytes.len(),
+            high_watermark: self.partition.replica().high_watermark(),
+        };
+        let now = context.clock().monotonic();
+        self.throttles.claim(&self.partition, run, rate, now)
+    }
+
     /// Sends batches directly from the in-memory buffers that are being written to disk. Hands a lagging follower to a catch-up task instead if
     /// the high watermark does not wait for that follower, or if its next batches are no longer in memory.
     pub fn send_live(&mut self, context: &ShardContext, sender: &mut Sender) -> LiveStep {
@@ -145,7 +167,12 @@ impl Subscription {
         let log_end = self.partition.replica().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);
         self.send(Some(context.pinned().lend(run.bytes)), sender);
-        self.state.end_catch_up();
+        // Stay throttled, or another partition would take the throttle before `send_live` runs.
+        let replica = self.partition.replica();
+        let throttled_end = replica.high_watermark().min(replica.log().durable().offset);
+        if self.priority() != PriorityClass::Throttled || run.end >= throttled_end {
+            self.state.end_catch_up();
+        }
     }
 
     pub fn send_high_watermark(&mut self, sender: &mut Sender) {

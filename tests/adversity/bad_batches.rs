@@ -402,7 +402,7 @@ fn a_decompression_bomb_is_refused_at_the_size_limit() {
             .build()
             .into();
         assert!(bomb.len() < 1_000_000, "{} bytes", bomb.len());
-        let before_bytes = broker.resident_bytes();
+        let before_bytes = broker.settled_resident_bytes();
         let answer = produce(&mut client, "t", bomb).expect_err("a bomb");
         assert_eq!(
             answer.error_code,

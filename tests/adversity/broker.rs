@@ -197,7 +197,7 @@ impl Broker {
         while same_count < 10 && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(20));
             let bytes = self.resident_bytes();
-            same_count = if bytes == last_bytes {
+            same_count = if bytes == last_bytes && !self.is_prefaulting() {
                 same_count + 1
             } else {
                 0
@@ -205,6 +205,16 @@ impl Broker {
             last_bytes = bytes;
         }
         last_bytes
+    }
+
+    /// The thread that pre-faults memory gets only idle CPU time, so on a busy machine it can have
+    /// work left although the memory has not changed for seconds.
+    fn is_prefaulting(&self) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.process.id())).unwrap();
+        threads.flatten().any(|thread| {
+            let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+            status.contains("Name:\tpage-toucher") && !status.contains("State:\tS")
+        })
     }
 
     /// Counts the process's open file descriptors in `/proc`.
@@ -314,8 +324,15 @@ fn ask(admin: SocketAddr, path: &str) -> std::io::Result<String> {
     Ok(reply)
 }
 
-/// Returns two unused loopback addresses. The first port stays bound until the second is chosen, so they differ.
-fn free_addresses() -> [SocketAddr; 2] {
-    let held = [0, 1].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-    held.map(|listener| listener.local_addr().unwrap())
+/// Reserves two loopback addresses for a minute, by leaving a connection in TIME_WAIT on each. A
+/// broker can bind such a port, but the kernel does not choose it for another test's socket.
+pub fn free_addresses() -> [SocketAddr; 2] {
+    [0, 1].map(|_| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut client = TcpStream::connect(address).unwrap();
+        drop(listener.accept().unwrap());
+        client.read_to_end(&mut Vec::new()).unwrap();
+        address
+    })
 }

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::broker::free_addresses;
+
 /// The timeout that makes a stuck broker fail the test instead of hanging it.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -107,12 +109,6 @@ impl Drop for Broker {
             process.wait().unwrap();
         }
     }
-}
-
-/// Returns two unused loopback addresses. The first port stays bound until the second is chosen, so they differ.
-fn free_addresses() -> [SocketAddr; 2] {
-    let held = [0, 1].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
-    held.map(|listener| listener.local_addr().unwrap())
 }
 
 fn text(bytes: &[u8]) -> &str {

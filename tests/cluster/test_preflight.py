@@ -1,5 +1,6 @@
 """If preflight passes, the broker starts. Preflight names what a start would refuse."""
 
+import functools
 import json
 import os
 import re
@@ -56,6 +57,16 @@ def test_a_running_broker_is_one_warning_and_no_failure(binary, folder):
     broker.stop()
 
 
+def test_too_little_locked_memory_is_only_a_warning_beside_a_running_broker(binary, folder):
+    launcher = write_launcher(folder / "limited", f"ulimit -l 256\nexec {shlex.quote(binary)}")
+    broker, limited = Corelog(binary, folder), Corelog(launcher, folder, ["io.backend=io_uring"])
+    assert "locked memory" in findings(limited, "fail")
+    broker.start()
+    assert "running broker" in findings(limited, "warn")["locked memory"]
+    assert not findings(limited, "fail")
+    broker.stop()
+
+
 def test_a_directory_of_another_node_or_without_its_metadata_fails(binary, folder):
     broker = Corelog(binary, folder, ["node.id=2"])
     broker.start()
@@ -79,16 +90,31 @@ def test_a_broker_starts_with_the_fewest_open_files_that_preflight_accepts(binar
     broker.stop()
 
 
+def with_thread_limit(binary, folder, backend, count):
+    """Needs root. The limit counts all threads of a real user id, so the broker gets an unused one."""
+    user = f"setpriv --ruid={1_000_000 + os.getpid()} --bounding-set=-sys_admin,-sys_resource"
+    launcher = write_launcher(folder / "limited", f"exec prlimit --nproc={count} {user} {shlex.quote(binary)}")
+    return Corelog(launcher, folder, [f"io.backend={backend}"])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("backend", ["io_uring", "epoll"])
+def test_a_start_with_too_few_threads_continues_or_fails_without_a_panic(binary, folder, backend):
+    for count in range(1, 30):
+        broker = with_thread_limit(binary, folder, backend, count)
+        try:
+            broker.start()
+        except BrokerError:
+            assert broker.process and broker.process.returncode == 1, count
+        broker.process.kill()
+        broker.process.wait()
+        assert "panicked" not in broker.log_path.read_text(), count
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("backend", ["io_uring", "epoll"])
 def test_a_broker_starts_with_the_threads_that_preflight_asks_for(binary, folder, backend):
-    """Needs root. The limit counts all threads of a real user id, so the broker gets an unused one."""
-
-    def limited(count):
-        user = f"setpriv --ruid={1_000_000 + os.getpid()} --bounding-set=-sys_admin,-sys_resource"
-        launcher = write_launcher(folder / "limited", f"exec prlimit --nproc={count} {user} {shlex.quote(binary)}")
-        return Corelog(launcher, folder, [f"io.backend={backend}"])
-
+    limited = functools.partial(with_thread_limit, binary, folder, backend)
     expect_refusal(limited(12), "threads")
     needed = int(re.search(r"up to (\d+)", findings(limited(12), "fail")["threads"])[1])
     broker = limited(needed)

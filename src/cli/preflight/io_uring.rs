@@ -10,12 +10,26 @@ pub(in crate::cli) const IO_URING: &str = "io_uring";
 const LOCKED_MEMORY: &str = "locked memory";
 
 /// Selects the backend as a broker would, so the later checks use it too. Returns the findings for io_uring and for locked memory.
-pub(super) fn checks(config: &BrokerConfig) -> [Finding; 2] {
+pub(super) fn checks(config: &BrokerConfig, is_running: impl FnOnce() -> bool) -> [Finding; 2] {
     let selection = io_backend::select(config, shard_count(config));
     let limit = backend::raise_locked_memory_limit();
     let limit = limit.map_or("unlimited".to_owned(), |bytes| {
         format!("{} KiB", bytes / 1024)
     });
+    if let Err(error) | Ok(Selection::Fallback(error)) = &selection
+        && matches!(error, UringError::LockedMemory { .. })
+        && is_running()
+    {
+        let found = format!("{limit}; too little for more rings beside the running broker");
+        let fix = format!(
+            "run preflight after that broker has stopped, or {}",
+            error.fix()
+        );
+        return [
+            Finding::warn(IO_URING, "not checked, for lack of locked memory", &fix),
+            Finding::warn(LOCKED_MEMORY, found, fix),
+        ];
+    }
     let locked_memory = match &selection {
         Err(error @ UringError::LockedMemory { .. }) => {
             Finding::fail(LOCKED_MEMORY, limit, error.fix())

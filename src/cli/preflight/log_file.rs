@@ -52,6 +52,12 @@ pub(super) fn check(directory: &Path) -> Finding {
             "cannot be checked on a full disk",
             super::data_directory::room(directory),
         ),
+        Err(DiskError::File { source, .. } | DiskError::Range { source, .. })
+            if source.raw_os_error() == Some(libc::ECANCELED) =>
+        {
+            let found = format!("io_uring cannot start a worker thread: {source}");
+            Finding::fail(LOG_FILE, found, "raise the limit on threads (ulimit -u)")
+        }
         Err(error) => Finding::fail(
             LOG_FILE,
             error.to_string(),

@@ -26,22 +26,26 @@ pub use report::{Finding, Report, Status};
 /// Runs every check for a broker with this config. As a side effect, raises this process's soft resource limits to the hard limits, which
 /// a broker needs.
 pub fn run(data: &Path, config: &BrokerConfig) -> Report {
-    Report::new(data, check_machine(data, config))
+    Report::new(data, check_machine(data, config, || false))
 }
 
 /// Like `run`, but also tries the steps of a start, and checks the remote store. A starting broker
 /// skips the store, because it must start while the store is down.
 pub(super) fn run_with_store(config: &BrokerConfig) -> Report {
-    let mut findings = check_machine(&config.log_dir, config);
+    let mut findings = check_machine(&config.log_dir, config, || start::is_broker_running(config));
     findings.extend(start::checks(config));
     findings.extend(config.remote_store().as_ref().map(remote_store::check));
     Report::new(&config.log_dir, findings).with_log_dirs(config.log_dirs())
 }
 
-fn check_machine(data: &Path, config: &BrokerConfig) -> Vec<Finding> {
+fn check_machine(
+    data: &Path,
+    config: &BrokerConfig,
+    is_running: impl FnOnce() -> bool,
+) -> Vec<Finding> {
     // These checks run first, because they raise the resource limits (`ulimit`) that the other checks run under.
     let open_files = resource_limits::open_files(config);
-    let [rings, locked_memory] = io_uring::checks(config);
+    let [rings, locked_memory] = io_uring::checks(config, is_running);
     let can_run_executor = [&locked_memory, &open_files, &rings]
         .iter()
         .all(|finding| finding.status != Status::Fail);

@@ -49,6 +49,11 @@ pub(super) fn checks(config: &BrokerConfig) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn is_broker_running(config: &BrokerConfig) -> bool {
+    let home = find_home(config).map(|home| home.source.unwrap_or(home.path));
+    home.is_ok_and(|home| matches!(is_locked(&home), Ok(true)))
+}
+
 fn is_locked(home: &Path) -> io::Result<bool> {
     let file = File::options()
         .read(true)

@@ -8,7 +8,7 @@ use io_uring::{IoUring, Probe, opcode};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::rings;
-use super::uring_error::{RAISE_LOCKED_MEMORY, UringError};
+use super::uring_error::{RAISE_LOCKED_MEMORY, UringError, fix_for};
 
 /// glommio refuses to start with less.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
@@ -109,17 +109,20 @@ pub fn has_fallen_back_late() -> bool {
 /// Changes to epoll after an executor got no rings: the user's other processes may have taken the locked memory since the trial.
 /// If io_uring is configured, returns the error with advice instead.
 pub(super) fn fall_back(executor: &str, error: &io::Error) -> Result<(), String> {
+    // glommio reports a lack of locked memory without an error number.
+    let fix = match error.raw_os_error() {
+        Some(_) => fix_for(error),
+        None => RAISE_LOCKED_MEMORY.to_owned(),
+    };
     let mut selected = selected();
     match *selected {
         Some(Selected::Preferred) => {
             *selected = Some(Selected::FellBackLate);
-            tracing::warn!(executor, %error, fix = RAISE_LOCKED_MEMORY, "using epoll from this executor on, because it cannot set up io_uring");
+            tracing::warn!(executor, %error, fix = fix.as_str(), "using epoll from this executor on, because it cannot set up io_uring");
             Ok(())
         }
         Some(Selected::FellBackLate) => Ok(()),
-        Some(Selected::Fixed(_)) | None => Err(format!(
-            "{error}; set io.backend=auto, or {RAISE_LOCKED_MEMORY}"
-        )),
+        Some(Selected::Fixed(_)) | None => Err(format!("{error}; set io.backend=auto, or {fix}")),
     }
 }
 

@@ -41,6 +41,7 @@ pub(super) fn set_up(name: &str, allowed: Features) -> io::Result<(Driver, Local
             .io_memory(0)
             .ring_depth(UNUSED_RING_DEPTH)
             .preempt_timer(NEVER_PREEMPT);
+        try_thread()?;
         Ok(builder.make()?)
     })?;
     if let Some(Ok(before)) = rings_before {
@@ -50,6 +51,18 @@ pub(super) fn set_up(name: &str, allowed: Features) -> io::Result<(Driver, Local
             .for_each(unregister_buffers);
     }
     Ok((driver, executor))
+}
+
+/// Fails if the system refuses one more thread, where glommio would panic.
+fn try_thread() -> io::Result<()> {
+    let trial = thread::Builder::new().spawn(|| fs::canonicalize("/proc/thread-self"))?;
+    // A joined thread counts against the limits until the kernel has removed it.
+    if let Ok(Ok(entry)) = trial.join() {
+        while entry.exists() {
+            thread::sleep(Duration::from_micros(100));
+        }
+    }
+    Ok(())
 }
 
 /// Holds as much locked memory as the rings of one executor. Where it can, it avoids glommio, which panics if it cannot start its thread.

@@ -56,7 +56,9 @@ fn with_backend(backend: IoBackend, test: fn(Runtime)) {
         let (done, is_done) = mpsc::channel();
         thread::spawn(move || {
             let threads = blocking_threads("stress", 2).unwrap();
-            test(Runtime::new("stress", backend, features, threads).unwrap());
+            let runtime = Runtime::new("stress", backend, features, threads).unwrap();
+            assert!(!backend::has_fallen_back_late(), "io_uring is not tested");
+            test(runtime);
             done.send(())
         });
         assert_eq!(

@@ -59,7 +59,7 @@ impl UringError {
     }
 }
 
-fn fix_for(error: &io::Error) -> String {
+pub(super) fn fix_for(error: &io::Error) -> String {
     let sysctl = fs::read_to_string("/proc/sys/kernel/io_uring_disabled");
     let surroundings = Surroundings {
         is_in_pod: pod::is_in_pod(),

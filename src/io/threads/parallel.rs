@@ -9,6 +9,7 @@ use crate::simulation;
 
 /// Runs `work` for all items on `thread_count` threads, and returns the results in no particular order. Blocks until all threads finish.
 /// After the first error, no thread starts another item. If a thread panics, the caller panics.
+/// If the system refuses threads, the work runs on fewer, or on the caller's thread.
 pub fn for_all<T, R, E>(
     items: Vec<T>,
     thread_count: usize,
@@ -42,8 +43,11 @@ where
     };
     thread::scope(|scope| {
         let threads: Vec<_> = (0..thread_count.max(1))
-            .map(|_| scope.spawn(do_some))
+            .map_while(|_| thread::Builder::new().spawn_scoped(scope, do_some).ok())
             .collect();
+        if threads.is_empty() {
+            return do_some();
+        }
         let mut all = Vec::new();
         let mut failed = None;
         for thread in threads {

@@ -82,4 +82,4 @@ def write(folder: pathlib.Path, comparisons: Sequence[Comparison], notes: Sequen
     header = {"schema": "corelog-client-cases", "schema_version": 1, "complete": is_complete, "provenance": provenance}
     results.write_json(folder / "clients.json", {**header, "notes": notes, "cases": cases})
     lines = [] if is_complete else ["Partial: the series was interrupted."]
-    (folder / "clients.txt").write_text("\n".join([*lines, *notes, *(each.text() for each in comparisons), ""]))
+    results.write_text(folder / "clients.txt", "\n".join([*lines, *notes, *(each.text() for each in comparisons), ""]))

@@ -8,6 +8,8 @@ import pathlib
 import subprocess
 from collections.abc import Sequence
 
+from harness import io_backend
+
 from . import client_report, results
 from .client_cases import Case
 from .client_programs import Programs
@@ -32,6 +34,9 @@ class Series:
         """Returns the exit code. The report is also written after Ctrl-C."""
         comparisons: list[Comparison] = []
         provenance, is_complete = results.provenance(), False
+        backends = {cluster.name: backend for cluster in self.clusters if (backend := io_backend.of(cluster.pids))}
+        if len(set(backends.values())) > 1:
+            notes = [*notes, *(f"I/O backend of {side}: {backend}." for side, backend in backends.items())]
         try:
             for case in cases:
                 for rate in case.rates:

@@ -10,6 +10,8 @@ import subprocess
 import sys
 import time
 
+from harness import io_backend
+
 from . import CHECKOUT
 
 
@@ -65,8 +67,20 @@ def cpu_model():
 
 def write_json(path, content):
     """Paths in the checkout are given from its root: where it lies says nothing about a result."""
+    # A script takes its provenance before it starts a broker.
+    backend = io_backend.of_all()
+    if backend and "provenance" in content:
+        content = {**content, "provenance": {**content["provenance"], "io_backend": backend}}
+    elif backend and "argv" in content:
+        content = {**content, "io_backend": backend}
     text = json.dumps(content, indent=1).replace(f"{CHECKOUT}/", "")
     path.write_text(text + "\n")
+
+
+def write_text(path, text):
+    """Ends the report with the I/O backend, if this process has started Corelog."""
+    backend = io_backend.of_all()
+    path.write_text(f"{text.rstrip()}\n\nCorelog's I/O backend: {backend}\n" if backend else text)
 
 
 def without_checkout(folder):

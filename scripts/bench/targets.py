@@ -20,5 +20,5 @@ def summary(rows: list[Row]) -> str:
 
 def write_report(folder: pathlib.Path, rows: list[Row], provenance: dict[str, Any]) -> None:
     folder.mkdir(parents=True, exist_ok=True)
-    (folder / "report.txt").write_text(summary(rows) + "\n")
+    results.write_text(folder / "report.txt", summary(rows) + "\n")
     results.write_json(folder / "report.json", {"provenance": provenance, "figures": {row[0]: row[1] for row in rows}})

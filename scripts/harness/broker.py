@@ -8,6 +8,7 @@ import socket
 import subprocess
 import time
 
+from . import io_backend
 from .ports import reserve
 
 READY_TIMEOUT_S = 180
@@ -59,6 +60,7 @@ class Corelog:
 
     def wait_until_ready(self):
         wait_until_ready(self, self.is_ready)
+        io_backend.note(self.process.pid)
 
     def is_ready(self):
         connection = http.client.HTTPConnection("127.0.0.1", self.admin_port, timeout=2)

@@ -1,5 +1,6 @@
 """A cluster that scripts/cluster runs."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -10,6 +11,7 @@ import sys
 import time
 import urllib.request
 
+from . import io_backend
 from .ports import reserve
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/cluster"
@@ -56,6 +58,7 @@ class LocalCluster:
         said = run(sys.executable, SCRIPT, command, self.folder, *arguments)
         for node, pid, client, admin in re.findall(r"^node (\d+) pid (\d+) client (\S+) admin (\S+)$", said, re.M):
             self.pids[int(node)], self.admins[int(node)] = int(pid), admin
+            io_backend.note(int(pid))
             if int(node) <= self.count:
                 self.clients[int(node)] = self.plaintext.format(id=node) if self.plaintext else client
 
@@ -76,7 +79,12 @@ class LocalCluster:
         """Sends SIGSTOP and waits for it: on a busy machine some threads run on for a while."""
         os.kill(self.pids[node], signal.SIGSTOP)
         threads = pathlib.Path(f"/proc/{self.pids[node]}/task")
-        until(f"node {node} is stopped", lambda: all("State:\tT" in it.read_text() for it in threads.glob("*/status")))
+
+        def is_stopped():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                return all("State:\tT" in it.read_text() for it in threads.glob("*/status"))
+
+        until(f"node {node} is stopped", is_stopped)
 
     def describe(self):
         return json.loads(run(self.binary, "cluster", "describe", "--json", "-b", self.bootstrap))

@@ -16,6 +16,7 @@ from collections.abc import Callable, Generator, Iterator
 import pytest
 from harness import descendants
 from harness.clusters import Clusters, StartCluster
+from harness.live_files import find
 from harness.suite import CACHE, CHECKOUT
 from pytest_timeout import Settings
 from testkit import results_file
@@ -91,7 +92,7 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
         if item.get_closest_marker("sequence"):
             item.parent.stash[FIRST_FAILURE] = item.name
         if folder := item.config.stash.get(FOLDER, None):
-            for log in sorted(folder.glob("**/*broker.log")):
+            for log in sorted(find(folder, "**/*broker.log")):
                 report.sections.append((str(log.relative_to(folder)), log.read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")))
     return report
 

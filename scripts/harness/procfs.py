@@ -1,5 +1,6 @@
 """What a process used, from /proc; what a directory holds."""
 
+import contextlib
 import os
 import pathlib
 import time
@@ -52,7 +53,8 @@ def allocated_bytes(folder):
     total = 0
     for parent, folders, files in os.walk(folder):
         for name in [*folders, *files]:
-            total += os.lstat(os.path.join(parent, name)).st_blocks * 512
+            with contextlib.suppress(FileNotFoundError):
+                total += os.lstat(os.path.join(parent, name)).st_blocks * 512
     return total
 
 
@@ -60,7 +62,10 @@ def drop_cached_pages(folder):
     """Writes back and forgets the page cache of every file below, which needs no root."""
     for parent, _, files in os.walk(folder):
         for name in files:
-            descriptor = os.open(os.path.join(parent, name), os.O_RDONLY)
+            try:
+                descriptor = os.open(os.path.join(parent, name), os.O_RDONLY)
+            except FileNotFoundError:
+                continue
             try:
                 os.fsync(descriptor)
                 os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)

@@ -9,6 +9,7 @@ import time
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from harness import releases
+from harness.live_files import copy_if_present
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire, error_codes
@@ -126,7 +127,8 @@ def test_a_leader_whose_disk_returns_from_a_snapshot_catches_up_instead_of_leadi
     request_move(cluster, folder, 1, "orders", "b")
     until("the replica has moved", lambda: disks_with(folder, 1, "orders-0*") == ["b"])
     topic.confirm(topic.await_isr(1, 2, 3), VALUES[:10])
-    shutil.copytree(folder / "b1", folder / "snapshot", ignore=shutil.ignore_patterns("*.tmp", "__journal", "journal.manifest"))
+    ignored = shutil.ignore_patterns("*.tmp", "__journal", "journal.manifest")
+    shutil.copytree(folder / "b1", folder / "snapshot", ignore=ignored, copy_function=copy_if_present)
     topic.confirm(1, VALUES[10:])
     for node in 3, 2, 1:
         cluster.script("stop", node)

@@ -36,7 +36,8 @@ def expect_from(topic, start):
 
 class TestOneBroker:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster, folder):
+    @staticmethod
+    def cluster(start_cluster, folder):
         return start_cluster(1, [*directory_configs(folder / "store"), "log.retention.check.interval.ms=500"])
 
     def test_delete_records_announces_the_remote_records_even_while_the_store_is_down(self, cluster, folder):

@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, ConsumerGroupType, Producer, TopicPartitio
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import registry, tiered_topic
+from harness.live_files import find
 from harness.local_cluster import WAIT_S, LocalCluster, until
 
 from .features import NODES, as_super_user, await_all, consume, produce
@@ -78,7 +79,7 @@ def extend_tiered_topic(cluster: LocalCluster, round_number: int) -> None:
     assert producer.flush(WAIT_S) == 0
 
     def is_evicted(node: int) -> bool:
-        segments = cluster.path(node, "").glob(f"*/{TIERED}-0/*.log")
+        segments = find(cluster.path(node, ""), f"*/{TIERED}-0/*.log")
         return min((int(segment.stem) for segment in segments), default=0) > len(values) - 2 * SEGMENT_RECORDS
 
     until("every replica has evicted its older segments", lambda: all(map(is_evicted, NODES)))

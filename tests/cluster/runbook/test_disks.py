@@ -43,7 +43,8 @@ def full(cluster, disks):
 @pytest.mark.sequence
 class TestSmallDisks:
     @pytest.fixture(scope="class")
-    def machines(self, binary, folder):
+    @staticmethod
+    def machines(binary, folder):
         with on_small_disks(binary, folder, *broker_configs(folder)) as machines:
             yield machines
 

@@ -25,7 +25,8 @@ def replace_disk(cluster, node, topics):
 @pytest.mark.sequence
 class TestThreeVoters:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster, folder):
+    @staticmethod
+    def cluster(start_cluster, folder):
         return start_cluster(3, broker_configs(folder), racks=3)
 
     def test_lost_disk_an_empty_disk_loses_nothing_even_during_a_store_outage(self, cluster, folder):
@@ -102,7 +103,8 @@ class TestThreeVoters:
 @pytest.mark.sequence
 class TestTwoReplicas:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster, folder):
+    @staticmethod
+    def cluster(start_cluster, folder):
         return start_cluster(2, [*broker_configs(folder), "min.insync.replicas=1"], controllers=1)
 
     @pytest.mark.parametrize("remedy", ["skip the damage", "delete the records"])

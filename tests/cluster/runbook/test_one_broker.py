@@ -8,6 +8,7 @@ import time
 import pytest
 from confluent_kafka import OFFSET_STORED, KafkaException
 from harness.command_line import CHECK_FAILED, CommandLine
+from harness.live_files import copy_if_present, find
 from harness.local_cluster import WAIT_S, run, until
 from harness.suite import CHECKOUT
 from harness.tiered_topic import TieredTopic, log_of
@@ -29,7 +30,8 @@ def open_transaction(topic):
 
 class TestRemediesOnOneBroker:
     @pytest.fixture(scope="class")
-    def cluster(self, start_cluster, folder):
+    @staticmethod
+    def cluster(start_cluster, folder):
         return start_cluster(1, broker_configs(folder))
 
     def test_disk_errors_a_salvage_loses_only_the_damaged_batch_and_its_set_aside_file_can_be_deleted(self, cluster, folder):
@@ -69,7 +71,7 @@ class TestRemediesOnOneBroker:
         with audited(cluster, (1,)) as topics:
             plain = topics.pop(0)
             cluster.script("restart", 1)
-            saved = shutil.copytree(plain.partition.directory(1), folder / "saved")
+            saved = shutil.copytree(plain.partition.directory(1), folder / "saved", copy_function=copy_if_present)
             plain.corelog.run(f"topic delete {plain.name}")
             cluster.script("stop", 1)
             saved.rename(cluster.path(1, "data/unknown-0"))
@@ -80,9 +82,9 @@ class TestRemediesOnOneBroker:
 
     @pytest.mark.parametrize("remedy", ["restore it", "skip it", "delete the records"])
     def test_remote_store_a_missing_object_costs_what_the_runbook_says(self, cluster, folder, remedy):
-        earlier = set(folder.glob("store/**/*.log"))
+        earlier = set(find(folder, "store/**/*.log"))
         with audited(cluster, (1,)) as (_, tiered):
-            _, second = sorted(set(folder.glob("store/**/*.log")) - earlier)
+            _, second = sorted(set(find(folder, "store/**/*.log")) - earlier)
             backup = second.rename(folder / "backup")
             name = str(second.relative_to(folder / "store"))
             until("the log names the object", lambda: tiered.partition.fetch(1, 10) and name in log_of(cluster))

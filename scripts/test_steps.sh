@@ -2,13 +2,19 @@
 # Runs the steps of scripts/test, and records their results for the summary and for --resume.
 
 export progress=target/test-progress
-export step_results=$progress/steps.tsv python_results=$progress/python.tsv
+export step_results=$progress/steps.tsv python_results=$progress/python.tsv rust_failures=$progress/rust-failures.txt
 readonly SLOWEST_COUNT=8
+
+hash_of_files() { # PATHSPEC...
+    { git ls-files -z --cached --others --exclude-standard -- "$@" | xargs -0 sha256sum || true; } 2>/dev/null | sha256sum
+}
 
 # Forgets the previous run, unless this one resumes it with the same options and files.
 begin_steps() { # RESUME OPTIONS
     local inputs
-    inputs=$2\ $({ git ls-files -z --cached --others --exclude-standard | xargs -0 sha256sum || true; } 2>/dev/null | sha256sum)
+    inputs=$2\ $(hash_of_files .)
+    mkdir -p $progress
+    : >$rust_failures
     # Without git, the list of files is empty and would show no change.
     if [ -n "$1" ] && git ls-files >/dev/null 2>&1 && [ "$(cat $progress/inputs 2>/dev/null)" = "$inputs" ]; then
         echo "resuming: what has passed does not run again"
@@ -16,7 +22,6 @@ begin_steps() { # RESUME OPTIONS
         return
     fi
     [ -z "$1" ] || echo "starting over: no earlier run had these options and files"
-    mkdir -p $progress
     : >$step_results
     : >$python_results
     echo "$inputs" >$progress/inputs
@@ -50,6 +55,21 @@ check() { # NAME COMMAND...
     esac
 }
 
+# Runs Rust tests. For the summary, notes each failed test with the start of its first panic, and each program that failed or crashed.
+noting_rust_failures() { # COMMAND...
+    local log=$progress/rust-$BASHPID.log status=0
+    "$@" 2>&1 | tee "$log" || status=$?
+    [ $status = 0 ] || awk -v lines_max=8 -v columns_max=400 '
+        /^---- .* stdout ----$/ { sub(/^---- /, ""); sub(/ stdout ----$/, ""); print "FAILED: " $0; left = has_message = 0; next }
+        /^error: (doc)?test failed|^ *process didn.t exit successfully/ { print; left = has_message = 0; next }
+        /^(stack backtrace:|note: run with|failures:)/ { left = 0 }
+        /panicked at |^Error: |^note: test did not panic/ && !has_message { left = lines_max; has_message = 1 }
+        NF && left-- > 0 { print "    " substr($0, 1, columns_max) }
+    ' "$log" >>$rust_failures
+    rm "$log"
+    return $status
+}
+
 print_slowest() { # RESULTS
     sort -t $'\t' -k 2 -rn "$1" | awk -F '\t' -v count=$SLOWEST_COUNT 'NR <= count { printf "%6d s  %s\n", $2, $3 }'
 }
@@ -63,6 +83,7 @@ end_steps() {
         print_slowest $python_results
     fi
     if grep -h ^failed $step_results $python_results | cut -f 3 | sed 's/^/FAILED: /' | grep .; then
+        cat $rust_failures
         echo "tests failed after $SECONDS s"
         return 1
     fi

@@ -1,5 +1,6 @@
 """An interrupted run continues with what has not passed."""
 
+import shutil
 import subprocess
 
 from harness.suite import CHECKOUT
@@ -23,6 +24,26 @@ class TestPassed:
     def test_only(self): note("only")
 """
 
+RUST_OUTPUT = """
+---- log::is_durable stdout ----
+noise
+
+thread 'log::is_durable' (7) panicked at log.rs:1:2:
+a record is lost
+stack backtrace:
+   0: noise
+
+failures:
+    log::is_durable
+
+  process didn't exit successfully: `other` (signal: 6, SIGABRT: process abort signal)
+"""
+
+
+def run_steps(folder, steps):
+    script = f"set -euo pipefail; source {CHECKOUT}/scripts/test_steps.sh; {steps}; end_steps"
+    return subprocess.run(["bash", "-c", script], cwd=folder, capture_output=True, text=True, check=False)
+
 
 def test_a_second_run_repeats_the_failed_tests_and_their_classes(folder):
     (folder / "test_sample.py").write_text(TESTS)
@@ -45,11 +66,40 @@ def test_a_resumed_script_repeats_its_builds_and_its_failed_checks(folder):
 
     def run(resume, status):
         steps = f"begin_steps '{resume}' long; step build echo ran-build; check a sh -c 'echo ran-a; exit {status}'; check b echo ran-b"
-        script = f"set -euo pipefail; source {CHECKOUT}/scripts/test_steps.sh; {steps}; end_steps"
-        done = subprocess.run(["bash", "-c", script], cwd=folder, capture_output=True, text=True, check=False)
+        done = run_steps(folder, steps)
         return done.returncode, [line for line in done.stdout.splitlines() if line.startswith(("ran-", "FAILED"))]
 
     assert run("", 1) == (1, ["ran-build", "ran-a", "ran-b", "FAILED: a"])
     assert run("yes", 0) == (0, ["ran-build", "ran-a"])
     (folder / "source").touch()
     assert run("yes", 0) == (0, ["ran-build", "ran-a", "ran-b"])
+
+
+def test_without_git_a_resumed_script_starts_over(folder, monkeypatch):
+    monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(folder.parent))
+    for resume in "", "yes":
+        done = run_steps(folder, f"begin_steps '{resume}' long; check a echo ran-a")
+        assert done.returncode == 0 and "ran-a" in done.stdout
+
+
+def test_the_summary_names_a_failed_rust_test_with_its_panic(folder):
+    (folder / "output").write_text(RUST_OUTPUT)
+    done = run_steps(folder, "begin_steps '' long; check a noting_rust_failures sh -c 'cat output; exit 101'")
+    summary = done.stdout.partition("== the slowest steps")[2]
+    assert done.returncode == 1 and "noise" not in summary
+    assert all(text in summary for text in ("FAILED: log::is_durable", "log.rs:1:2", "a record is lost", "SIGABRT"))
+
+
+def test_a_program_is_skipped_only_if_it_has_passed_with_the_same_inputs(folder):
+    runner = shutil.copytree(CHECKOUT / "scripts/linting", folder / "scripts/linting") / "unless-passed"
+    program = folder / "program"
+    program.touch(0o755)
+
+    def run(key):
+        done = subprocess.run([runner, key, program], capture_output=True, text=True, check=False)
+        return done.returncode, done.stdout == "ran\n"
+
+    program.write_text("#!/bin/sh\necho ran")
+    assert [run(key) for key in "aab"] == [(0, True), (0, False), (0, True)]
+    program.write_text("#!/bin/sh\necho ran; exit 3")
+    assert [run(key) for key in "bb"] == [(3, True), (3, True)]

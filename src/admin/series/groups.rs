@@ -1,9 +1,11 @@
 //! Chooses the consumer groups to export on `/metrics`, within the limit on the number of Prometheus series, and computes their lag.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::end_offsets::EndOffsets;
+use super::group_activity::GroupActivity;
 use corelog_base::metrics::{GroupSample, ShardSample};
 use corelog_base::model::{Offset, TopicName, TopicPartition};
 use corelog_base::record::crc::crc32c;
@@ -44,15 +46,24 @@ struct Selected {
 type Commits = BTreeMap<TopicName, Vec<(TopicPartition, Offset)>>;
 
 impl GroupSelection {
-    /// Takes groups in id order, each with all of its member-count and lag series or with none. A group that does not fit in `series_max` is
-    /// skipped, so that it cannot hide the smaller groups after it.
+    /// Takes the groups with members first, then the most recently active ones, and otherwise goes
+    /// by id. A group gets all of its member-count and lag series or none. A group that does not
+    /// fit in `series_max` is skipped, so that it cannot hide the smaller groups after it.
     pub(super) fn new(
         image: &MetadataImage,
         samples: &[Arc<ShardSample>],
+        activity: &GroupActivity,
         series_max: usize,
     ) -> Self {
         let mut sampled: Vec<_> = samples.iter().flat_map(|sample| &sample.groups).collect();
-        sampled.sort_unstable_by(|left, right| left.id.cmp(&right.id));
+        sampled.sort_by_cached_key(|group| {
+            let last_active = activity.last_active(&group.id);
+            (
+                group.member_count == 0,
+                Reverse(last_active),
+                group.id.clone(),
+            )
+        });
         let mut labels = BTreeSet::new();
         let (mut groups, mut left_count, mut omitted_count) = (Vec::new(), series_max, 0);
         for group in sampled {

@@ -7,6 +7,7 @@
 
 mod end_offsets;
 mod families;
+mod group_activity;
 mod groups;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use corelog_base::metrics::{MetricsRegistry, ShardSample};
 use corelog_controller::ClusterWatch;
 use end_offsets::Leaders;
 use families::Families;
+use group_activity::GroupActivity;
 use groups::GroupSelection;
 use topics::TopicSeries;
 
@@ -45,6 +47,7 @@ struct Collection {
     cluster: ClusterWatch,
     static_config: BrokerConfig,
     leaders: Leaders,
+    activity: GroupActivity,
     /// The latest sample of each shard, so that a late shard does not make a counter go backwards.
     samples: Vec<Arc<ShardSample>>,
     finished_at: Option<Instant>,
@@ -61,6 +64,7 @@ impl Series {
             cluster: cluster.clone(),
             static_config: static_config.clone(),
             leaders: Leaders::new(static_config),
+            activity: GroupActivity::default(),
             samples: metrics.shards().iter().map(|_| Arc::default()).collect(),
             finished_at: None,
         };
@@ -108,7 +112,8 @@ impl Collection {
         let current = self.sample_shards(started + SHARDS_TIMEOUT).await;
         let is_controller = view.leader == Some(view.node);
         let topics = TopicSeries::new(image, &self.samples, is_controller, series_max);
-        let groups = GroupSelection::new(image, &current, series_max);
+        self.activity.observe(&self.samples);
+        let groups = GroupSelection::new(image, &current, &self.activity, series_max);
         let mut ends = end_offsets::local(&current);
         let wanted = groups.partitions().filter(|id| !ends.contains_key(id));
         let deadline = started + COLLECTION_TIMEOUT;

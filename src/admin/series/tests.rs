@@ -78,7 +78,7 @@ fn page(samples: Vec<ShardSample>, series_max: usize) -> Vec<String> {
     let (image, families) = (image(), Families::default());
     families.set(
         TopicSeries::new(&image, &samples, true, series_max),
-        GroupSelection::new(&image, &samples, series_max)
+        GroupSelection::new(&image, &samples, &GroupActivity::default(), series_max)
             .into_series(&end_offsets::local(&samples)),
     );
     let mut registry = Registry::default();
@@ -168,6 +168,39 @@ fn a_group_that_does_not_fit_is_omitted_whole_and_hides_no_other() {
         lines(&page, r#"corelog_series_omitted{kind="group"} "#),
         ["4"]
     );
+}
+
+#[test]
+fn live_groups_come_before_stopped_ones_and_abandoned_groups_come_last() {
+    let group = |name: &str, member_count: usize, offset: i64| {
+        let mut sample = coordinating(name, &[(id(1, 0), offset)]);
+        sample.groups[0].member_count = member_count;
+        Arc::new(sample)
+    };
+    let before = [
+        group("abandoned", 0, 1),
+        group("stopped", 1, 1),
+        group("unjoined", 0, 1),
+    ];
+    let now = [
+        group("abandoned", 0, 1),
+        group("stopped", 0, 1),
+        group("unjoined", 0, 2),
+        group("with-members", 1, 1),
+    ];
+    let mut activity = GroupActivity::default();
+    activity.observe(&before);
+    activity.observe(&now);
+    let series =
+        GroupSelection::new(&image(), &now, &activity, 6).into_series(&end_offsets::local(&now));
+    let labels = series.groups.iter().map(|group| group.label.as_str());
+    assert_eq!(
+        Vec::from_iter(labels),
+        ["with-members", "unjoined", "stopped"]
+    );
+    assert_eq!(series.omitted_count, 2);
+    activity.observe(&[]);
+    assert_eq!(activity.last_active("stopped"), None);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use corelog_base::config::GroupConfig;
 use corelog_base::metrics::{Gauge, GroupSample};
 use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
-use corelog_coordinator::group::GroupRules;
+use corelog_coordinator::group::{GroupRequest, GroupRules};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
 use corelog_metadata::MetadataDelta;
@@ -76,8 +76,33 @@ impl GroupHost {
         self.hosted.on_resigned(id);
     }
 
-    pub fn ask(&self, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
-        self.hosted.ask(items, reply);
+    pub fn ask(self: &Rc<Self>, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
+        let is_listing = |item: &GroupItem| matches!(item.request, GroupRequest::List(_));
+        if items.len() > 1 && items.iter().all(is_listing) {
+            executor::spawn_local(self.clone().list(items, reply)).detach();
+        } else {
+            self.hosted.ask(items, reply);
+        }
+    }
+
+    /// Yields between the coordinators, each of which has a bounded number of groups.
+    async fn list(self: Rc<Self>, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
+        let mut calls = Vec::with_capacity(items.len());
+        for item in items {
+            if reply.is_abandoned() {
+                return;
+            }
+            let (part, call) = self.context.router().open_call();
+            self.hosted.ask(vec![item], part);
+            calls.push(call);
+            executor::yield_if_needed().await;
+        }
+        // Await the replies only now, so that their leader checks overlap.
+        let mut replies = Vec::with_capacity(calls.len());
+        for call in calls {
+            replies.extend(call.await);
+        }
+        self.context.router().answer(reply, replies);
     }
 
     /// Appends transaction markers to any partitions of this shard. A marker for the offsets topic goes through its group coordinator.

@@ -114,7 +114,10 @@ fn groups_of(
     offset_count: &AtomicUsize,
 ) -> Result<Vec<(GroupSummary, Option<Committed>)>, ClientError> {
     let (mut groups, mut has_failed) = (Vec::new(), false);
-    for listed in cluster.groups_of(broker)? {
+    let mut all = cluster.groups_of(broker)?;
+    // Abandoned groups must not use up the survey's time before the live ones have their details.
+    all.sort_by_key(|listed| listed.state == "Empty");
+    for listed in all {
         let (mut summary, mut committed) = (GroupSummary::of(listed, broker.node), None);
         if !has_failed
             && !peers.is_out_of_time()

@@ -12,7 +12,7 @@ use corelog_base::record::encode::BatchBuilder;
 use corelog_controller::ClusterView;
 use corelog_coordinator::group::{
     CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupError,
-    GroupId, GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
+    GroupId, GroupRequest, JoinProtocol, JoinRequest, ListRequest, MemberId, OffsetToCommit,
 };
 use corelog_io::fs::File;
 use corelog_io::random;
@@ -445,5 +445,25 @@ fn a_commit_is_retried_if_its_topic_is_deleted_while_it_is_in_flight() {
         shard.delete(&old).await;
         let answer = ask(&shard, &offsets, request).await;
         assert_eq!(answer, Err(GroupError::CoordinatorLoading));
+    });
+}
+
+#[test]
+fn a_listing_of_several_coordinators_answers_for_each_in_order() {
+    TestShard::run(async |shard| {
+        let offsets = create_topics(&shard).await;
+        ask(&shard, &offsets, commit(&shard, 7)).await.unwrap();
+        let items = [0, 1].map(|index| GroupItem {
+            partition: TopicPartition {
+                partition: PartitionIndex(index),
+                ..offsets.id()
+            },
+            request: GroupRequest::List(ListRequest { states: None }),
+        });
+        let (reply, call) = shard.parts.context.router().open_call();
+        shard.parts.groups.ask(items.into(), reply);
+        let replies = call.await;
+        assert!(matches!(&replies[0], Ok(GroupAnswer::List(groups)) if groups.len() == 1));
+        assert_eq!(replies[1], Err(GroupError::NotCoordinator));
     });
 }

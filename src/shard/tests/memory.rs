@@ -290,3 +290,16 @@ fn at_the_limit_of_transactional_producers_new_ones_wait_and_known_ones_stay_fen
         assert_eq!(counts, [0, ended_count]);
     });
 }
+
+#[test]
+fn nothing_keeps_a_deleted_partition_in_memory() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.fill_segments(&partition, 2).await;
+        shard.produce(&partition, 10).await.unwrap();
+        shard.offsets(&partition, 0).await.unwrap();
+        shard.delete(&partition).await;
+        shard.pass(60).await;
+        assert_eq!(Rc::strong_count(&partition), 1);
+    });
+}

@@ -177,6 +177,14 @@ groups:
           summary: "{{ $labels.instance }} found a damaged replica in the last hour"
           runbook: docs/operations.md#disk-errors-and-damage
 
+      - alert: CorelogDamageUnrepaired
+        expr: sum by (job, instance) (corelog_damaged_segments) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not repaired its damaged segments"
+          runbook: docs/operations.md#disk-errors-and-damage
+
       - alert: CorelogFilesSetAside
         expr: sum by (job, instance) (corelog_set_aside_files) > 0
         labels: {severity: warning}

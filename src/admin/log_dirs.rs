@@ -66,7 +66,7 @@ pub(super) fn encode(
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let all = statuses(metrics);
-    let families: [Family<'_>; 11] = [
+    let families: [Family<'_>; 12] = [
         (
             "corelog_log_dir_offline",
             "1 if the log directory is offline, because it has failed or is not mounted",
@@ -101,6 +101,11 @@ pub(super) fn encode(
             "corelog_log_dir_free_bytes",
             "Free bytes of the log directory's file system",
             &|status| Some(space(status)?.free_bytes as f64),
+        ),
+        (
+            "corelog_log_dir_deleting_bytes",
+            "Bytes of deleted replicas, and of deleted segments after file.delete.delay.ms, that are not free yet",
+            &|status| Some(status.deleting_bytes as f64),
         ),
         (
             "corelog_log_dir_limit_bytes",

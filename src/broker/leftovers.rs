@@ -1,9 +1,11 @@
 //! Cleans up directories in the log directory that belong to none of this broker's partitions in the metadata image. Most are remains of
 //! deleted topics, left by a process that crashed, or replicas that a reassignment removed while the broker was down.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::disk::FileSystemSpace;
 use corelog_io::file_error::FileError;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
@@ -11,16 +13,24 @@ use corelog_metadata::{MetadataImage, Partition};
 use corelog_storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 
+/// The startup itself removes a deleted replica up to this size. A shard removes the larger ones.
+const SMALL_FILES_MAX: usize = 256;
+const SMALL_BYTES_MAX: u64 = 256 << 20;
+
+/// With less free space, the startup also removes files of large replicas, because its own writes
+/// could fail before a shard runs.
+const START_ROOM_BYTES: u64 = 4 << 30;
+
 /// Stray partition directories, which are removed some time after startup.
 #[derive(Debug, Default)]
 pub struct Strays {
     /// The directories that this startup renamed as strays.
     pub found: Vec<PathBuf>,
-    /// The directories that an earlier startup renamed as strays.
+    /// The directories that an earlier startup renamed as strays, and large deleted replicas.
     pub earlier: Vec<PathBuf>,
 }
 
-/// Removes the remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. A directory
+/// Removes the small remains of deleted topics, and renames the directories of partitions that `image` does not assign to `node`. A directory
 /// with the name of an assigned partition is checked when that partition opens. Errors do not stop the startup: they are logged, and the
 /// next startup tries again. Does blocking I/O. The caller must sync the log directory afterwards.
 pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
@@ -57,24 +67,60 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
             }
         }
     }
-    remove_all(log_dir, &deleted);
+    strays
+        .earlier
+        .extend(remove_small(log_dir, deleted, START_ROOM_BYTES));
     strays
 }
 
-/// Removes the `deleted` directories, which were renamed for deletion. Syncs those renames first. Otherwise a power loss could restore a
+/// Removes the small ones of the `deleted` directories, which were renamed for deletion, and
+/// returns the others. Syncs those renames first. Otherwise a power loss could restore a
 /// half-removed directory under its partition name, without its topic id.
-fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
+fn remove_small(log_dir: &Path, deleted: Vec<PathBuf>, room_bytes: u64) -> Vec<PathBuf> {
     if !deleted.is_empty()
         && let Err(error) = dir::sync_dir(log_dir)
     {
         tracing::warn!(%error, "cannot remove the remains of deleted topics");
-        return;
+        return Vec::new();
     }
+    let mut large = Vec::new();
     for path in deleted {
-        if let Err(error) = fs::remove_dir_all(path) {
+        let removed = if is_large(&path).unwrap_or(false) {
+            large.push(path.clone());
+            make_room(&path, room_bytes)
+        } else {
+            fs::remove_dir_all(&path)
+        };
+        if let Err(error) = removed {
             tracing::warn!(path = %path.display(), %error, "cannot remove a deleted partition's files");
         }
     }
+    large
+}
+
+fn is_large(directory: &Path) -> io::Result<bool> {
+    let mut size_bytes = 0;
+    for (index, entry) in fs::read_dir(directory)?.enumerate() {
+        size_bytes += entry?.metadata()?.size_bytes();
+        if index >= SMALL_FILES_MAX || size_bytes > SMALL_BYTES_MAX {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Removes as many files of `directory` as its file system needs to have `room_bytes` free.
+fn make_room(directory: &Path, room_bytes: u64) -> io::Result<()> {
+    let mut free_bytes = FileSystemSpace::of(directory)?.free_bytes;
+    for entry in fs::read_dir(directory)? {
+        if free_bytes >= room_bytes {
+            break;
+        }
+        let entry = entry?;
+        free_bytes += entry.metadata()?.size_bytes();
+        fs::remove_file(entry.path())?;
+    }
+    Ok(())
 }
 
 /// Renames the directory for its deletion if a reassignment has removed its replica, and returns the new path.
@@ -139,4 +185,34 @@ fn rename_if_stray(
     let to = path.with_file_name(to);
     fs::rename(path, &to).map_err(FileError::of("rename", path))?;
     Ok(Some(to))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_removes_small_deleted_replicas_and_large_ones_only_to_make_room() {
+        let log_dir = tempfile::tempdir().unwrap();
+        let replica = |name: &str, file_count: usize, size_bytes: u64| {
+            let path = log_dir.path().join(name);
+            fs::create_dir(&path).unwrap();
+            for index in 0..file_count {
+                let file = fs::File::create(path.join(format!("{index}.log"))).unwrap();
+                file.set_len(size_bytes).unwrap();
+            }
+            path
+        };
+        let all = [
+            replica("small", 3, 100),
+            replica("long", SMALL_FILES_MAX + 1, 0),
+            replica("large", 2, SMALL_BYTES_MAX),
+        ];
+        let left = remove_small(log_dir.path(), all.to_vec(), 0);
+        assert_eq!(left, all[1..]);
+        assert!(!fs::is_dir(&all[0]));
+        assert_eq!(fs::read_dir(&all[2]).unwrap().count(), 2);
+        remove_small(log_dir.path(), left, u64::MAX);
+        assert_eq!(fs::read_dir(&all[2]).unwrap().count(), 0);
+    }
 }

@@ -1,7 +1,7 @@
 //! `corelog cluster health`.
 
 use std::fmt::Write;
-use std::thread::sleep;
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -13,15 +13,26 @@ use super::exit::{CliError, Outcome};
 use super::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
+use corelog_client::connection::ClientOptions;
+use corelog_client::log_dirs::damaged_records;
+use corelog_client::metadata::Broker;
+use corelog_client::security::Security;
+use corelog_client::wait::Wait;
 use corelog_metadata::health::{
-    self, ClusterState, HealthReport, NodeFault, Problem, ProblemKind, StalledUploads, StopReport,
-    StoreFaultKind, Verdict,
+    self, ClusterState, DamagedRecords, HealthReport, NodeFault, Problem, ProblemKind,
+    StalledUploads, StopReport, StoreFaultKind, Verdict,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// While `--wait` waits, it reports a changed state at most this often.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a broker may take to accept a connection, and then to list its damaged records.
+const DAMAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The most brokers that are asked for damaged records at a time, each on its own thread.
+const BROKERS_AT_ONCE_MAX: usize = 64;
 
 /// The most partitions that the text output names for each problem. The JSON output lists all of them.
 const PARTITIONS_SHOWN_MAX: usize = 8;
@@ -30,12 +41,15 @@ pub(super) const HEALTH_HELP: &str = "\
 Verdicts:
   healthy      all brokers and voters are up, and all replicas are in sync
   degraded     all requests can succeed, but a node is down, a disk or the remote store fails, or a partition is under-replicated
-  unavailable  a partition has no leader, is read-only or is below min.insync.replicas, or there is no active controller
+  unavailable  a partition has no leader, is read-only or is below min.insync.replicas, damage cannot be repaired, or there is no active controller
 
 In JSON, each entry of problems has a kind, a summary, nodes, partitions and remedies. A partition is listed only under its worst problem, and a \
 replica that a move is adding does not count as missing. The kinds are:
   degraded     under_replicated, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict
-  unavailable  offline, unverified_leader, under_min_isr, no_controller
+  unavailable  offline, unverified_leader, under_min_isr, no_controller, damaged_records
+
+The kind damaged_records also has ranges, each with a broker, topic, partition, first_offset, end_offset (exclusive) and state: repairing, \
+awaits_replica or lost. The state repairing is only a warning. unchecked_brokers lists the brokers that did not report on damage.
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
 been failing for 10 seconds or due for 5 minutes, even if they have another problem. The warning store_read_only names a broker with \
@@ -85,6 +99,7 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
         let mut cluster = arguments.cluster.connect()?;
         let state = cluster.detailed_cluster_state()?;
         let mut report = check(&state, &cluster.node_faults()?, arguments)?;
+        report.add_damage(&mut cluster, &state, arguments);
         report.add_store_faults(&mut cluster, &state, arguments);
         report.add_stalled_uploads(&mut cluster, &state);
         report
@@ -145,6 +160,7 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
             Ok((state, faults, mut cluster)) => {
                 let mut report = check(&state, &faults, arguments)?;
                 if report.passes() || is_late {
+                    report.add_damage(&mut cluster, &state, arguments);
                     report.add_store_faults(&mut cluster, &state, arguments);
                 }
                 if report.passes() || is_late {
@@ -183,7 +199,63 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
     }
 }
 
+/// Asks the brokers in parallel, so that their timeouts do not add up. Has an entry for each
+/// broker, which is `None` if the broker refused or did not answer.
+fn ask_for_damage(
+    brokers: &[Broker],
+    options: ClientOptions,
+    security: &Security,
+) -> Vec<Option<Vec<DamagedRecords>>> {
+    let ask = |broker: &Broker| {
+        let wait = Wait::new(options.response_timeout.min(DAMAGE_TIMEOUT), |_| {});
+        let address = std::slice::from_ref(&broker.address);
+        let mut cluster =
+            Cluster::connect_secured(address, options, security.clone(), wait).ok()?;
+        damaged_records(&mut cluster, broker).ok()
+    };
+    let mut answers = Vec::new();
+    for some in brokers.chunks(BROKERS_AT_ONCE_MAX) {
+        thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for broker in some {
+                threads.push(scope.spawn(move || ask(broker)));
+            }
+            for asking in threads {
+                answers.push(asking.join().expect("the client does not panic"));
+            }
+        });
+    }
+    answers
+}
+
 impl Report {
+    /// Adds the damaged records of all serving brokers, and names the brokers that do not tell.
+    fn add_damage(
+        &mut self,
+        cluster: &mut Cluster,
+        state: &ClusterState,
+        arguments: &HealthArguments,
+    ) {
+        let (Self::Health(report), Some(_)) = (self, state.controller) else {
+            return;
+        };
+        let (brokers, security) = match (cluster.brokers(), arguments.cluster.security()) {
+            (Ok(brokers), Ok(security)) => (brokers, security),
+            (Err(error), _) | (_, Err(error)) => {
+                return print_notice(&format!("cannot check for damaged records: {error}"));
+            }
+        };
+        let answers = ask_for_damage(&brokers, *cluster.options(), &security);
+        let mut ranges = Vec::new();
+        for (broker, answer) in brokers.iter().zip(answers) {
+            match answer {
+                Some(found) => ranges.extend(found),
+                None => report.unchecked_brokers.push(broker.node.0),
+            }
+        }
+        report.add_damaged_records(state, ranges, &arguments.cluster.flags());
+    }
+
     /// Adds the brokers that cannot use the remote store (tiered storage) to the report. A broker that does not answer only gets a notice on
     /// stderr, because the cluster metadata already says whether it is down.
     fn add_store_faults(
@@ -285,23 +357,38 @@ impl Report {
             Self::Stop(report) => format!("node {} cannot be stopped safely", report.node),
         };
         let problems = self.problems().iter().map(problem_text);
-        let paragraphs: Vec<_> = [headline].into_iter().chain(problems).collect();
+        let mut paragraphs: Vec<_> = [headline].into_iter().chain(problems).collect();
+        if let Self::Health(report) = self
+            && !report.unchecked_brokers.is_empty()
+        {
+            let ids = Vec::from_iter(report.unchecked_brokers.iter().map(i32::to_string));
+            paragraphs.push(format!(
+                "{} could not be checked for damaged records: {}",
+                counted(ids.len(), "broker"),
+                ids.join(", ")
+            ));
+        }
         paragraphs.join("\n\n")
     }
 }
 
 fn problem_text(problem: &Problem) -> String {
     let mut text = problem.summary.clone();
-    let shown = problem.partitions.iter().take(PARTITIONS_SHOWN_MAX);
-    let names: Vec<_> = shown
-        .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition))
-        .collect();
+    let (names, separator): (Vec<_>, _) = if problem.ranges.is_empty() {
+        let partitions = problem.partitions.iter();
+        let names = partitions
+            .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition));
+        (names.collect(), ", ")
+    } else {
+        (problem.ranges.iter().map(range_text).collect(), "\n  ")
+    };
+    let shown = &names[..names.len().min(PARTITIONS_SHOWN_MAX)];
     // Writing to a `String` cannot fail.
-    if !names.is_empty() {
-        let _ = write!(text, "\n  {}", names.join(", "));
+    if !shown.is_empty() {
+        let _ = write!(text, "\n  {}", shown.join(separator));
     }
-    if problem.partitions.len() > names.len() {
-        let more = problem.partitions.len() - names.len();
+    if names.len() > shown.len() {
+        let more = names.len() - shown.len();
         let _ = write!(text, " and {more} more (--json lists all)");
     }
     for (index, remedy) in problem.remedies.iter().enumerate() {
@@ -310,4 +397,54 @@ fn problem_text(problem: &Problem) -> String {
         let _ = write!(text, "\n  {label}: {}\n      {command}", remedy.description);
     }
     text
+}
+
+fn range_text(range: &DamagedRecords) -> String {
+    format!(
+        "{}-{} on broker {}: offsets {} to {} ({})",
+        printable(&range.topic),
+        range.partition,
+        range.broker,
+        range.first_offset,
+        range.end_offset.saturating_sub(1),
+        range.state.name()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn the_text_names_the_damage_and_the_unchecked_brokers() {
+        let state = ClusterState::default();
+        let mut report = health::assess(&state, &[]);
+        let ranges = DamagedRecords::decode_all(NodeId(2), "t 0 5 9 lost").unwrap();
+        report.add_damaged_records(&state, ranges, &health::ConnectionFlags::default());
+        report.unchecked_brokers.push(3);
+        let text = Report::Health(report).text();
+        assert!(text.contains("\n  t-0 on broker 2: offsets 5 to 8 (lost)\n"));
+        assert!(text.ends_with("1 broker could not be checked for damaged records: 3"));
+    }
+
+    #[test]
+    fn a_silent_broker_does_not_block_the_check_for_damage() {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let broker = Broker {
+            node: NodeId(1),
+            address: silent.local_addr().unwrap().to_string(),
+        };
+        let options = ClientOptions {
+            client_id: "test",
+            connect_timeout: Duration::from_secs(3_600),
+            greeting_timeout: Duration::from_secs(3_600),
+            response_timeout: Duration::from_millis(50),
+        };
+        assert_eq!(
+            ask_for_damage(&[broker], options, &Security::default()),
+            [None]
+        );
+    }
 }

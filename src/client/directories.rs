@@ -17,7 +17,9 @@ use super::log_dirs::DiskSpace;
 use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::config::log_dirs::absolute_path;
-use corelog_base::protocol::own_tags::{FILE_SYSTEM, HOME_DIRECTORY, RESERVED_BYTES};
+use corelog_base::protocol::own_tags::{
+    DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, RESERVED_BYTES,
+};
 
 /// The most partitions in one AlterReplicaLogDirs request. Longer lists are sent in several requests.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
@@ -37,6 +39,8 @@ pub struct Directory {
     pub replica_sizes: BTreeMap<TopicPartition, u64>,
     /// The replicas that are moving into this directory, each with the bytes copied so far.
     pub incoming: BTreeMap<TopicPartition, u64>,
+    /// The size of the deleted files that are not free yet. `None` if the broker does not report it.
+    pub deleting_bytes: Option<u64>,
 }
 
 impl Directory {
@@ -63,6 +67,7 @@ impl Directory {
                 usable_bytes,
             }),
             file_system: tagged(FILE_SYSTEM),
+            deleting_bytes: tagged(DELETING_BYTES),
             ..Self::default()
         };
         for topic in &result.topics {
@@ -171,6 +176,7 @@ impl Cluster {
     ) -> Result<Vec<DescribeLogDirsResult>, ClientError> {
         let request = request
             .with_unknown_tagged_field(FILE_SYSTEM, Default::default())
+            .with_unknown_tagged_field(DELETING_BYTES, Default::default())
             .with_unknown_tagged_field(HOME_DIRECTORY, Default::default());
         self.ask(&broker.address, |connection| {
             let response = connection.call(&request)?;

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use kafka_protocol::messages::{ApiKey, DescribeLogDirsRequest};
 
 use super::cluster::Cluster;
 use super::directories::{Directory, total_space};
 use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
-use corelog_base::protocol::own_tags::{REMOTE_BYTES, STORE_FAULT};
-use corelog_metadata::health::StoreFault;
+use corelog_base::protocol::own_tags::{DAMAGED_RECORDS, REMOTE_BYTES, STORE_FAULT};
+use corelog_metadata::health::{DamagedRecords, StoreFault};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -143,6 +143,29 @@ impl Cluster {
         };
         Ok((dirs, tiers))
     }
+}
+
+/// The records that the broker cannot read. Apache Kafka, and Corelog up to 0.3.0, report none.
+pub fn damaged_records(
+    cluster: &mut Cluster,
+    broker: &Broker,
+) -> Result<Vec<DamagedRecords>, ClientError> {
+    // With the tag `STORE_FAULT`, the broker does not collect the sizes of its replicas.
+    let request =
+        asking_for_store_fault().with_unknown_tagged_field(DAMAGED_RECORDS, Default::default());
+    cluster.ask(&broker.address, |connection| {
+        let response = connection.call(&request)?;
+        let about = format!("broker {}", broker.node);
+        connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
+        let Some(value) = response.unknown_tagged_fields.get(&DAMAGED_RECORDS) else {
+            return Ok(Vec::new());
+        };
+        let ranges = DamagedRecords::decode_all(broker.node, &String::from_utf8_lossy(value));
+        ranges.ok_or_else(|| ClientError::Protocol {
+            address: broker.address.clone(),
+            reason: "a malformed list of damaged records".to_owned(),
+        })
+    })
 }
 
 fn asking_for_store_fault() -> DescribeLogDirsRequest {

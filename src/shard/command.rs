@@ -24,6 +24,7 @@ use corelog_coordinator::transaction::TransactionRequest;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::DiskError;
 use corelog_io::file_error::FileError;
+use corelog_metadata::health::DamagedRecords;
 use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{NotLeader, ProducerRefusal};
@@ -93,6 +94,9 @@ pub enum Command {
     /// The part of `AbortIfTracked` that a transaction coordinator executes.
     #[doc(hidden)]
     ForcedAborts(Vec<ForcedAbort>, ReplyTo<Vec<Tracking>>),
+    /// Asks which records the replicas of the shard cannot read.
+    #[doc(hidden)]
+    DamagedRecords(ReplyTo<Vec<DamagedRecords>>),
 }
 
 /// Why the shard that owns a partition rejects a request.

@@ -11,6 +11,7 @@ use crate::command::{
     Command, ListOffsetsItem, ListOffsetsReply, Message, PartitionError, UnopenedPartition,
 };
 use crate::context::{ShardLogDirs, ShardSetup};
+use crate::damage_report;
 use crate::hosted::table::OpenReason;
 use crate::housekeeping::{Housekeeping, evict_on_demand};
 use crate::lifecycle::opening::RecoveredPartition;
@@ -74,7 +75,7 @@ impl Shard {
         for partition in found.lost {
             parts.table.set_lost(partition, OpenReason::Start);
         }
-        parts.strays.remove_later(found.strays);
+        parts.strays.remove_leftovers(found.strays);
         let writer_tasks = parts.writers.iter().flat_map(|writer| writer.start());
         writer_tasks.for_each(executor::Task::detach);
         executor::spawn_local(parts.applier.clone().run()).detach();
@@ -257,6 +258,9 @@ impl Shard {
                 self.answer_each(parts.table.all(), reply, async |parts, partition| {
                     parts.lookups.log_size(&partition)
                 })
+            }
+            Command::DamagedRecords(reply) => {
+                executor::spawn_local(damage_report::answer(parts.clone(), reply)).detach();
             }
             Command::DeleteRecords(items, reply) => {
                 let parts = parts.clone();

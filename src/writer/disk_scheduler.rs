@@ -7,7 +7,7 @@
 //! throttled     flow-control window   leader.replication.throttled.rate and follower.replication.throttled.rate
 //! compaction    1 operation           log.cleaner.io.max.bytes.per.second; under client load also log.cleaner.io.busy.bytes.per.second
 //! scrubbing     1 read                replica.scrub.bytes.per.second
-//! deletion      1 step per removal    log.delete.bytes.per.second
+//! deletion      1 step per removal    log.delete.bytes.per.second; if that is not set, see `removals`
 //! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second; while producers append, see `tiering::upload_pace`
 //! move          1 operation per move  replica.alter.log.dirs.io.max.bytes.per.second
 //! download      no disk access        remote.log.manager.fetch.max.bytes.per.second
@@ -170,6 +170,7 @@ impl DiskScheduler {
     pub(crate) fn on_write_completed(&self, took: Duration, now: Monotonic) {
         self.sync_interval.borrow_mut().on_write(took, now);
         self.limit.borrow_mut().on_write(took, now);
+        self.log_dir.removals().on_write(took);
     }
 
     /// Whether the disk has recently stalled writes more than once.

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::disk_guard::{DiskGuard, Room};
 use crate::paid_until::{PaidUntil, ThrottleBudgets};
+use crate::removals::Removals;
 use crate::shared_high_watermarks::SharedHighWatermarks;
 use corelog_base::metrics::DirectorySpace;
 use corelog_storage::journal::stored::StoredJournal;
@@ -25,6 +26,7 @@ struct Inner {
     high_watermarks: SharedHighWatermarks,
     journal: StoredJournal,
     space: Mutex<DirectorySpace>,
+    removals: Removals,
     is_only: bool,
     rates: Arc<BrokerRates>,
 }
@@ -68,6 +70,7 @@ impl LogDir {
                 high_watermarks: SharedHighWatermarks::default(),
                 journal,
                 space: Mutex::default(),
+                removals: Removals::default(),
                 is_only,
                 rates,
             }),
@@ -114,6 +117,10 @@ impl LogDir {
 
     pub fn high_watermarks(&self) -> &SharedHighWatermarks {
         &self.inner.high_watermarks
+    }
+
+    pub(crate) fn removals(&self) -> &Removals {
+        &self.inner.removals
     }
 
     pub(crate) fn paid_until(&self) -> &PaidUntil {

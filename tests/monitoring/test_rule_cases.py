@@ -166,6 +166,9 @@ CASES = {
     "CorelogReplicaDamaged": Case(
         "a found a damaged replica in the last hour", NODE, shards("damaged_copies_total", LONG_AGO), shards("damaged_copies_total", 3)
     ),
+    "CorelogDamageUnrepaired": Case(
+        "a has not repaired its damaged segments", NODE, shards("damaged_segments", 2, 0), shards("damaged_segments", ONCE)
+    ),
     "CorelogFilesSetAside": Case(
         "a has set damaged or truncated records aside", NODE, shards("set_aside_files", 2, 0), shards("set_aside_files", "2x20 0x19")
     ),

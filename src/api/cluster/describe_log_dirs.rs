@@ -18,11 +18,14 @@ use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
-    FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES, STORE_FAULT,
+    DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES,
+    STORE_FAULT,
 };
 use corelog_metadata::Topic;
-use corelog_metadata::health::StoreFault;
+use corelog_metadata::health::{DamagedRecords, StoreFault};
+use corelog_shard::Removals;
 use corelog_shard::command::{Command, LogSize, Tiers};
+use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::LogDirIndex;
 
 const CORDONED_FROM: i16 = 5;
@@ -47,8 +50,17 @@ pub fn dispatch(
         .filter(|_| wants_sizes)
         .map(|shard| context.shard.call(shard, Command::LogSizes))
         .collect();
+    let wants_damage = request.unknown_tagged_fields.contains_key(&DAMAGED_RECORDS);
+    let asked = context.shard.router().shards().filter(|_| wants_damage);
+    let damage_calls: Vec<_> = asked
+        .map(|shard| context.shard.call(shard, Command::DamagedRecords))
+        .collect();
     let context = context.clone();
     Box::pin(async move {
+        let mut damaged = Vec::new();
+        for call in damage_calls {
+            damaged.extend(call.await);
+        }
         let mut sizes = BTreeMap::new();
         for call in calls {
             sizes.extend(call.await.into_iter().map(|size| (size.partition, size)));
@@ -68,7 +80,7 @@ pub fn dispatch(
             let is_online = log_dir.failure().is_none();
             cordons.push(is_online && config.is_log_dir_cordoned(log_dir.path()));
             results.push(if is_online {
-                with_space(result.with_topics(topics), log_dir.path(), &request)
+                with_space(result.with_topics(topics), log_dir, &request)
             } else {
                 result.with_error_code(ResponseError::KafkaStorageError.code())
             });
@@ -83,6 +95,10 @@ pub fn dispatch(
             let value = fault.map(|fault| fault.encode()).unwrap_or_default();
             response = response.with_unknown_tagged_field(STORE_FAULT, value.into());
         }
+        if wants_damage {
+            let value = DamagedRecords::encode_all(&damaged);
+            response = response.with_unknown_tagged_field(DAMAGED_RECORDS, value.into());
+        }
         let mut reply = Reply::of(&id, &response)?;
         if id.version >= CORDONED_FROM {
             reply.pieces = vec![with_cordons(&reply.pieces[0], &response, &cordons)];
@@ -93,9 +109,10 @@ pub fn dispatch(
 
 fn with_space(
     mut result: DescribeLogDirsResult,
-    path: &std::path::Path,
+    log_dir: &LogDir,
     request: &DescribeLogDirsRequest,
 ) -> DescribeLogDirsResult {
+    let path = log_dir.path();
     let Ok(space) = rustix::fs::statvfs(path) else {
         return result;
     };
@@ -106,6 +123,9 @@ fn with_space(
     if is_wanted(RESERVED_BYTES) {
         let reserved_blocks = space.f_bfree.saturating_sub(space.f_bavail);
         add(RESERVED_BYTES, reserved_blocks * space.f_frsize);
+    }
+    if is_wanted(DELETING_BYTES) {
+        add(DELETING_BYTES, Removals::of(log_dir).pending_bytes());
     }
     if is_wanted(FILE_SYSTEM)
         && let Ok(status) = rustix::fs::stat(path)

@@ -225,7 +225,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .doc("Default for the topic config cleanup.policy."),
     Setting::long("log.delete.bytes.per.second", "419430400").at_least(1048576).bytes().online().doc(
         "Bytes per second at which deleted files are freed, over all shards. Each appended byte allows one more. The limit does not apply \
-         above log.dirs.high.watermark. Kafka has no such config.",
+         above log.dirs.high.watermark. Unless this is set, deleted replicas are freed up to 64 times faster while writes stay \
+         fast. Kafka has no such config.",
     ),
     Setting::list("log.dir", "./corelog-data")
         .high()

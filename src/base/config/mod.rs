@@ -67,7 +67,7 @@ pub use cluster::{ClusterConfig, ProcessRoles};
 pub use connection_limits::ListenerLimits;
 pub use cores::{Cores, SHARD_COUNT};
 pub use describe::DescribedSetting;
-pub use disk_rates::DiskRates;
+pub use disk_rates::{DiskRates, is_deletion_rate_set};
 pub use environment::{ConfigVariable, config_variables};
 pub use error::ConfigError;
 #[doc(hidden)]

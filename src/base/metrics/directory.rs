@@ -30,6 +30,8 @@ pub struct LogDirStatus {
     pub replica_count: usize,
     /// The replicas that are being moved into this directory.
     pub incoming_count: usize,
+    /// The size of the deleted files that are still being removed.
+    pub deleting_bytes: u64,
 }
 
 /// One measurement of a file system's space.

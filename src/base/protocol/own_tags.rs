@@ -31,10 +31,18 @@ pub const FILE_SYSTEM: i32 = 10_012;
 /// An empty field of a DescribeLogDirs request. In the response, the directory that holds the metadata log then has an empty field with this tag.
 pub const HOME_DIRECTORY: i32 = 10_013;
 
+/// An empty field of a DescribeLogDirs request. In the response, each online directory then has a
+/// field with this tag: the bytes that still await removal, as a big-endian 64-bit integer.
+pub const DELETING_BYTES: i32 = 10_014;
+
 /// An empty field of a DescribeLogDirs request. If the cluster needs a remote store, the response then has a field with this tag. Its value
 /// is empty, or says why this broker cannot use the store.
 #[doc(hidden)]
 pub const STORE_FAULT: i32 = 10_015;
+
+/// An empty field of a DescribeLogDirs request. The response then has a field with this tag, which
+/// lists the broker's damaged records: one line `TOPIC PARTITION FIRST END STATE` for each range.
+pub const DAMAGED_RECORDS: i32 = 10_016;
 
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
 #[doc(hidden)]

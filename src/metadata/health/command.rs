@@ -115,6 +115,26 @@ pub(super) fn set_min_isr(topic: &str, min_isr: usize) -> String {
     format!("{PROGRAM}config alter {topic} --set min.insync.replicas={min_isr}")
 }
 
+pub(super) fn allow_unclean_election(topic: &str) -> String {
+    let topic = flag_with_value("--topic", topic_or_placeholder(topic));
+    format!("{PROGRAM}config alter {topic} --set unclean.leader.election.enable=true")
+}
+
+pub(super) fn reset_offsets(topic: &str, partition: i32, offset: i64) -> String {
+    let topic = flag_with_value("--topic", topic_or_placeholder(topic));
+    format!("{PROGRAM}group reset-offsets GROUP {topic}:{partition} --to-offset {offset} --yes")
+}
+
+/// Without `--yes`, so that the operator first sees how many records the command deletes.
+pub(super) fn delete_records(topic: &str, partition: i32, before: i64) -> String {
+    on_topic(
+        "topic delete-records",
+        topic,
+        &format!(":{partition}"),
+        &format!("--before-offset {before}"),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

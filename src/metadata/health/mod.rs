@@ -8,6 +8,7 @@
 
 mod can_stop;
 mod command;
+mod damage;
 mod disks;
 mod faults;
 mod problem;
@@ -20,6 +21,7 @@ mod verdict;
 pub use can_stop::{StopReport, can_stop};
 #[doc(hidden)]
 pub use command::{ConnectionFlags, add_connection_flags, shell_word};
+pub use damage::{DamageState, DamagedRecords};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};
 pub use faults::{NodeFault, allow_for_own_fault};
 pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::command;
+use super::damage::DamagedRecords;
 use super::faults::{self, NodeFault};
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
@@ -29,6 +30,7 @@ pub enum ProblemKind {
     StoreConflict,
     StoreReadOnly,
     UploadsStalled,
+    DamagedRecords,
     // The following kinds describe what stopping a node would cause.
     QuorumLoss,
     SingleReplica,
@@ -59,6 +61,9 @@ pub struct Problem {
     /// The nodes that are down or out of sync.
     pub nodes: Vec<i32>,
     pub partitions: Vec<AffectedPartition>,
+    /// Only the kind `DamagedRecords` has ranges.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<DamagedRecords>,
     /// Alternative ways to fix the problem, the safest first.
     pub remedies: Vec<Remedy>,
 }
@@ -109,6 +114,7 @@ impl Problem {
             summary,
             nodes: ids(down),
             partitions: Vec::new(),
+            ranges: Vec::new(),
             remedies: Remedy::bring_back(down, faults),
         }
     }
@@ -156,6 +162,7 @@ impl Problem {
             summary,
             nodes: ids(missing.union(&catching_up)),
             partitions,
+            ranges: Vec::new(),
             remedies,
         }
     }

@@ -122,6 +122,7 @@ impl HealthReport {
             summary: format!("broker {node} {effect}: {}", fault.reason),
             nodes: vec![node.0],
             partitions: Vec::new(),
+            ranges: Vec::new(),
             remedies: [fix].into_iter().chain(takeover).collect(),
         };
         self.problems.push(problem);

@@ -31,6 +31,9 @@ pub struct HealthReport {
     pub partition_count: usize,
     /// The problems, the most severe first. A partition appears only under its most severe problem.
     pub problems: Vec<Problem>,
+    /// The brokers that were asked for damaged records, and refused or did not answer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked_brokers: Vec<i32>,
 }
 
 /// Assesses the cluster's health, including the hung and offline disks in `faults`. The remedies of other problems take those disks into account.
@@ -66,6 +69,7 @@ pub fn assess(cluster: &ClusterState, faults: &[NodeFault]) -> HealthReport {
         topic_count: cluster.topics.len(),
         partition_count: cluster.partitions().count(),
         problems,
+        unchecked_brokers: Vec::new(),
     };
     report.add_faults(faults);
     report

@@ -151,9 +151,7 @@ impl ReplicaDeleter {
         }
         let context = self.context.clone();
         executor::spawn_background(async move {
-            for path in set_aside {
-                slow_removal::remove_directory(path, &context).await;
-            }
+            slow_removal::remove_directories(set_aside, &context).await;
         })
         .detach();
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
-use crate::upkeep::slow_removal;
+use crate::upkeep::slow_removal::{self, Speed};
 use corelog_base::model::Offset;
 use corelog_io::{blocking, executor};
 use corelog_storage::directory::partition_files;
@@ -60,25 +60,34 @@ impl Remover {
         if due.is_empty() {
             return;
         }
-        let context = self.context.clone();
-        executor::spawn_background(async move {
-            for DeletedSegment {
-                directory,
-                base_offset,
-            } in due
-            {
-                let path = partition_files::deleted_log_path(&directory, base_offset);
-                if let Err(error) = slow_removal::shrink(path, &context).await {
-                    tracing::warn!(%error, "cannot truncate a deleted segment's file");
-                }
-                let removed =
-                    blocking::run(move || partition_files::remove_deleted(&directory, base_offset));
-                if let Err(error) = removed.await {
-                    tracing::warn!(%error, "cannot remove a deleted segment's files; they remain until the next start");
-                }
+        executor::spawn_background(remove(due, self.context.clone())).detach();
+    }
+}
+
+async fn remove(due: Vec<DeletedSegment>, context: Rc<ShardContext>) {
+    let log_path = |segment: &DeletedSegment| {
+        partition_files::deleted_log_path(&segment.directory, segment.base_offset)
+    };
+    let mut measured = Vec::new();
+    for segments in due.chunk_by(|one, next| one.directory == next.directory) {
+        let log_dir = context.log_dirs().containing(&segments[0].directory);
+        let files: Vec<_> = segments.iter().map(log_path).collect();
+        measured.push((segments, slow_removal::measure(&files, log_dir).await));
+    }
+    for (segments, mut pending) in measured {
+        for segment in segments {
+            let shrunk =
+                slow_removal::shrink(log_path(segment), Speed::Fixed, &mut pending, &context);
+            if let Err(error) = shrunk.await {
+                tracing::warn!(%error, "cannot truncate a deleted segment's file");
             }
-        })
-        .detach();
+            let (directory, base_offset) = (segment.directory.clone(), segment.base_offset);
+            let removed =
+                blocking::run(move || partition_files::remove_deleted(&directory, base_offset));
+            if let Err(error) = removed.await {
+                tracing::warn!(%error, "cannot remove a deleted segment's files; they remain until the next start");
+            }
+        }
     }
 }
 

@@ -54,6 +54,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         .map(|shard| shard.gauge(Gauge::RemoteUploadStallSeconds))
         .max();
     health.add_upload_stall(node, Duration::from_secs(stall_seconds.unwrap_or(0)));
+    let damaged = shards
+        .clone()
+        .map(|shard| shard.gauge(Gauge::DamagedSegments));
+    health.add_damaged_segments(node, damaged.sum());
     health::allow_for_own_fault(node, &faults, &mut health.problems);
     let flags = context.connection_flags();
     health::add_connection_flags(&flags, &mut health.problems);

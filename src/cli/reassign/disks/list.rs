@@ -122,6 +122,7 @@ fn json(listing: &Listing) -> Vec<Value> {
                 "used_ratio": directory.used_ratio(),
                 "shares_file_system_with": shared_with(directory, all),
                 "log_bytes": directory.log_bytes(),
+                "deleting_bytes": directory.deleting_bytes,
                 "replicas": replicas.collect::<Value>(),
                 "incoming": incoming.map(DiskMove::to_json).collect::<Value>(),
             }));
@@ -158,6 +159,10 @@ fn text(listing: &Listing, has_replicas: bool) -> String {
                 notes += &format!(
                     "\non broker {node}, {path} is the home directory: it holds the metadata log"
                 );
+            }
+            if let Some(bytes @ 1..) = directory.deleting_bytes {
+                let size = DecimalBytes(bytes);
+                notes += &format!("\non broker {node}, {path} is freeing {size} of deleted files");
             }
             if let Some(first) = shared_with(directory, all) {
                 notes += &format!("\non broker {node}, {path} shares its file system with {first}");
@@ -198,5 +203,16 @@ on broker 1, /b shares its file system with /a
 PARTITION  BROKER  FROM  TO                COPY
 t-0        1       /a    /b  5.00 kB of 1.00 GB";
         assert_eq!(text(&[(NodeId(1), all.to_vec())].into(), false), expected);
+    }
+
+    #[test]
+    fn deleted_files_are_shown_until_their_space_is_free() {
+        let shown = |bytes| {
+            let mut only = directory("/a", 1, &[]);
+            only.deleting_bytes = Some(bytes);
+            text(&[(NodeId(1), vec![only])].into(), false)
+        };
+        assert!(shown(5_000).ends_with("on broker 1, /a is freeing 5.00 kB of deleted files"));
+        assert!(!shown(0).contains("deleted"));
     }
 }

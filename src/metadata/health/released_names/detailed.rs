@@ -152,9 +152,9 @@ impl HealthReport {
 }
 
 /// Converts between a struct of this file and the living struct of the same name. The fields in
-/// braces have the same type in both.
+/// braces have the same type in both. Only the living struct has the field after `added`.
 macro_rules! convert {
-    ($name:ident { $($field:ident),* } $(kind $kind:ident)? $(list $list:ident)?) => {
+    ($name:ident { $($field:ident),* } $(kind $kind:ident)? $(list $list:ident)? added $added:ident) => {
         impl $name {
             fn from_living(living: health::$name) -> Self {
                 Self {
@@ -167,6 +167,7 @@ macro_rules! convert {
             fn into_living(self) -> health::$name {
                 health::$name {
                     $($field: self.$field,)*
+                    $added: Vec::new(),
                     $($kind: self.$kind.into_living(),)?
                     $($list: self.$list.into_iter().map(Problem::into_living).collect(),)?
                 }
@@ -175,10 +176,10 @@ macro_rules! convert {
     };
 }
 
-convert!(Problem { summary, nodes, partitions, remedies } kind kind);
+convert!(Problem { summary, nodes, partitions, remedies } kind kind added ranges);
 convert!(HealthReport {
     verdict, controller, broker_count, serving_broker_count, topic_count, partition_count
-} list problems);
+} list problems added unchecked_brokers);
 
 macro_rules! convert_kinds {
     ($($kind:ident),*) => {
@@ -188,8 +189,9 @@ macro_rules! convert_kinds {
                     $(health::ProblemKind::$kind => Self::$kind,)*
                     health::ProblemKind::StoreUnusable
                     | health::ProblemKind::StoreConflict
-                    | health::ProblemKind::StoreReadOnly => {
-                        unreachable!("no released function adds a fault of the remote store")
+                    | health::ProblemKind::StoreReadOnly
+                    | health::ProblemKind::DamagedRecords => {
+                        unreachable!("no released function adds a problem of this kind")
                     }
                 }
             }

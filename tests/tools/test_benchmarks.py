@@ -5,6 +5,7 @@ from harness.suite import CHECKOUT
 
 BINARY, BINARIES = "--binary target/release/corelog", "--binaries target/release"
 OPTIONS = {
+    "aged": f"{BINARY} --segments 20,40 --cases all --rounds 1 --seconds 1 --keep-caches",
     "cache": "--no-build --quick",
     "cleaning": "--no-build --quick --only corelog -- --duration 2s",
     "commits": "--no-build --quick",
@@ -28,7 +29,7 @@ OPTIONS = {
     " --replace-mb 100 --fill-rate 50 --segments 200",
     "validation": "--no-build --cases lz4 --runs 1",
 }
-NEED_ROOT = {"disks", "sizing"}
+NEED_ROOT = {"aged", "disks", "sizing"}
 # So short a run may miss the script's targets. The script then writes its report and exits with this code.
 MISSED_TARGET_CODES = {"generator": 3, "groups": 1, "share-groups": 1, "sizing": 1}
 # These only print their report, which contains this text.

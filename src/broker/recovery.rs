@@ -118,6 +118,7 @@ pub fn recover_all(
                         .with_remote_log(image)
                 })
         })
+        .map(opening::without_long_scan)
         .collect();
     for (index, log_dir) in log_dirs.in_use() {
         let is_here =

@@ -1,5 +1,5 @@
 //! Defines the requests between shards of different brokers: those about [transactions](super::transaction_message), and from cluster
-//! level 6 those of share groups, and from level 7 those about losses and forced aborts. The enums here extend those of
+//! level 6 those of share groups, and from level 7 those about losses, forced aborts and repairs. The enums here extend those of
 //! `transaction_message`, which as public API cannot get new variants, and keep their wire layout.
 
 use super::refusal::Refusal;
@@ -11,7 +11,7 @@ use corelog_base::model::losses::{Losses, LostTail};
 use corelog_base::model::share_state::{
     ShareSnapshot, StateAction, StateRequest, StateResponse, StateRun,
 };
-use corelog_base::model::{Offset, TopicPartition};
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_io::archive;
 
 /// The longest id of a share group.
@@ -41,6 +41,35 @@ pub enum Request {
     Losses(TopicPartition),
     /// From a partition's leader to every transaction coordinator: abort the transaction that an operator wants to abort in the partition.
     ForcedAbort(Box<ForcedAbort>),
+    /// From a damaged replica to any other replica: send stored batches.
+    RepairRead(Box<RepairRead>),
+}
+
+/// The most bytes of batches in one `RepairPiece`.
+pub const REPAIR_PIECE_BYTES_MAX: usize = 60 * 1024;
+
+/// Asks for the batches from the one that holds `offset` on. A large batch takes several requests.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct RepairRead {
+    pub partition: TopicPartition,
+    pub offset: Offset,
+    /// The leader epoch of `offset` in the damaged log. Two logs that agree on it have the same record there.
+    pub epoch: Option<LeaderEpoch>,
+    pub received_bytes: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum RepairPiece {
+    Bytes {
+        bytes: Vec<u8>,
+        /// The size of all pieces together.
+        total_bytes: u32,
+        is_compacted: bool,
+    },
+    /// The replica does not have the record, or its copy is damaged too.
+    Lacking,
+    /// The replica cannot tell at the moment.
+    Unavailable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -80,6 +109,7 @@ pub enum Response {
     /// `None` if the shard does not lead the partition.
     Losses(Option<Box<Losses>>),
     ForcedAbort(Tracking),
+    RepairRead(Box<RepairPiece>),
 }
 
 impl Requests {
@@ -111,7 +141,10 @@ impl Request {
                 state.group.len() <= GROUP_ID_BYTES_MAX
                     && state.snapshot().is_none_or(ShareSnapshot::is_valid)
             }
-            Self::HighWatermark(_) | Self::Losses(_) | Self::ForcedAbort(_) => true,
+            Self::HighWatermark(_)
+            | Self::Losses(_)
+            | Self::ForcedAbort(_)
+            | Self::RepairRead(_) => true,
         }
     }
 
@@ -128,6 +161,7 @@ impl Request {
                 }
                 Self::HighWatermark(_) | Self::Losses(_) => 0,
                 Self::ForcedAbort(_) => item_bytes::<ForcedAbort>(),
+                Self::RepairRead(_) => item_bytes::<RepairRead>(),
             }
     }
 }
@@ -147,6 +181,7 @@ impl Response {
                         }
                 }
                 Self::HighWatermark(_) => item_bytes::<Offset>(),
+                Self::RepairRead(_) => item_bytes::<RepairPiece>() + REPAIR_PIECE_BYTES_MAX,
                 Self::Losses(losses) => {
                     let tail_count = losses.as_ref().map_or(0, |losses| losses.tails.len());
                     item_bytes::<Losses>() + tail_count * item_bytes::<LostTail>()

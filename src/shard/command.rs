@@ -28,7 +28,7 @@ use corelog_metadata::health::DamagedRecords;
 use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{NotLeader, ProducerRefusal};
-use corelog_peer::shard_call::{ForcedAbort, Tracking};
+use corelog_peer::shard_call::{ForcedAbort, RepairPiece, RepairRead, Tracking};
 use corelog_storage::producers::producer_state::ActiveProducer;
 use corelog_storage::reading::reader::ReadError;
 use corelog_storage::transactions::aborted_index::AbortedTransaction;
@@ -97,6 +97,8 @@ pub enum Command {
     /// Asks which records the replicas of the shard cannot read.
     #[doc(hidden)]
     DamagedRecords(ReplyTo<Vec<DamagedRecords>>),
+    /// Reads batches for the repair of another replica.
+    RepairReads(Vec<RepairRead>, ReplyTo<Vec<RepairPiece>>),
 }
 
 /// Why the shard that owns a partition rejects a request.

@@ -104,6 +104,7 @@ pub struct ShardContext {
     controller: ControllerClient,
     lease: ShardLease,
     reviews: PartitionQueue,
+    repairs: PartitionQueue,
     lost_objects: LostObjects,
     memory: MemoryShare,
     budgets: SharedBudgets,
@@ -144,6 +145,7 @@ impl ShardContext {
             controller: setup.controller,
             lease: ShardLease::new(setup.cluster),
             reviews: PartitionQueue::default(),
+            repairs: PartitionQueue::default(),
             lost_objects: LostObjects::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
@@ -342,6 +344,11 @@ impl ShardContext {
     /// The partitions that `IsrReview` must check, because they may need a request to the controller, such as an ISR change.
     pub(super) fn reviews(&self) -> &PartitionQueue {
         &self.reviews
+    }
+
+    /// The partitions in which a damaged segment was found.
+    pub(super) fn repairs(&self) -> &PartitionQueue {
+        &self.repairs
     }
 
     pub(super) fn lost_objects(&self) -> &LostObjects {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::parts::Parts;
+use crate::upkeep::segment_tables;
 use crate::write::index_memory;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_io::clock::Monotonic;
@@ -28,6 +29,9 @@ const GROUP_METRICS_MS: u64 = 1_000;
 /// How often a shard with writes checks the memory of its active segments' indexes against their limit.
 const INDEX_MEMORY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often a shard looks for logs that need a new segment table.
+const SEGMENT_TABLES_INTERVAL: Duration = Duration::from_secs(1);
+
 /// When a periodic job last ran, for jobs that do not run on every tick.
 #[derive(Default)]
 struct Last(Option<Monotonic>);
@@ -49,6 +53,7 @@ pub struct Housekeeping {
     group_metrics: Last,
     disk_bytes: Last,
     index_memory: Last,
+    segment_tables: Last,
     shortage_line: Last,
     /// The number of offline log directories whose pending requests have already been failed.
     given_up_count: usize,
@@ -107,6 +112,9 @@ impl Housekeeping {
         if is_active && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
             let limit_bytes = context.cache_loans().active_index_bytes;
             index_memory::enforce(&parts.table.all(), limit_bytes).await;
+        }
+        if self.segment_tables.take_due(now, SEGMENT_TABLES_INTERVAL) {
+            segment_tables::renew_in_background(parts.table.all());
         }
         parts.remover.remove_due();
         parts.strays.remove_due();
@@ -213,6 +221,7 @@ fn publish_gauges(parts: &Parts) {
         (Gauge::FilesOpen, context.files().len()),
         (Gauge::LogDirectoriesOffline, offline_count(context)),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
+        (Gauge::DamagedSegments, parts.repairer.damaged_count()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),
     ] {

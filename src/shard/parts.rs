@@ -26,6 +26,8 @@ use crate::replication::follower::fetchers::ReplicaFetchers;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
+use crate::replication::repair::repairer::Repairer;
+use crate::replication::repair::supplier::Supplier;
 use crate::shared_budgets::SharedBudgets;
 use crate::shares::host::ShareHost;
 use crate::tiering::schedule::Tiering;
@@ -35,6 +37,7 @@ use crate::upkeep::cleaner::Cleaner;
 use crate::upkeep::eviction::Evictor;
 use crate::upkeep::remover::Remover;
 use crate::upkeep::retention::Retention;
+use crate::upkeep::segment_tables;
 use crate::upkeep::strays::Strays;
 use crate::upkeep::swapper::Swapper;
 use crate::write::intake::Intake;
@@ -67,6 +70,8 @@ pub struct Parts {
     pub mover: Rc<Mover>,
     pub applier: Rc<MetadataApplier>,
     pub truncations: Rc<Truncations>,
+    pub repairer: Rc<Repairer>,
+    pub supplier: Supplier,
     pub follower_connections: Rc<FollowerConnections>,
     pub fetchers: Rc<ReplicaFetchers>,
     pub review: Rc<IsrReview>,
@@ -123,6 +128,8 @@ impl Parts {
             &deleter,
         );
         let truncations = Truncations::new(&context, roles.resets(), &table, &hosting, &truncator);
+        let repairer = Repairer::new(&context, &table, &swapper, &transaction_calls, &remote);
+        let supplier = Supplier::new(&context, &table);
         let follower_connections = FollowerConnections::new(&context, &table, &replies);
         let fetchers = ReplicaFetchers::new(
             &context,
@@ -164,6 +171,8 @@ impl Parts {
             mover,
             applier,
             truncations,
+            repairer,
+            supplier,
             follower_connections,
             fetchers,
             review,
@@ -174,6 +183,8 @@ impl Parts {
     /// Completes when every partition's appended batches are on disk, synced and checkpointed.
     pub async fn stop(&self) -> Result<(), String> {
         self.context.set_stopping();
+        self.hosting.long_recoveries().cancel_all();
+        self.hosting.long_recoveries().until_cancelled().await;
         self.mover.until_no_switch().await;
         self.writers.iter().for_each(|writer| writer.begin_stop());
         for partition in self.table.all() {
@@ -208,6 +219,7 @@ impl Parts {
             if let Err(error) = partition.writer().stop().await {
                 first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic())));
             }
+            segment_tables::renew(&partition).await;
         }
         for partition in self.table.all() {
             // Answer long polls with the available records. An ack is still pending here only if its write failed.

@@ -65,7 +65,7 @@ impl Shard {
     ) -> Rc<Self> {
         let parts = Parts::new(setup, log_dirs, budgets);
         for partition in found.recovered {
-            parts.hosting.host(partition, OpenReason::Start);
+            parts.hosting.host(partition, OpenReason::Start, None);
         }
         for UnopenedPartition { partition, why } in found.unopened {
             parts
@@ -94,7 +94,9 @@ impl Shard {
         }
         executor::spawn_local(parts.fetchers.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
-        executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
+        Scrubber::start(&parts.context, &parts.table);
+        executor::spawn_local(parts.repairer.clone().run()).detach();
+        executor::spawn_local(parts.hosting.clone().run_long_recoveries()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
         if let Some(tiering) = &parts.tiering {
             executor::spawn_local(tiering.clone().run()).detach();
@@ -252,6 +254,11 @@ impl Shard {
             Command::ForcedAborts(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
                     parts.transactions.force_abort(&item)
+                })
+            }
+            Command::RepairReads(reads, reply) => {
+                self.answer_each(reads, reply, async |parts, read| {
+                    parts.supplier.piece(read).await
                 })
             }
             Command::LogSizes(reply) => {

@@ -1,12 +1,13 @@
 //! The memory budgets that all shards draw from, so that one job can use what idle shards leave free.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::share_sessions::ShareSessions;
 use corelog_io::answer::{AnswerSender, answer};
+use corelog_io::clock::Monotonic;
 use corelog_tiering::Store;
 
 /// Each broker has one set of these budgets. Clones refer to the same set.
@@ -19,6 +20,8 @@ pub struct SharedBudgets {
     pub(crate) groups: Total,
     pub(crate) transactions: Total,
     pub(crate) aborted_indexes: Total,
+    /// For each log directory, by its position: the time until which scrubbing has used up its share of the disk.
+    pub(crate) scrubbed_until: Arc<Mutex<BTreeMap<usize, Monotonic>>>,
     share_sessions: ShareSessions,
     /// The object store of tiered storage, with its queues and its upload memory.
     pub(crate) store: Option<Store>,

@@ -8,7 +8,7 @@ use std::path::Path;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, fs};
 
-const CACHING_MARK_FILE: &str = "write.caching";
+pub(crate) const CACHING_MARK_FILE: &str = "write.caching";
 
 pub fn create(dir: &Path) -> Result<(), FileError> {
     let path = dir.join(CACHING_MARK_FILE);

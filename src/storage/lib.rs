@@ -30,6 +30,7 @@ pub mod recovery;
 pub mod released_names;
 pub mod replicated_run;
 pub mod retention;
+pub mod scrub_files;
 mod search;
 pub mod segment;
 pub mod set_aside;

@@ -168,7 +168,7 @@ pub fn cover_lost_prefix(
     remote: Range<Offset>,
     is_only_replica: bool,
 ) -> Result<(), FileError> {
-    let files = PartitionFiles::list(dir)?;
+    let files = PartitionFiles::list_names(dir)?;
     let checkpoint = PartitionCheckpoint::read(dir)?.ok();
     let before = LocalStart::read_intact(dir, &files)?;
     let (evicted_from, evicted_end) = before

@@ -37,11 +37,13 @@ use corelog_base::record::validate::ValidBatch;
 use corelog_io::chunk::ChunkPool;
 
 mod buffering;
+mod history;
 mod invariants;
 mod newest_batches;
 mod read_plan;
 mod writes;
 
+pub use history::History;
 use newest_batches::NewestBatches;
 pub use read_plan::{
     Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
@@ -141,21 +143,7 @@ impl Log {
         pool: ChunkPool,
         found: FoundLog,
     ) -> Self {
-        let sealed = found.sealed.into_iter().map(|segment| {
-            SealedSegment::new(
-                &directory,
-                segment.base_offset,
-                segment.end_offset,
-                FilePosition(segment.size_bytes),
-                segment
-                    .latest
-                    .map_or(TimestampMs::NONE, |latest| latest.timestamp),
-                settings.index_interval_bytes,
-                segment.unstored_indexes.map(SegmentIndexes::from),
-            )
-            .written_at(segment.written_at)
-        });
-        let sealed = SealedSegments::new(sealed);
+        let sealed = history::of_recovered(found.sealed, &directory, settings);
         let active = found.active;
         let size = FilePosition(active.size_bytes);
         let end = LogMark {
@@ -275,9 +263,8 @@ impl Log {
     /// The total size of the segments that hold `offset` or any later offset.
     #[doc(hidden)]
     pub fn bytes_from(&self, offset: Offset) -> u64 {
-        let sealed = self.sealed.iter();
-        let below = sealed.take_while(|segment| segment.next_offset() <= offset);
-        self.size_bytes() - below.map(|segment| segment.size().0).sum::<u64>()
+        let sealed = self.sealed.iter_from(offset);
+        sealed.map(|segment| segment.size().0).sum::<u64>() + self.active.size().0
     }
 
     /// The base offsets of all segments, in order.

@@ -70,7 +70,7 @@ impl LossMark {
         [damages, tails].concat()
     }
 
-    fn file_name(self) -> String {
+    pub(crate) fn file_name(self) -> String {
         match self {
             Self::Damage(at) => format!("damage-{}{SUFFIX}", at.0),
             Self::Tail(at, epoch) => format!("tail-{}-{}{SUFFIX}", at.0, epoch.0),

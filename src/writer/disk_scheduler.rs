@@ -235,16 +235,11 @@ impl DiskScheduler {
 
     /// Completes when the replication throttle has admitted `claim` and paid for `size_bytes`.
     pub async fn pass_throttle(&self, side: ThrottleSide, claim: ThrottleClaim, size_bytes: usize) {
-        let (budgets, since) = (self.log_dir.throttle_budgets(), self.clock.monotonic());
-        loop {
-            let (rate, now) = (self.throttle_rate(side), self.clock.monotonic());
-            match budgets.admit(Throttle::Replication(side), claim, rate, now) {
-                Err(seconds) if now.since(since) < CLAIM_WAIT_MAX => {
-                    let wait = Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS));
-                    executor::sleep(wait.max(WAIT_MIN)).await;
-                }
-                _ => break,
-            }
+        let since = self.clock.monotonic();
+        while let Some(wait) = self.turn_wait(Throttle::Replication(side), claim)
+            && self.clock.monotonic().since(since) < CLAIM_WAIT_MAX
+        {
+            executor::sleep(wait).await;
         }
         self.until_paid(self.charge_throttle(side, size_bytes))
             .await;
@@ -252,6 +247,21 @@ impl DiskScheduler {
 
     fn charge_throttle(&self, side: ThrottleSide, size_bytes: usize) -> ThrottleDebt {
         self.charge_to(Throttle::Replication(side), size_bytes)
+    }
+
+    /// How long a move between log directories must wait for one of a lower rank before it asks again. `None`: it may call `charge_move`.
+    pub fn move_turn_wait(&self, claim: ThrottleClaim) -> Option<Duration> {
+        self.turn_wait(Throttle::Moves, claim)
+    }
+
+    fn turn_wait(&self, throttle: Throttle, claim: ThrottleClaim) -> Option<Duration> {
+        let (rate, now) = (self.rate_of(throttle), self.clock.monotonic());
+        let seconds = self
+            .log_dir
+            .throttle_budgets()
+            .admit(throttle, claim, rate, now)
+            .err()?;
+        Some(Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS)).max(WAIT_MIN))
     }
 
     /// Counts bytes that a move between log directories copies.

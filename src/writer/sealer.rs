@@ -14,7 +14,7 @@ use corelog_io::disk::{DiskError, OpenMode};
 use corelog_io::executor;
 use corelog_io::file_error::FileError;
 use corelog_storage::directory::partition_files;
-use corelog_storage::producers::roll_snapshot;
+
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_storage::segment::sealed_segments::ToSeal;
 
@@ -70,12 +70,10 @@ impl Sealer {
         };
         let index_tail = segment.index_tail;
         let base_offset = segment.key.segment;
-        let (producers, log_base) = (segment.producers, partition.replica().log().base());
+        let producers = segment.producers;
         let stored = lock.change(move |directory| {
             if let Some(producers) = producers
-                && let Err(error) = roll_snapshot::remove_below(directory, log_base)
-                    .and_then(|()| producers.write(directory))
-            {
+                && let Err(error) = producers.write(directory) {
                 tracing::debug!(%error, "cannot store a roll's producer snapshot; it will be rebuilt");
             }
             let stored = index_tail.write_if_there_is_space(directory);
@@ -148,7 +146,7 @@ impl Sealer {
                     return;
                 };
                 let is_here = |sealed: &Rc<SealedSegment>| Rc::ptr_eq(sealed, &segment);
-                let is_in_log = partition.replica().log().sealed().iter().any(is_here);
+                let is_in_log = (partition.replica().log().sealed().find(segment.base_offset())).is_some_and(is_here);
                 let Some(indexes) = segment.unstored_indexes().filter(|_| is_in_log) else {
                     continue;
                 };

@@ -531,11 +531,11 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .online()
         .doc("A follower that has not caught up with its leader for this long is removed from the \
              ISR."),
-    Setting::long("replica.scrub.bytes.per.second", "16777216")
-        .at_least(0)
+    Setting::long("replica.scrub.bytes.per.second", "-1")
+        .at_least(-1)
         .bytes()
-        .doc("Speed at which a broker scans its replicated logs for damage, once after each start. \
-             0 disables the scan. Kafka has no such config."),
+        .doc("Speed at which a broker scans its replicated logs for damage, pass after pass. -1 uses each disk's spare capacity, \
+             and 0 disables the scan. Kafka has no such config."),
     Setting::string("replica.selector.class", "").unset().check(Check::Form(|raw| parse_selector(raw).map(drop))).doc(
         "With org.apache.kafka.common.replica.RackAwareReplicaSelector, a leader points each consumer to an in-sync replica whose \
          broker.rack is the consumer's client.rack. If unset, consumers read from the leader.",

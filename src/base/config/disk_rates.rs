@@ -9,7 +9,7 @@ pub struct DiskRates {
     pub catch_up_busy: f64,
     pub compaction_max: f64,
     pub compaction_busy: f64,
-    /// The read rate for scrubbing, the background scan of the logs for damage. 0 turns scrubbing off.
+    /// The read rate for scrubbing, the background scan of the logs for damage. 0 turns scrubbing off, and -1 follows the disks' spare capacity.
     pub scrubbing: f64,
     pub deletion: f64,
     pub leader_throttle: f64,

@@ -80,6 +80,10 @@ catalogue! {
         UncleanLeaderElections => ("unclean_leader_elections", "Unclean elections that a replica on this shard has won, including those after \
              unclean.recovery.timeout.ms"),
         DamagedCopies => ("damaged_copies", "Times that a replica of a replicated partition was found damaged"),
+        RepairedSegments => ("repaired_segments", "Damaged segments that were repaired in place"),
+        RepairFetchedBytes => ("repair_fetched_bytes", "Bytes that repairs in place have fetched from other replicas or the remote store"),
+        ScrubbedBytes => ("scrubbed_bytes", "Bytes that scrubbing has read and checked"),
+        ScrubPasses => ("scrub_passes", "Completed scrubbing passes over the shard's replicas in one log directory"),
         OffsetCommits => ("offset_commits", "Committed offsets, counting each partition of a commit"),
         GroupRebalances => ("group_rebalances", "Consumer group rebalances, counted as new generations"),
         GroupRecordsSkipped => ("group_records_skipped", "Damaged or unreadable __consumer_offsets records skipped while loading groups"),
@@ -182,6 +186,9 @@ catalogue! {
         RemoteBytes => ("remote_bytes", "Bytes of record batches in the remote store, of the partitions that this shard leads"),
         RemoteUploadLagBytes => ("remote_upload_lag_bytes", "Bytes of sealed segments that are due for upload and not committed yet, in the \
              partitions that this shard leads"),
+        DamagedSegments => ("damaged_segments", "Damaged segments that await their repair in place"),
+        ScrubPassSeconds => ("scrub_pass_seconds", "Time that scrubbing takes to read the shard's replicas on its slowest disk, at the rate of the current or last pass"),
+        RecoveryRemainingBytes => ("recovery_remaining_bytes", "Bytes that the shard's background recovery of a log has yet to read"),
         RemoteUploadStallSeconds => ("remote_upload_stall_seconds", "Longest time for which a partition that this shard leads has had \
              an upload due without committing one"),
         RemoteDeletionsPending => ("remote_deletions_pending", "Deleted or no longer tiered topics whose objects may still be in the remote store; \

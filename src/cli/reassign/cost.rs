@@ -42,21 +42,12 @@ impl Cost {
         }
     }
 
-    /// Adds the transfers that use one throttle of one broker, which divides that throttle evenly
-    /// among `concurrent_count` of them.
-    pub fn add(&mut self, mut transfers: Vec<Transfer<'_>>, concurrent_count: usize) {
-        let mut ingests: Vec<_> = transfers
+    /// Adds the transfers that use one throttle of one broker, which serves the smallest first.
+    pub fn add(&mut self, mut transfers: Vec<Transfer<'_>>) {
+        let ingests = transfers
             .iter()
-            .map(|transfer| transfer.ingest.bytes_per_second)
-            .collect();
-        ingests.sort_by(|a, b| b.total_cmp(a));
-        // The n busiest transfers block each other if an nth of the rate is too little for each.
-        let needed = (1..=concurrent_count)
-            .zip(ingests)
-            .map(|(count, ingest)| count as f64 * ingest)
-            .fold(0.0, f64::max);
-        self.needed_bytes_per_second = self.needed_bytes_per_second.max(needed);
-
+            .map(|transfer| transfer.ingest.bytes_per_second);
+        self.needed_bytes_per_second = ingests.fold(self.needed_bytes_per_second, f64::max);
         transfers.sort_by_key(|transfer| transfer.size_bytes);
         let rate = self.bytes_per_second() as f64;
         let mut seconds = 0.0;
@@ -66,14 +57,14 @@ impl Cost {
             ingest,
         } in transfers
         {
-            let gain = rate - needed.min(concurrent_count as f64 * ingest.bytes_per_second);
+            let gain = rate - ingest.bytes_per_second;
             let size_bytes = size_bytes as f64;
             seconds += if self.throttle.is_none() {
                 size_bytes / rate
             } else if gain <= 0.0 {
                 self.endless.insert(name.clone());
                 size_bytes / rate
-            } else if ingest.is_size_steady || concurrent_count > 1 {
+            } else if ingest.is_size_steady {
                 size_bytes / gain
             } else {
                 // The log has grown during the earlier transfers.
@@ -132,7 +123,7 @@ mod tests {
     use super::*;
 
     /// Two replicas of 7 MB that each receive 0.3 MB/s.
-    fn cost(throttle: Option<u64>, is_size_steady: bool, concurrent_count: usize) -> Cost {
+    fn cost(throttle: Option<u64>, is_size_steady: bool) -> Cost {
         let names = [0, 1].map(|index| TopicPartition::new("t", index));
         let ingest = Ingest {
             bytes_per_second: 300_000.0,
@@ -144,15 +135,14 @@ mod tests {
             ingest,
         });
         let mut cost = Cost::new(14_000_000, throttle);
-        cost.add(transfers.collect(), concurrent_count);
+        cost.add(transfers.collect());
         cost
     }
 
     #[test]
     fn the_estimate_counts_the_ingest_and_the_growth_of_waiting_logs() {
-        assert_eq!(cost(Some(1_000_000), true, 1).estimated_seconds(), 20);
-        assert_eq!(cost(Some(1_000_000), false, 1).estimated_seconds(), 25);
-        assert_eq!(cost(Some(1_000_000), true, 4).estimated_seconds(), 35);
+        assert_eq!(cost(Some(1_000_000), true).estimated_seconds(), 20);
+        assert_eq!(cost(Some(1_000_000), false).estimated_seconds(), 25);
     }
 
     #[test]
@@ -160,12 +150,8 @@ mod tests {
         let expected = "\
 14.00 MB to copy, no end at 200.00 kB/s per broker (throttled)
 the move of t-0, t-1 cannot end at the current ingest: it needs a throttle above 300.00 kB/s";
-        assert_eq!(cost(Some(200_000), true, 1).to_string(), expected);
-        assert_eq!(cost(Some(500_000), true, 1).needed_throttle(), None);
-        assert_eq!(
-            cost(Some(500_000), true, 4).needed_throttle(),
-            Some(600_000)
-        );
-        assert_eq!(cost(None, true, 1).needed_throttle(), None);
+        assert_eq!(cost(Some(200_000), true).to_string(), expected);
+        assert_eq!(cost(Some(500_000), true).needed_throttle(), None);
+        assert_eq!(cost(None, true).needed_throttle(), None);
     }
 }

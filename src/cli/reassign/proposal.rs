@@ -150,7 +150,7 @@ impl Proposal {
         let mut cost = Cost::new(moves.iter().map(ProposedMove::copy_bytes).sum(), throttle);
         for transfers in sent.into_values().chain(received.into_values()) {
             // A replication throttle serves one replica at a time.
-            cost.add(transfers, 1);
+            cost.add(transfers);
         }
         Self {
             moves,

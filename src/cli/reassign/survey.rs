@@ -7,7 +7,6 @@ use super::ingest::{self, Ingest};
 use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
-use corelog_base::config::SHARD_COUNT;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::Resource;
@@ -44,7 +43,6 @@ pub(super) struct SurveyedBroker {
     pub room_bytes: u64,
     /// Empty for a broker that is down.
     pub directories: Vec<Directory>,
-    pub shard_count: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -93,8 +91,6 @@ impl Survey {
             }
             let broker = brokers.entry(running.node).or_default();
             broker.set_running(directories, disk_percent_max);
-            let shards = configs.iter().find(|entry| entry.name == SHARD_COUNT);
-            broker.shard_count = shards.and_then(|entry| entry.value.as_ref()?.parse().ok());
         }
         let mut partitions = Vec::new();
         for topic in metadata.topics {

@@ -111,7 +111,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             let is_damaged = read
                 .as_ref()
                 .map_or_else(|it| it.shortage().is_none(), ByteRun::is_empty);
-            if is_damaged && self.partition.report_damage(offset, self.context) {
+            if is_damaged && self.partition.report_unreadable(offset, self.context) {
                 lock = pause(lock).await;
                 continue;
             }

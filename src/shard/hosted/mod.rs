@@ -6,6 +6,7 @@
 //! After a crash: nothing remains, because all of this state is in memory.
 
 pub(super) mod authority;
+pub(super) mod damaged_segments;
 pub(super) mod health;
 pub(super) mod local_starts;
 pub(super) mod parked;
@@ -13,6 +14,7 @@ pub(super) mod partition;
 pub(super) mod remote_end;
 pub(super) mod replication;
 pub(super) mod replies;
+mod sealed_files;
 mod stored_batch;
 mod streams;
 mod switch;

@@ -5,11 +5,13 @@ use std::rc::Rc;
 
 use crate::command::{PartitionError, ReadClient};
 use crate::context::ShardContext;
+use crate::hosted::damaged_segments::DamagedSegments;
 use crate::hosted::health::{Damage, Health};
 use crate::hosted::parked::ParkedBatches;
 use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
 use crate::hosted::replies::Replies;
+use crate::hosted::sealed_files::SealedFiles;
 use crate::hosted::streams::Streams;
 use crate::hosted::switch::Switch;
 use crate::hosted::token::AppendToken;
@@ -44,6 +46,8 @@ pub struct HostedPartition {
     replication: Replication,
     streams: Streams,
     health: Health,
+    damaged_segments: DamagedSegments,
+    sealed_files: SealedFiles,
     reset: ResetState,
     uploads: Uploads,
     parked: ParkedBatches,
@@ -76,6 +80,8 @@ impl HostedPartition {
                 replication: Replication::default(),
                 streams: Streams::new(setup.id),
                 health: Health::default(),
+                damaged_segments: DamagedSegments::default(),
+                sealed_files: SealedFiles::default(),
                 reset: ResetState::default(),
                 uploads: Uploads::default(),
                 parked: ParkedBatches::default(),
@@ -177,6 +183,14 @@ impl HostedPartition {
         &self.health
     }
 
+    pub(super) fn damaged_segments(&self) -> &DamagedSegments {
+        &self.damaged_segments
+    }
+
+    pub fn sealed_files(&self) -> &SealedFiles {
+        &self.sealed_files
+    }
+
     pub fn reset(&self) -> &ResetState {
         &self.reset
     }
@@ -247,7 +261,7 @@ impl HostedPartition {
         self.replica().follower()
     }
 
-    /// Records that the log is damaged at `from`. Returns whether another replica has all committed records.
+    /// Makes the replica leave the ISR, and copy its log again from `from` on. Returns whether another replica has all committed records.
     pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
         let image = context.newest_image();
         let Some(state) = image
@@ -265,10 +279,15 @@ impl HostedPartition {
             context.reviews().enqueue(self.partition);
             self.streams.notify();
         }
-        state
-            .replicas
-            .iter()
-            .any(|it| *it != context.me() && state.is_eligible(*it))
+        self.has_eligible_peer(context)
+    }
+
+    pub(super) fn has_eligible_peer(&self, context: &ShardContext) -> bool {
+        let image = context.newest_image();
+        image.partition(self.partition).is_some_and(|state| {
+            let mut others = state.replicas.iter().filter(|node| **node != context.me());
+            others.any(|node| state.is_eligible(*node))
+        })
     }
 
     /// Completes when `is_so` returns true. It is evaluated each time `changes` fires. Fails if the partition becomes unusable.

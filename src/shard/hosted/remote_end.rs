@@ -102,8 +102,13 @@ impl HostedPartition {
     /// Reports that a read began at `read.start` and found damage at `read.end`. Returns whether the client's retry can get the records, from
     /// another replica or from the remote store.
     pub fn report_read_damage(&self, read: Range<Offset>, context: &ShardContext) -> bool {
-        self.report_damage(read.end, context)
-            || self.fall_back_to_store(read, &context.newest_image())
+        let is_elsewhere = self.report_unreadable(read.end, context);
+        if self.repair_state(read.end).is_some() {
+            // Without the store, the client waits for the repair. It never skips the records.
+            self.fall_back_to_store(read, &context.newest_image());
+            return true;
+        }
+        is_elsewhere || self.fall_back_to_store(read, &context.newest_image())
     }
 
     /// Redirects later reads to the remote store, from `read.start` to the end of the damaged segment. Returns false unless the store has the

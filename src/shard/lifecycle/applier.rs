@@ -224,12 +224,8 @@ impl MetadataApplier {
             .flat_map(|it| it.new_replicas(self.context.me()))
             .filter(|(_, id)| self.context.router().owner_of(*id) == self.context.router().me());
         created
-            .map(|(topic, partition)| PartitionToOpen {
-                topic: topic.clone(),
-                partition,
-                node: self.context.me(),
-                open_reason: OpenReason::Creation,
-                remote: None,
+            .map(|(topic, id)| {
+                PartitionToOpen::new(topic, id, self.context.me(), OpenReason::Creation)
             })
             .collect()
     }

@@ -85,6 +85,7 @@ impl ReplicaDeleter {
         let no_truncation = self.hosting.lock().await;
         for (topic, id) in replicas {
             let open = self.table.get(id);
+            self.hosting.long_recoveries().cancel(id);
             if self.table.remove(id)
                 && let Some(index) = log_dirs.index_of(id)
             {
@@ -110,6 +111,7 @@ impl ReplicaDeleter {
             }
         }
         drop(no_truncation);
+        self.hosting.long_recoveries().until_cancelled().await;
         let mut locked = Vec::with_capacity(closed.len());
         for partition in &closed {
             locked.push(partition.writer().close().await);

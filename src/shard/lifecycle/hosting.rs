@@ -6,10 +6,13 @@ use std::rc::Rc;
 
 use crate::command::{PartitionError, UnopenedPartition};
 use crate::context::ShardContext;
+use crate::hosted::damaged_segments::RepairState;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
+use crate::lifecycle::closed::Closed;
 use crate::lifecycle::created_replicas::TopicList;
+use crate::lifecycle::long_recoveries::LongRecoveries;
 use crate::lifecycle::missing;
 use crate::lifecycle::open_batch::{Opened, open_all};
 use crate::lifecycle::opening::{
@@ -33,6 +36,7 @@ pub struct Hosting {
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
     lock: FifoLock,
+    long_recoveries: LongRecoveries,
 }
 
 impl Hosting {
@@ -53,11 +57,16 @@ impl Hosting {
             strays: strays.clone(),
             next_log_id: Cell::new(0),
             lock: FifoLock::default(),
+            long_recoveries: LongRecoveries::default(),
         })
     }
 
     pub fn writers(&self) -> &[Rc<Writer>] {
         &self.writers
+    }
+
+    pub fn long_recoveries(&self) -> &LongRecoveries {
+        &self.long_recoveries
     }
 
     /// Takes the hosting lock. Log truncations and the last step of a move between log directories hold it, so that their partitions are not
@@ -67,10 +76,25 @@ impl Hosting {
     }
 
     /// Adds a recovered partition to the shard's partition table, in the role that the metadata gives it.
-    pub fn host(&self, found: RecoveredPartition, open_reason: OpenReason) {
+    pub fn host(
+        &self,
+        mut found: RecoveredPartition,
+        open_reason: OpenReason,
+        closed: Option<&HostedPartition>,
+    ) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
-        let damaged_from = found.damaged_from();
-        let (setup, replica) = found.into_replica(id, &self.context);
+        let unreadable = Vec::from_iter(
+            found
+                .recovered()
+                .damaged
+                .iter()
+                .map(|segment| segment.offset),
+        );
+        let missing_from = found
+            .damaged_from()
+            .filter(|from| !unreadable.contains(from));
+        let known_damage = std::mem::take(&mut found.known_damage);
+        let (setup, replica) = found.into_replica(id, closed, &self.context);
         let traffic = self.table.traffic().of(setup.id.topic);
         let index = self.context.log_dirs().index_of(setup.id);
         let index = index.expect("an opened replica has a log directory");
@@ -84,8 +108,20 @@ impl Hosting {
         );
         let partition =
             HostedPartition::open(setup, replica, traffic, (index, writer), &self.replies);
-        if let Some(from) = damaged_from {
+        let files = partition.sealed_files();
+        files.set_table_point(partition.writer().status().recovery_point);
+        if closed.is_some() {
+            files.request_table();
+        }
+        if let Some(from) = missing_from {
             partition.report_damage(from, &self.context);
+        }
+        for offset in known_damage {
+            partition.set_repair_state(offset, Some(RepairState::Repairing));
+            self.context.repairs().enqueue(partition.id());
+        }
+        for offset in unreadable {
+            partition.report_unreadable(offset, &self.context);
         }
         if let OpenReason::Truncation {
             damage: Some(damage),
@@ -103,6 +139,11 @@ impl Hosting {
         if wanted.is_empty() {
             return Vec::new();
         }
+        let opened = self.recover(wanted).await;
+        self.host_all(opened, None).await
+    }
+
+    async fn recover(&self, wanted: Vec<PartitionToOpen>) -> Opened {
         let (config, image) = (self.context.config(), self.context.image());
         let newest_image = self.context.newest_image();
         let log_dirs = self.context.log_dirs().clone();
@@ -139,17 +180,29 @@ impl Hosting {
                 .then(|| (shard, TopicList::of(&image, shard_count)));
             open_all(wanted, created, &log_dirs, now_ns)
         });
+        opened.await
+    }
+
+    async fn host_all(
+        &self,
+        opened: Opened,
+        closed: Option<&HostedPartition>,
+    ) -> Vec<UnopenedPartition> {
         let Opened {
             hosted,
             lost,
             failed,
+            postponed,
             displaced,
-        } = opened.await;
+        } = opened;
         self.remove_displaced(displaced);
         for (it, found) in hosted {
-            self.host(found, it.open_reason);
+            self.host(found, it.open_reason, closed);
             executor::yield_if_needed().await;
         }
+        postponed
+            .into_iter()
+            .for_each(|id| self.long_recoveries.request(id));
         log_lost_replicas(lost.iter().map(|(_, why)| why));
         for (it, _) in lost {
             self.table.set_lost(it.partition, it.open_reason);
@@ -171,7 +224,13 @@ impl Hosting {
     }
 
     /// Reopens a closed partition. The caller must have held `_lock`, from [`Self::lock`], since before it closed the partition.
-    pub async fn reopen(&self, id: TopicPartition, open_reason: OpenReason, _lock: &FifoLockGuard) {
+    pub async fn reopen(
+        &self,
+        id: TopicPartition,
+        open_reason: OpenReason,
+        closed: Option<Closed<'_>>,
+        _lock: &FifoLockGuard,
+    ) {
         // Look in both metadata images: the fully applied one may be far behind, and the newest one may lack a replica whose deletion is queued.
         let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
         let images = [self.context.newest_image(), self.context.image()];
@@ -180,14 +239,65 @@ impl Hosting {
             .filter(|image| image.partition(id).is_some_and(is_hosted))
             .find_map(|image| image.topic_by_id(id.topic).cloned())
             .expect("no replica is deleted while this lock is held");
-        let wanted = PartitionToOpen {
-            topic,
-            partition: id,
-            node: self.context.me(),
-            open_reason,
-            remote: None,
-        };
-        self.open(vec![wanted]).await;
+        let mut wanted = PartitionToOpen::new(&topic, id, self.context.me(), open_reason);
+        wanted.closed = closed.map(|closed| closed.log_and_marks().into());
+        let opened = self.recover(vec![wanted]).await;
+        self.host_all(opened, closed.map(|closed| closed.partition))
+            .await;
+    }
+
+    /// Runs for the lifetime of the shard.
+    pub async fn run_long_recoveries(self: Rc<Self>) {
+        loop {
+            let id = self.long_recoveries.next().await;
+            let wanted = self.pending().find(|pending| pending.partition == id);
+            match wanted.filter(|_| !self.context.is_stopping()) {
+                Some(wanted) => {
+                    let open = async |wanted| self.open_after_long_recovery(wanted).await;
+                    self.long_recoveries.run(wanted, &self.context, open).await;
+                }
+                None => self.long_recoveries.cancel(id),
+            }
+        }
+    }
+
+    async fn open_after_long_recovery(&self, wanted: PartitionToOpen) {
+        let (id, name) = (wanted.partition, wanted.topic.name.clone());
+        let mut opened = self.recover(vec![wanted]).await;
+        // Metadata updates have continued meanwhile, and may have deleted or reconfigured the partition.
+        let _no_update = self.lock().await;
+        if !self.long_recoveries.has(id) {
+            return;
+        }
+        if let [(_, found)] = &mut opened.hosted[..]
+            && let Some(topic) = self.context.image().topic_by_id(id.topic)
+            && let Ok(config) = self.context.config().topic_config(&topic.overrides)
+        {
+            found.config = config;
+        }
+        match self.host_all(opened, None).await.first() {
+            None => {
+                tracing::info!(topic = %name, partition = %id.partition, "finished the recovery of a log")
+            }
+            Some(unopened) => {
+                tracing::error!(topic = %name, partition = %id.partition, reason = %unopened.why, "cannot recover a log; retrying")
+            }
+        }
+    }
+
+    fn pending(&self) -> impl Iterator<Item = PartitionToOpen> {
+        let (image, me) = (self.context.image(), self.context.me());
+        self.table
+            .pending()
+            .into_iter()
+            .filter_map(move |(id, open_reason)| {
+                Some(PartitionToOpen::new(
+                    image.topic_by_id(id.topic)?,
+                    id,
+                    me,
+                    open_reason,
+                ))
+            })
     }
 
     /// Logs stray directories and schedules their removal. They were renamed because a partition that was opened or moved needed their name.
@@ -227,17 +337,9 @@ impl Hosting {
         if self.context.is_stopping() {
             return;
         }
-        let image = self.context.image();
-        let waiting = self.table.pending().into_iter();
-        let wanted = waiting.filter_map(|(partition, open_reason)| {
-            Some(PartitionToOpen {
-                topic: image.topic_by_id(partition.topic)?.clone(),
-                partition,
-                node: self.context.me(),
-                open_reason,
-                remote: None,
-            })
-        });
+        let wanted = self
+            .pending()
+            .filter(|pending| !self.long_recoveries.has(pending.partition));
         let has_chance =
             |wanted: &PartitionToOpen| !self.context.log_dirs().is_stranded(&wanted.placing());
         let wanted: Vec<_> = wanted.filter(has_chance).filter(is_wanted).collect();

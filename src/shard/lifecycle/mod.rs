@@ -7,9 +7,11 @@
 //! After a crash: startup reconciles the directories with the metadata image.
 
 pub(super) mod applier;
+mod closed;
 pub mod created_replicas;
 pub(super) mod deleter;
 pub(super) mod hosting;
+mod long_recoveries;
 mod losses;
 pub mod missing;
 pub(super) mod moving;

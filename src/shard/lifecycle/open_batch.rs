@@ -10,7 +10,7 @@ use crate::lifecycle::opening::{
 };
 use crate::log_dirs::LogDirs;
 use corelog_base::config::TopicConfig;
-use corelog_base::model::ShardId;
+use corelog_base::model::{ShardId, TopicPartition};
 use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_writer::log_dir::LogDir;
 
@@ -22,6 +22,8 @@ pub(super) struct Opened {
     pub hosted: Vec<(PartitionToOpen, RecoveredPartition)>,
     pub lost: Vec<(PartitionToOpen, OpenError)>,
     pub failed: Vec<(PartitionToOpen, Arc<str>)>,
+    /// Those of `failed` that need a long recovery.
+    pub postponed: Vec<TopicPartition>,
     pub displaced: Vec<PathBuf>,
 }
 
@@ -99,6 +101,8 @@ impl Opened {
                 Err(error) if error.is_loss() => self.lost.push((partition, error)),
                 Err(error) => {
                     let why: Arc<str> = error.to_string().into();
+                    self.postponed
+                        .extend(error.is_postponed().then_some(partition.partition));
                     let is_salvage = (error.file_error()).is_some_and(|at| at.operation == SALVAGE);
                     if error.is_disk_failure() {
                         log_dir.fail(&error);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::context::ShardContext;
-use crate::hosted::partition::HostedReplica;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::OpenReason;
 use crate::lifecycle::created_replicas::CreatedReplicas;
@@ -25,26 +25,27 @@ use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
+use corelog_io::fs;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
-use corelog_io::{dir, fs};
 use corelog_metadata::{Loss, MetadataImage, Partition, Topic};
 use corelog_partition::replica::KeepsLossMarks;
 use corelog_partition::replica::Replica;
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
-use corelog_storage::directory::partition_directory::{
-    ClaimError, Expected, Identity, PartitionDirectory,
-};
-use corelog_storage::directory::partition_metadata::PartitionMetadata;
+use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
+use corelog_storage::recovery::long_scans::{self, LongScans};
+use corelog_storage::recovery::reopen::ClosedLog;
+use corelog_storage::scrub_files;
+
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use corelog_storage::journal::stored::CrashEvidence;
 use corelog_storage::journal::stored::{ReplayTarget, StoredJournal};
 use corelog_storage::local_start::cover_lost_prefix;
-use corelog_storage::log::{Log, LogId, LogSettings};
+use corelog_storage::log::{History, Log, LogId, LogSettings};
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
-    Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_after,
+    Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_with,
 };
 use corelog_storage::segment::active_segment::RollRules;
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
@@ -52,12 +53,9 @@ use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_writer::PartitionSetup;
 use corelog_writer::log_dir::LogDir;
 
-/// Up to this many recovered partitions are synced one by one. For more, the whole file system is synced, which also waits for the writes of
-/// other programs.
-const SYNCED_ONE_BY_ONE_MAX: usize = 256;
+mod together;
 
-/// Like `SYNCED_ONE_BY_ONE_MAX`, for new directories, for which a client is waiting. The default `__consumer_offsets` stays below this limit.
-const NEW_SYNCED_ONE_BY_ONE_MAX: usize = 64;
+pub use together::{log_lost_replicas, replay_journal, sync_opened};
 
 /// A partition in the metadata image that this broker does not host yet.
 #[derive(Clone, Debug)]
@@ -69,6 +67,17 @@ pub struct PartitionToOpen {
     pub(super) open_reason: OpenReason,
     /// The offsets that the remote store has.
     pub(super) remote: Option<Range<Offset>>,
+    pub(super) long_scans: LongScans,
+    /// Set if the log may be reopened without a recovery.
+    pub(super) closed: Option<Arc<(ClosedLog, Vec<LossMark>)>>,
+}
+
+/// Makes the opening fail instead of reading a long log in full. The partition's shard then recovers it in the background.
+pub fn without_long_scan(to_open: PartitionToOpen) -> PartitionToOpen {
+    PartitionToOpen {
+        long_scans: LongScans::Postpone,
+        ..to_open
+    }
 }
 
 /// A partition whose log has been recovered, and that its shard does not host yet.
@@ -76,9 +85,13 @@ pub struct RecoveredPartition {
     partition: TopicPartition,
     topic: TopicName,
     damaged_from: Option<Offset>,
+    /// The damage that awaited its repair in place when the log was last open.
+    pub(super) known_damage: Vec<Offset>,
+    /// Whether `recovered` lacks the sealed segments, which the closed log has.
+    is_reopened: bool,
     had_cached_writes: bool,
     loss_marks: Vec<LossMark>,
-    config: TopicConfig,
+    pub(super) config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
     /// The high watermark to start with: the one from the partition's checkpoint (in `recovered`), unless `restore_high_watermark` has raised it.
@@ -123,10 +136,16 @@ impl OpenError {
             .is_some_and(|error| error.shortage().is_some())
     }
 
-    /// Whether startup may continue without this partition: the cause is a resource shortage or a foreign directory, not damaged files.
+    /// Whether startup may continue without this partition: the cause is a resource shortage, a foreign directory or a long recovery.
     #[doc(hidden)]
     pub fn allows_startup(&self) -> bool {
-        self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
+        self.is_shortage()
+            || self.is_postponed()
+            || matches!(self, Self::Claim(ClaimError::Foreign(_)))
+    }
+
+    pub(super) fn is_postponed(&self) -> bool {
+        self.file_error().is_some_and(long_scans::is_postponed)
     }
 
     /// Whether the replica counts as lost: its journal entries are dropped, and it opens only once the controller cannot elect it any more.
@@ -162,11 +181,25 @@ impl PartitionToOpen {
                 OpenReason::UnfinishedCreation
             };
         Self {
+            long_scans: LongScans::Run,
+            ..Self::new(topic, partition, node, open_reason)
+        }
+    }
+
+    pub(super) fn new(
+        topic: &Arc<Topic>,
+        partition: TopicPartition,
+        node: NodeId,
+        open_reason: OpenReason,
+    ) -> Self {
+        Self {
             topic: topic.clone(),
             partition,
             node,
             open_reason,
             remote: None,
+            long_scans: LongScans::Postpone,
+            closed: None,
         }
     }
 
@@ -309,7 +342,12 @@ impl PartitionToOpen {
         let journal = log_dir.stored_journal();
         let replayed_bytes = journal.replay_into(self.replay_target(&directory))?;
         Reached::JournalReplayed.count_if(replayed_bytes > 0);
-        if let Some(remote) = self.remote.clone() {
+        let closed = self.closed.as_deref().filter(|_| replayed_bytes == 0);
+        let reopened = closed.map_or(Ok(None), |(log, _)| log.reopen(&directory, &rules))?;
+        let known_marks = closed
+            .filter(|_| reopened.is_some())
+            .map(|(_, marks)| marks);
+        if let Some(remote) = self.remote.clone().filter(|_| reopened.is_none()) {
             cover_lost_prefix(
                 &directory,
                 *partition,
@@ -326,7 +364,17 @@ impl PartitionToOpen {
                 remote_end: self.remote.as_ref().map(|remote| remote.end),
             }
         };
-        let mut recovered = recover_after(crash, &directory, *partition, &rules, repair)?;
+        let mut recovered = match reopened {
+            Some(reopened) => reopened,
+            None => recover_with(
+                &self.long_scans,
+                crash,
+                &directory,
+                *partition,
+                &rules,
+                repair,
+            )?,
+        };
         if !self.state().is_replicated() {
             let transactions = recovered.producers.transactions_mut();
             transactions.on_recovered(recovered.log_end_offset);
@@ -368,11 +416,19 @@ impl PartitionToOpen {
             _ => Vec::new(),
         };
         recovered.is_unsynced |= !new_marks.is_empty();
-        let loss_marks = match self.open_reason {
-            OpenReason::Creation => Vec::new(),
+        let loss_marks = match (self.open_reason, known_marks) {
+            (OpenReason::Creation, _) => Vec::new(),
+            (_, Some(marks)) => marks.clone(),
             _ => losses::add_marks(&directory, &new_marks)?,
         };
+        let known_damage = if self.state().is_replicated() && expected != Expected::Nothing {
+            scrub_files::read_damage(&directory)
+        } else {
+            Vec::new()
+        };
         Ok(RecoveredPartition {
+            known_damage,
+            is_reopened: known_marks.is_some(),
             partition: *partition,
             topic: topic.name.clone(),
             had_cached_writes,
@@ -386,56 +442,6 @@ impl PartitionToOpen {
             active_times,
             tail_page,
         })
-    }
-}
-
-/// Replays the journal for all `partitions` in one pass, before they are opened. `PartitionToOpen::open` later reports each partition's result.
-/// A partition whose directory must first be created or replaced is skipped here, and replayed by `open`. Does blocking I/O.
-pub fn replay_journal<'a>(
-    partitions: impl Iterator<Item = &'a PartitionToOpen>,
-    log_dir: &LogDir,
-    thread_count: usize,
-) {
-    let journal = log_dir.stored_journal();
-    let journaled = partitions.filter(|to_open| journal.has_entries(to_open.partition));
-    let targets = journaled.filter_map(|to_open| {
-        let (directory, id) = (to_open.directory(log_dir), to_open.partition);
-        let identity = Identity::of(directory.path(), id.partition).ok()?;
-        let is_claimed =
-            identity == Identity::Topic(id.topic) && !directory.awaits_creation().ok()?;
-        is_claimed.then(|| to_open.replay_target(directory.path()))
-    });
-    journal.replay_ahead(targets.collect(), thread_count);
-}
-
-/// Syncs the files and directories that opening these partitions has created, renamed or recovered. Call this before any of their records is
-/// acknowledged or served. Does blocking I/O.
-pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), FileError> {
-    let unsynced = opened
-        .iter()
-        .filter(|it| it.recovered.is_unsynced && !Planted::RecoveryWithoutSync.is_here());
-    let new = opened.iter().filter(|partition| partition.may_be_new);
-    if unsynced.clone().count() > SYNCED_ONE_BY_ONE_MAX
-        || new.clone().count() > NEW_SYNCED_ONE_BY_ONE_MAX
-    {
-        return dir::sync_file_system(log_dir);
-    }
-    for partition in new {
-        PartitionMetadata::sync(&partition.directory)?;
-        dir::sync_dir(&partition.directory)?;
-    }
-    for partition in unsynced {
-        partition.recovered.sync(&partition.directory)?;
-    }
-    dir::sync_dir(log_dir)
-}
-
-/// Logs one warning for all replicas that have lost their logs.
-pub fn log_lost_replicas<'a>(errors: impl Iterator<Item = &'a OpenError>) {
-    let mut losses = errors.filter(|error| !matches!(error, OpenError::StaleJournal));
-    if let Some(first) = losses.next() {
-        let copies = 1 + losses.count();
-        tracing::warn!(copies, %first, "replicas have lost their logs; they cannot become leader until they have caught up");
     }
 }
 
@@ -479,6 +485,7 @@ impl RecoveredPartition {
     pub(super) fn into_replica(
         self,
         id: LogId,
+        closed: Option<&HostedPartition>,
         context: &ShardContext,
     ) -> (PartitionSetup, HostedReplica) {
         let Self {
@@ -493,13 +500,17 @@ impl RecoveredPartition {
             epochs: recovered.leader_epochs,
             tail_page: self.tail_page,
         };
-        let log = Log::open(
+        let mut log = Log::open(
             id,
             self.directory,
             log_settings(&config),
             context.pool().clone(),
             found,
         );
+        if self.is_reopened {
+            let closed = closed.expect("only a closed log is reopened");
+            log.adopt_sealed(closed.replica().log());
+        }
         let mut replica = Replica::new(
             log,
             recovered.producers,

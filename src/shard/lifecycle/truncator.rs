@@ -18,6 +18,7 @@ use crate::context::ShardContext;
 use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{OpenReason, PartitionTable};
+use crate::lifecycle::closed::Closed;
 use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
@@ -26,7 +27,9 @@ use corelog_metadata::LogEnd;
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
-use corelog_storage::recovery::truncation::{Removed, TruncationError, TruncationRules};
+use corelog_storage::recovery::truncation::{
+    KnownFiles, Removed, TruncationError, TruncationRules,
+};
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {
@@ -36,6 +39,14 @@ pub enum NotTruncated {
     /// The log may be partly truncated. The next attempt completes the truncation.
     #[error(transparent)]
     Failed(#[from] TruncationError),
+}
+
+/// The local records that a truncation keeps.
+#[derive(Clone, Copy)]
+enum Kept {
+    Below(Offset),
+    /// The log start offset may rise up to this offset.
+    Nothing(Offset),
 }
 
 pub struct Truncator {
@@ -95,10 +106,15 @@ impl Truncator {
                 .await;
         }
         let id = partition.id();
-        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
-            truncation::set_segments_aside(dir, Offset::ZERO)?;
-            truncation::start_over(dir, id, Offset::ZERO)
-        })
+        self.close_and_truncate(
+            partition,
+            Kept::Nothing(Offset::ZERO),
+            lock,
+            move |dir, _| {
+                truncation::set_segments_aside(dir, Offset::ZERO)?;
+                truncation::start_over(dir, id, Offset::ZERO)
+            },
+        )
         .await
     }
 
@@ -124,8 +140,8 @@ impl Truncator {
             is_compacted: config.cleanup_policy.compact,
             verified_from,
         };
-        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
-            truncation::truncate(dir, to, producers, rules, removed)
+        self.close_and_truncate(partition, Kept::Below(to), lock, move |dir, known| {
+            truncation::truncate_known(dir, known, to, producers, rules, removed)
         })
         .await
     }
@@ -138,7 +154,7 @@ impl Truncator {
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let id = partition.id();
-        self.close_and_truncate(partition, at, lock, move |dir| {
+        self.close_and_truncate(partition, Kept::Nothing(at), lock, move |dir, _| {
             truncation::start_over(dir, id, at)
         })
         .await
@@ -151,9 +167,12 @@ impl Truncator {
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let (id, start) = (partition.id(), partition.replica().log().start());
-        self.close_and_truncate(partition, Offset::ZERO, lock, move |dir| {
-            truncation::remove_local_records(dir, id, start)
-        })
+        self.close_and_truncate(
+            partition,
+            Kept::Nothing(Offset::ZERO),
+            lock,
+            move |dir, _| truncation::remove_local_records(dir, id, start),
+        )
         .await
     }
 
@@ -175,12 +194,17 @@ impl Truncator {
             Removed::Discard if is_repair => None,
             Removed::Discard => self.first_unstored_segment(partition, &start),
         };
-        let reset = self.close_and_truncate(partition, start.log_start, lock, move |dir| {
-            if let Some(from) = set_aside_from {
-                truncation::set_segments_aside(dir, from)?;
-            }
-            truncation::reset(dir, &start)
-        });
+        let reset = self.close_and_truncate(
+            partition,
+            Kept::Nothing(start.log_start),
+            lock,
+            move |dir, _| {
+                if let Some(from) = set_aside_from {
+                    truncation::set_segments_aside(dir, from)?;
+                }
+                truncation::reset(dir, &start)
+            },
+        );
         let end = reset.await?;
         if let Some(reopened) = self.table.get(partition.id()) {
             reopened.health().forget_damage_below(end);
@@ -220,13 +244,15 @@ impl Truncator {
         (!is_stored_up_to(committed_end)).then(|| last_stored.unwrap_or(log.base()))
     }
 
-    /// Closes the partition, runs `truncate_files` on its directory and reopens it. `truncate_files` may raise the log start offset up to `start`.
+    /// Closes the partition, runs `truncate_files` on its directory and reopens it.
     async fn close_and_truncate(
         &self,
         partition: &Rc<HostedPartition>,
-        start: Offset,
+        kept: Kept,
         lock: &FifoLockGuard,
-        truncate_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
+        truncate_files: impl FnOnce(&Path, &KnownFiles) -> Result<Offset, TruncationError>
+        + Send
+        + 'static,
     ) -> Result<Offset, NotTruncated> {
         let epoch_now = || {
             self.context
@@ -250,6 +276,14 @@ impl Truncator {
             .newest_image()
             .partition(id)
             .map(|it| it.log_start);
+        let (start, known) = match kept {
+            Kept::Below(to) => (
+                Offset::ZERO,
+                Closed::of(partition).map(|known| (known, known.bases_from(to))),
+            ),
+            Kept::Nothing(start) => (start, None),
+        };
+        let (known, tail) = known.unzip();
         let start = start
             .max(partition.replica().log().start())
             .max(agreed.unwrap_or(start));
@@ -258,7 +292,12 @@ impl Truncator {
             .set_pending(id, open_reason(damage), PartitionError::NotLeader);
         self.hosting.close(partition, &PartitionError::NotLeader);
         let closed = partition.writer().close().await;
-        let truncated = match closed.truncate(truncate_files).await {
+        let table_point = Some(partition.sealed_files().table_point());
+        let files = KnownFiles { tail, table_point };
+        let truncated = match closed
+            .truncate(move |dir| truncate_files(dir, &files))
+            .await
+        {
             Ok(truncated) => truncated,
             Err(offline) => {
                 let why = partition.error_for(offline);
@@ -285,7 +324,10 @@ impl Truncator {
             self.table
                 .set_pending(id, open_reason, PartitionError::LogDirOffline(why));
         } else {
-            self.hosting.reopen(id, open_reason, lock).await;
+            let known = known
+                .zip(truncated.as_ref().ok())
+                .map(|(known, end)| known.truncated_to(*end));
+            self.hosting.reopen(id, open_reason, known, lock).await;
         }
         Ok(truncated?)
     }

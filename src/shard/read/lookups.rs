@@ -20,6 +20,7 @@ use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, Topi
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::Semaphore;
+use corelog_storage::log::History;
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::reader::TimestampedOffset;
 
@@ -273,10 +274,7 @@ impl Lookups {
         let (log, tiering) = (replica.log(), partition.config().tiering);
         let tiers = tiering.is_enabled.then(|| {
             let start = self.pending_upload_start(partition);
-            let pending = log
-                .sealed()
-                .iter()
-                .filter(|segment| segment.next_offset() > start && !tiering.is_copy_disabled);
+            let pending = log.sealed_from(start).filter(|_| !tiering.is_copy_disabled);
             Tiers {
                 remote_bytes: self
                     .objects

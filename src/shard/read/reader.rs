@@ -5,9 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::call::ReplyTo;
-use crate::command::{
-    PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
-};
+use crate::command::{PartitionError, ReadDone, ReadItem, ReadReply, ReadRequest, Unread};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
@@ -27,6 +25,10 @@ use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::byte_run::ByteRun;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
+
+mod progress;
+
+use progress::ReadProgress;
 
 /// The cost of looking up one partition, in `ReadSteps`: the unit that limits how much work a read does before it yields.
 const READ_STEPS_PER_ITEM: usize = 4;
@@ -57,20 +59,6 @@ enum Step {
     Pause,
     /// This partition's read cannot finish at once: it needs the disk, or so much work in memory that it must yield in between.
     Needs(Box<PendingRead>),
-}
-
-/// The replies collected so far, and the remaining limits of the response.
-struct ReadProgress {
-    replies: Vec<ReadReply>,
-    left_bytes: usize,
-    left_pieces: usize,
-    /// The next partition may return its first batch regardless of its size (KIP-74).
-    may_exceed: bool,
-    /// Under `ReadBounds::Granted`, `may_exceed` applies only to the first partition, even if that partition has no records.
-    is_granted: bool,
-    /// A partition's next batch did not fit into `left_bytes`. The remaining partitions then skip their disk reads.
-    is_full: bool,
-    steps: ReadSteps,
 }
 
 /// The unfinished read of one partition.
@@ -365,6 +353,8 @@ impl Reader {
         let mut is_limited = false;
         let mut disk_since = None;
         let mut may_load_index = true;
+        let report_damage =
+            |offset| partition.report_read_damage(item.offset..offset, &self.context);
         let end = loop {
             let place = match plan {
                 ReadPlan::Nothing => break Ok(()),
@@ -377,6 +367,19 @@ impl Reader {
                     executor::yield_if_needed().await;
                     progress.steps.next_slice();
                     None
+                }
+                // The plan has passed records that are missing at the end of a segment.
+                ReadPlan::Memory {
+                    run,
+                    rest: Some(next),
+                } if run.is_empty()
+                    && next.offset > wanted.offset
+                    && (!got.is_empty() || report_damage(wanted.offset)) =>
+                {
+                    if got.is_empty() {
+                        return progress.add(Err(PartitionError::NotLeader));
+                    }
+                    break Ok(());
                 }
                 ReadPlan::Memory { run, rest } => {
                     self.count_tail_read(&run);
@@ -429,9 +432,7 @@ impl Reader {
                                 got = if is_compacted { run } else { hide(run) };
                                 break Ok(());
                             };
-                            if partition
-                                .report_read_damage(item.offset..wanted.offset, &self.context)
-                            {
+                            if report_damage(wanted.offset) {
                                 return progress.add(Err(PartitionError::NotLeader));
                             }
                             tracing::debug!(path = %partition.directory().path().display(), offset = %wanted.offset, %next, "records are missing at the end of a segment");
@@ -483,10 +484,7 @@ impl Reader {
                 let run = self.context.pinned().lend(got);
                 progress.add(Ok(with_records(&partition, &item, run)));
             }
-            Err(error)
-                if error.shortage().is_none()
-                    && partition.report_read_damage(item.offset..wanted.offset, &self.context) =>
-            {
+            Err(error) if error.shortage().is_none() && report_damage(wanted.offset) => {
                 progress.add(Err(PartitionError::NotLeader))
             }
             Err(error) if error.shortage().is_some() => progress
@@ -560,36 +558,6 @@ impl Reading {
 
     fn begin(&mut self, phase: Phase) {
         (self.phase, self.next) = (phase, 0);
-    }
-}
-
-impl ReadProgress {
-    fn new(item_count: usize, bounds: ReadBounds, max_pieces: usize) -> Self {
-        let (left_bytes, may_exceed) = match bounds {
-            ReadBounds::Whole { max_bytes } => (max_bytes, true),
-            ReadBounds::Share { share_bytes } => (share_bytes, false),
-            ReadBounds::Granted { first_may_exceed } => (usize::MAX, first_may_exceed),
-        };
-        Self {
-            replies: Vec::with_capacity(item_count),
-            left_bytes,
-            left_pieces: max_pieces,
-            may_exceed,
-            is_granted: matches!(bounds, ReadBounds::Granted { .. }),
-            is_full: false,
-            steps: ReadSteps::slice(),
-        }
-    }
-
-    fn add(&mut self, reply: ReadReply) {
-        let (bytes, pieces) = match &reply {
-            Ok(done) => (done.records_bytes, done.records.len()),
-            Err(_) => (0, 0),
-        };
-        self.left_bytes = self.left_bytes.saturating_sub(bytes);
-        self.left_pieces = self.left_pieces.saturating_sub(pieces);
-        self.may_exceed &= bytes == 0 && !self.is_granted;
-        self.replies.push(reply);
     }
 }
 

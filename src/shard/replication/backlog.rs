@@ -1,4 +1,4 @@
-//! Reads older batches from memory or disk, for catch-up, repair and scrubbing. Offset gaps are filled with empty batches, because a follower
+//! Reads older batches from memory or disk, for catch-up and repair. Offset gaps are filled with empty batches, because a follower
 //! appends only contiguous offsets. The blocks that this module reads from disk do not stay in the cache.
 
 use crate::context::ShardContext;
@@ -61,7 +61,7 @@ pub async fn read(
             .set_readable_from(batch_of(context, partition, start).await?);
         return Err(Unreadable::Gone);
     }
-    partition.report_damage(from, context);
+    partition.report_unreadable(from, context);
     Err(Unreadable::Damaged)
 }
 
@@ -82,7 +82,7 @@ pub async fn read_or_give_up(
     let (start, epochs) = (replica.log().local_start(), replica.log().epochs());
     let is_lost = from >= start
         && Gapless::of(&again, from, end, epochs).is_none()
-        && !partition.report_damage(from, context)
+        && !partition.report_unreadable(from, context)
         && remote_log_with(&context.newest_image(), partition.id(), from).is_none();
     Gapless::without(from, epochs)
         .filter(|_| is_lost)
@@ -175,7 +175,9 @@ async fn read_stored(
                 Ok(run) => Some(run),
                 Err(error) if error.shortage().is_some() => return Err(Unreadable::Retry),
                 Err(error) => {
-                    if partition.health().damage().is_none() {
+                    if partition.health().damage().is_none()
+                        && partition.repair_state(from).is_none()
+                    {
                         tracing::warn!(%error, "cannot read batches for a follower");
                     }
                     None
@@ -190,7 +192,10 @@ async fn read_stored(
 ///
 /// If `cleaner.checkpoint` is missing, the segment itself is scanned. Earlier releases left logs with gaps and no such file when their first
 /// compaction was interrupted, and a truncation on a full disk removes the file.
-async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bool, Unreadable> {
+pub(super) async fn was_compacted(
+    partition: &HostedPartition,
+    offset: Offset,
+) -> Result<bool, Unreadable> {
     let health = partition.health();
     if partition.config().cleanup_policy.compact || health.is_known_compacted() {
         return Ok(true);
@@ -205,6 +210,7 @@ async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bo
         health
             .damage()
             .is_none_or(|damage| !offsets.contains(&damage.from))
+            && partition.repair_state(offset).is_none()
     });
     let directory = partition.directory().path().to_owned();
     let found = blocking::run(move || {

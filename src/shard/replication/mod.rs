@@ -5,7 +5,7 @@
 //! ```text
 //! backlog    reads older batches of a log, and detects damage
 //! throttle   decides which replication throttles apply
-//! repair     finds damaged replicas, and checks that the leader can restore them
+//! repair     finds damage, and repairs it
 //! leader     the connections from followers: sends batches and counts acknowledgements
 //! follower   the connections to leaders: subscribes, appends, acknowledges and truncates
 //! resets     replaces a log that lacks the end of the remote log with the state in the store

@@ -5,6 +5,7 @@
 //! Runs on: a simulated core.
 //! After a crash: nothing remains.
 
+mod long_logs;
 mod memory;
 mod remote_reads;
 mod retries;

@@ -13,12 +13,12 @@ use crate::transaction_calls::server::TransactionServer;
 use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use corelog_base::model::share_state::{StateRequest, StateResponse};
-use corelog_base::model::{Offset, TopicPartition, TransactionFlow};
+use corelog_base::model::{NodeId, Offset, TopicPartition, TransactionFlow};
 use corelog_coordinator::group::GroupId;
 use corelog_io::executor;
 use corelog_io::oneshot::OneshotReceiver;
 use corelog_metadata::ClusterLevel;
-use corelog_peer::shard_call::{Request, Response, ShareState};
+use corelog_peer::shard_call::{RepairPiece, RepairRead, Request, Response, ShareState};
 use corelog_peer::transaction_message::{Verification, Verify};
 
 /// The most high watermark requests that one caller has in flight.
@@ -131,6 +131,21 @@ impl TransactionCalls {
         match to.filter(|_| request.is_valid()) {
             Some(to) => self.send(to, partition, request).await,
             None => Sent::Failed,
+        }
+    }
+
+    /// Asks the replica on `node` for batches. Needs `ClusterLevel::LossReports`.
+    pub async fn read_for_repair(&self, node: NodeId, read: RepairRead) -> RepairPiece {
+        let (id, image) = (read.partition, self.context().newest_image());
+        let Some(to) = Destination::on(node, id, &image).filter(|_| image.nodes().serves(node))
+        else {
+            return RepairPiece::Unavailable;
+        };
+        drop(image);
+        let sent = self.send(to, id, Request::RepairRead(Box::new(read))).await;
+        match sent.response().await {
+            Some(Response::RepairRead(piece)) => *piece,
+            _ => RepairPiece::Unavailable,
         }
     }
 

@@ -38,7 +38,12 @@ pub struct Destination {
 impl Destination {
     /// `None` if the partition does not exist or has no leader.
     pub fn of(partition: TopicPartition, image: &MetadataImage) -> Option<Self> {
-        let broker = image.nodes().broker(image.partition(partition)?.leader?)?;
+        Self::on(image.partition(partition)?.leader?, partition, image)
+    }
+
+    /// The shard of `node` that has its replica of the partition.
+    pub fn on(node: NodeId, partition: TopicPartition, image: &MetadataImage) -> Option<Self> {
+        let broker = image.nodes().broker(node)?;
         Some(Self {
             node: broker.node,
             epoch: broker.epoch,
@@ -64,8 +69,8 @@ pub struct Link {
 
 struct Unanswered {
     reply: OneshotSender<Response>,
-    /// The request fails when the destination no longer leads this partition.
-    partition: TopicPartition,
+    /// The request fails when the destination no longer leads this partition. `None` if any replica can answer.
+    partition: Option<TopicPartition>,
     queued_at: Monotonic,
 }
 
@@ -94,7 +99,7 @@ impl Link {
             let queued_at = self.context.clock().monotonic();
             let entry = Unanswered {
                 reply,
-                partition,
+                partition: (!matches!(request, Request::RepairRead(_))).then_some(partition),
                 queued_at,
             };
             unanswered.insert(number, entry);
@@ -144,7 +149,9 @@ impl Link {
         );
         self.unanswered.borrow_mut().retain(|_, request| {
             now.since(request.queued_at) < REQUEST_TIMEOUT
-                && Destination::of(request.partition, &image) == Some(self.to)
+                && request
+                    .partition
+                    .is_none_or(|id| Destination::of(id, &image) == Some(self.to))
         });
         self.is_heartbeat_due.set(true);
         self.due.raise();

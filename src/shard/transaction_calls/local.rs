@@ -23,7 +23,7 @@ use corelog_coordinator::transaction::{
 };
 use corelog_io::planted::Planted;
 use corelog_partition::replica::ProducerRefusal;
-use corelog_peer::shard_call::{Request, Response, Tracking};
+use corelog_peer::shard_call::{RepairPiece, Request, Response, Tracking};
 use corelog_peer::transaction_message::{MarkerResult, Verification, Verify, WriteMarkers};
 
 pub struct LocalShards {
@@ -44,6 +44,7 @@ pub enum LocalCall {
     HighWatermark(Call<Vec<ListOffsetsReply>>),
     Losses(Call<Vec<Option<Losses>>>),
     ForcedAbort(Call<Vec<Tracking>>),
+    RepairRead(Call<Vec<RepairPiece>>),
 }
 
 impl LocalShards {
@@ -84,6 +85,9 @@ impl LocalShards {
             Request::Losses(partition) => {
                 LocalCall::Losses(self.call(shard, |reply| Command::Losses(vec![partition], reply)))
             }
+            Request::RepairRead(read) => LocalCall::RepairRead(
+                self.call(shard, |reply| Command::RepairReads(vec![*read], reply)),
+            ),
             Request::ForcedAbort(abort) => {
                 let items = vec![*abort];
                 LocalCall::ForcedAbort(
@@ -168,6 +172,7 @@ impl LocalCall {
                 Response::ShareState(Box::new(state_response_of(call.await.remove(0))))
             }
             Self::Losses(call) => Response::Losses(call.await.remove(0).map(Box::new)),
+            Self::RepairRead(call) => Response::RepairRead(Box::new(call.await.remove(0))),
             Self::ForcedAbort(call) => Response::ForcedAbort(call.await.remove(0)),
             Self::HighWatermark(call) => {
                 let listed = call.await.remove(0).ok().flatten();

@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
-use crate::upkeep::swapper::Swapper;
+use crate::upkeep::swapper::{Rewrite, Swapper};
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
@@ -305,6 +305,8 @@ impl Cleaner {
         partition: &Rc<HostedPartition>,
         dirtiness: Dirtiness,
     ) -> Result<(), CleaningError> {
+        let rewrites = partition.sealed_files().rewrites();
+        let _lock = rewrites.try_take().ok_or(CleaningError::Ended)?;
         // Checkpoint first, which moves the recovery point to the active segment. A restart then never begins recovery in a replaced segment.
         partition
             .checkpoint()
@@ -382,7 +384,11 @@ impl Cleaner {
                     .clean_in(&pass, &group, &map, &last_of_producers, &mut supervisor)
                     .await;
                 match cleaned {
-                    Ok(Some(cleaned)) => self.swapper.replace(partition, &group, cleaned).await?,
+                    Ok(Some(cleaned)) => {
+                        self.swapper
+                            .replace(Rewrite::Compaction, partition, &group, cleaned)
+                            .await?
+                    }
                     Ok(None) => self.swapper.discard(partition, &group).await,
                     Err(error) => {
                         self.swapper.discard(partition, &group).await;

@@ -88,6 +88,7 @@ impl Evictor {
         if partition.writer().status().recovery_point <= end {
             deletion_reserve::checkpoint(partition, Vec::new()).await?;
         }
+        let _deletion = partition.sealed_files().begin_deletion();
         let evicted = loop {
             match self.move_local_start(partition, end, &producers).await {
                 Err(StateError::File(error))

@@ -14,6 +14,7 @@ mod log_dir_reporter;
 pub(super) mod remover;
 pub(super) mod retention;
 pub(super) mod sealed_state;
+pub(super) mod segment_tables;
 pub(super) mod single_start;
 pub(super) mod slow_removal;
 pub mod strays;

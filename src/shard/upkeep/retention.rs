@@ -28,13 +28,15 @@ use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
 use corelog_metadata::{LogEnd, Partition};
-use corelog_storage::directory::partition_files;
+
 use corelog_storage::log::LogId;
-use corelog_storage::reading::retired_files::Retired;
+
 use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_segment_timestamp};
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
+
+mod files;
 
 /// While a disk is short of space, retention runs at least this often, even if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;
@@ -406,59 +408,6 @@ impl Retention {
         }
     }
 
-    pub(super) async fn delete_files(
-        &self,
-        partition: &Rc<HostedPartition>,
-        dropped: &[Rc<SealedSegment>],
-    ) {
-        let log = partition.log_id();
-        for segment in dropped {
-            partition.uncache_segment(segment.key(log), &self.context);
-            self.context
-                .files()
-                .retire(Retired::Segment(segment.key(log)))
-                .await;
-        }
-        let (topic, index) = (partition.topic(), partition.id().partition);
-        let start = partition.replica().log().local_start();
-        if partition.has_evicted() {
-            tracing::info!(%topic, partition = %index, segments = dropped.len(), local_start = %start, "evicting uploaded segments");
-        } else {
-            tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
-        }
-        let Some(lock) = partition.directory().lock().await else {
-            return;
-        };
-
-        let bases = bases_of(dropped);
-        let renamed = lock.change(move |directory| {
-            bases.iter().try_for_each(|base| {
-                match partition_files::rename_deleted(directory, *base) {
-                    // The longer file name may need a new directory block, which a full disk lacks. Remove the files at once instead.
-                    Err(error) if error.is_disk_full() => {
-                        partition_files::remove_segment(directory, *base)
-                    }
-                    renamed => renamed,
-                }
-            })
-        });
-        let renamed = renamed.await;
-        drop(lock);
-        if let Err(error) = renamed {
-            tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
-        }
-        // Skip the delay if the writer has no space for a new segment. That can happen before the disk counts as full.
-        let delay = match partition.writer().status().is_out_of_space {
-            true => Duration::ZERO,
-            false => Duration::from_millis(partition.config().file_delete_delay_ms),
-        };
-        self.remover
-            .remove_after(delay, partition.directory().path(), bases_of(dropped));
-        if delay.is_zero() {
-            self.remover.remove_due();
-        }
-    }
-
     fn count_deleted(&self, due: &[Due], dropped: &[Rc<SealedSegment>]) {
         for (why, segment) in due.iter().zip(dropped) {
             let why = match why {
@@ -496,13 +445,6 @@ pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
         bytes: config.retention_bytes.filter(|_| deletes),
         ms: config.retention_ms.filter(|_| deletes),
     }
-}
-
-fn bases_of(segments: &[Rc<SealedSegment>]) -> Vec<Offset> {
-    segments
-        .iter()
-        .map(|segment| segment.base_offset())
-        .collect()
 }
 
 #[cfg(test)]

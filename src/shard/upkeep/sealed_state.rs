@@ -157,7 +157,7 @@ async fn replay_segment(
             (at, offset) = (at + batch.len(), header.next_offset());
         }
         if at == 0 {
-            partition.report_damage(offset, context);
+            partition.report_unreadable(offset, context);
             return Err(StateError::Damaged(offset));
         }
         context.disk().pace(Background::Upload, at as u64).await;

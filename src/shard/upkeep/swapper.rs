@@ -1,4 +1,5 @@
-//! Swaps a cleaned segment in for the segments that it was compacted from, or discards the cleaned segment.
+//! Swaps a cleaned segment in for the segments that it was compacted from, or discards the cleaned segment. A repaired
+//! segment takes the same steps.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,7 +25,15 @@ use corelog_storage::cleaner::swap::Swap;
 use corelog_storage::directory::partition_files;
 use corelog_storage::reading::retired_files::Retired;
 use corelog_storage::segment::segment_name::CLEANED_SUFFIX;
+use corelog_storage::segment::segment_table;
 use corelog_writer::DirectoryLock;
+
+/// Why segments are replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rewrite {
+    Compaction,
+    Repair,
+}
 
 pub struct Swapper {
     context: Rc<ShardContext>,
@@ -46,18 +55,29 @@ impl Swapper {
     }
 
     pub fn check_may_clean(&self, partition: &HostedPartition) -> Result<(), CleaningError> {
+        self.check_may(Rewrite::Compaction, partition)
+    }
+
+    pub fn check_may(
+        &self,
+        rewrite: Rewrite,
+        partition: &HostedPartition,
+    ) -> Result<(), CleaningError> {
+        let may_compact = || {
+            partition.config().cleanup_policy.compact && partition.damaged_ranges().is_empty()
+// Do not compact a log that is moving to another log directory: the move could never catch up if segments kept being replaced.
+            && self.context.log_dirs().target_of(partition.id()).is_none()
+        };
         let may = !self.context.is_stopping()
-            && !partition.is_gone()
-            && partition.config().cleanup_policy.compact
-            && partition.writer().log_dir().failure().is_none()
-            // Do not compact a log that is moving to another log directory: the move could never catch up if segments kept being replaced.
-            && self.context.log_dirs().target_of(partition.id()).is_none();
+            && partition.check_usable().is_ok()
+            && (rewrite == Rewrite::Repair || may_compact());
         may.then_some(()).ok_or(CleaningError::Ended)
     }
 
     /// Replaces the segments of `group` with the cleaned segment: first on disk, and then in the log that readers see.
     pub async fn replace(
         &self,
+        rewrite: Rewrite,
         partition: &Rc<HostedPartition>,
         group: &SegmentGroup,
         cleaned: CleanedSegment,
@@ -66,12 +86,13 @@ impl Swapper {
         let lock = lock.ok_or(CleaningError::Ended)?;
         // Give up if the log may no longer be compacted, or if retention has deleted some of the segments meanwhile.
         let has_begun =
-            self.check_may_clean(partition).is_ok() && partition.log_mut().begin_swap(group);
+            self.check_may(rewrite, partition).is_ok() && partition.log_mut().begin_swap(group);
         if !has_begun {
             drop(lock);
             self.discard(partition, group).await;
             return Err(CleaningError::Ended);
         }
+        partition.sealed_files().request_table();
         let index_tail = cleaned.index_tail();
         let active = partition.replica().log().active().base_offset();
         let is_last = group.next_offset() == active;
@@ -81,7 +102,10 @@ impl Swapper {
             if is_last {
                 partition_files::create_if_missing(dir, active)?;
             }
-            checkpoint::mark_compacted(dir)?;
+            segment_table::remove(dir)?;
+            if rewrite == Rewrite::Compaction {
+                checkpoint::mark_compacted(dir)?;
+            }
             index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
         });
         if let Err(error) = stored.await {
@@ -145,6 +169,7 @@ impl Swapper {
         let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
         partition.writer().on_removed(removed_bytes);
         partition.log_mut().end_swap(group, Some(cleaned));
+        partition.sealed_files().on_replaced();
         partition.changes().notify();
         drop(lock);
         if !partition.writer().status().is_active {

@@ -207,7 +207,7 @@ fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError>
     if end.stop != ScanStop::EndOfFile {
         error!(path = %path.display(), position = %end.position, stop = ?end.stop, "a compacted segment is damaged");
     }
-    let files = PartitionFiles::list(dir)?;
+    let files = PartitionFiles::list_names(dir)?;
     let mut replaced = vec![base_offset];
     let others = files.segments.range(base_offset.plus(1)..);
     replaced.extend(

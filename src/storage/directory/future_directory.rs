@@ -3,25 +3,39 @@
 //!
 //! All calls do blocking I/O. Each file is synced when it is copied, and [`FutureDirectory::complete`] syncs their directory entries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::move_count;
 use super::partition_dir::FutureDirName;
 use super::partition_directory::PartitionDirectory;
+use crate::caching_mark::CACHING_MARK_FILE;
+use crate::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
+use crate::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+use crate::directory::partition_files;
+use crate::leader_epochs::LEADER_EPOCHS_FILE;
+use crate::local_start::LOCAL_START_FILE;
+use crate::loss_marks::LossMark;
+use crate::producers::roll_snapshot;
+use crate::scrub_files::{DAMAGE_FILE, POSITION_FILE};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, is_leftover};
-use corelog_base::model::{Offset, TimestampMs, TopicName, TopicPartition};
+use corelog_base::model::{Offset, TopicName, TopicPartition};
 use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
-use corelog_io::{atomic_file, dir, fault_point};
+use corelog_io::{dir, fault_point};
 
 const COPY_STEP_BYTES: u64 = 256 * 1024;
 
-/// The most files that one call of `copy_ahead` copies, so that it does not occupy a blocking thread for long.
-const FILES_AHEAD_MAX: usize = 64;
-
-/// The number of digits of the base offset with which a segment's file names begin.
-const OFFSET_DIGITS: usize = 20;
+/// The files that may appear at any time and are not named after an offset, except for loss marks.
+const CHANGING_FILES: [&str; 7] = [
+    CHECKPOINT_FILE,
+    LEADER_EPOCHS_FILE,
+    CLEANER_CHECKPOINT_FILE,
+    LOCAL_START_FILE,
+    CACHING_MARK_FILE,
+    DAMAGE_FILE,
+    POSITION_FILE,
+];
 
 #[derive(Clone, Debug)]
 pub struct FutureDirectory {
@@ -29,8 +43,8 @@ pub struct FutureDirectory {
     path: PathBuf,
     /// The partition directory that this one becomes when the move completes.
     replica: PartitionDirectory,
-    /// The small files copied so far, with the size and modification time that each source file had before it was copied.
-    copied: BTreeMap<String, (u64, TimestampMs)>,
+    /// The files of the source that belonged to no segment when it was last listed.
+    others: BTreeSet<String>,
 }
 
 impl FutureDirectory {
@@ -40,7 +54,7 @@ impl FutureDirectory {
             path: log_dir.join(name.to_string()),
             name,
             replica: PartitionDirectory::new(log_dir, topic, id),
-            copied: BTreeMap::new(),
+            others: BTreeSet::new(),
         }
     }
 
@@ -63,42 +77,62 @@ impl FutureDirectory {
         discard(&self.path, &self.name)
     }
 
-    /// Copies the indexes and producer snapshots of the segments below `below`, which no longer change. Returns whether any are left to copy.
-    pub fn copy_ahead(&mut self, source: &Path, below: Offset) -> Result<bool, FileError> {
-        let is_due = |name: &String| {
-            let base = name.get(..OFFSET_DIGITS).and_then(|base| base.parse().ok());
-            base.is_some_and(|base| Offset(base) < below) && !self.copied.contains_key(name)
-        };
-        let due: Vec<_> = small_files(source)?.into_iter().filter(is_due).collect();
-        for name in due.iter().take(FILES_AHEAD_MAX) {
-            match self.copy_if_changed(source, name) {
-                // Ignore a missing file: retention has deleted it meanwhile.
-                Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => {}
-                copied => copied?,
-            }
+    /// Copies the indexes and the `.roll` snapshot of a segment.
+    pub fn copy_indexes(&self, source: &Path, base: Offset) -> Result<(), FileError> {
+        for kind in [
+            SegmentFileKind::OffsetIndex,
+            SegmentFileKind::TimeIndex,
+            SegmentFileKind::TransactionIndex,
+        ] {
+            self.copy_if_present(source, &SegmentFileName::new(base, kind).to_string())?;
         }
-        Ok(due.len() > FILES_AHEAD_MAX)
+        self.copy_if_present(source, &roll_snapshot::name_of(base))
     }
 
-    /// Makes this a durable copy of `source`, which must be closed. The segments with these `bases` have been copied and synced.
+    /// Removes the copy of a segment. Its `.txnindex` stays, because the source's checkpoint may still count those entries.
+    pub fn remove_segment(&self, base: Offset) -> Result<(), FileError> {
+        partition_files::remove_segment(&self.path, base)?;
+        roll_snapshot::remove(&self.path, base)
+    }
+
+    /// Lists `source` while the replica is still served, so that [`Self::complete`] does not have to.
+    pub fn list_others(&mut self, source: &Path) -> Result<(), FileError> {
+        let mut others = names(source)?;
+        let bases: BTreeSet<_> = others
+            .iter()
+            .filter_map(|name| segment_base(name))
+            .collect();
+        others.retain(|name| {
+            let parsed =
+                SegmentFileName::parse(name).filter(|name| name.kind != SegmentFileKind::Producers);
+            let base = parsed
+                .map(|name| name.base_offset)
+                .or_else(|| roll_snapshot::parse_name(name));
+            base.is_none_or(|base| !bases.contains(&base))
+                && !is_leftover(name)
+                && name != move_count::FILE_NAME
+                && !fs::is_dir(source.join(name))
+        });
+        self.others = others;
+        Ok(())
+    }
+
+    /// Makes this a durable copy of `source`, which must be closed. The segments and their indexes have been copied and synced.
     pub fn complete(
-        &mut self,
+        &self,
         source: &Path,
-        bases: &BTreeSet<Offset>,
+        marks: &[LossMark],
         move_count: u32,
     ) -> Result<(), FileError> {
-        let small = small_files(source)?;
-        for name in names(&self.path)? {
-            let is_wanted = match segment_base(&name) {
-                Some(base) => bases.contains(&base),
-                None => small.contains(&name),
-            };
-            if !is_wanted {
-                atomic_file::remove(&self.path.join(name))?;
-            }
+        let mut small = self.others.clone();
+        small.extend(CHANGING_FILES.map(String::from));
+        small.extend(marks.iter().map(|mark| mark.file_name()));
+        if let Ok(checkpoint) = PartitionCheckpoint::read(source)? {
+            let offset = checkpoint.recovery_point.offset;
+            small.insert(SegmentFileName::new(offset, SegmentFileKind::Producers).to_string());
         }
         for name in &small {
-            self.copy_if_changed(source, name)?;
+            self.copy_if_present(source, name)?;
         }
         move_count::write(&self.path, move_count)?;
         dir::sync_dir(self.log_dir())
@@ -123,16 +157,16 @@ impl FutureDirectory {
         self.path.parent().expect("it lies in a log directory")
     }
 
-    fn copy_if_changed(&mut self, source: &Path, name: &str) -> Result<(), FileError> {
-        let (from, to) = (source.join(name), self.path.join(name));
-        let found = fs::metadata(&from).and_then(|file| Ok((file.size_bytes(), file.modified()?)));
-        let found = found.map_err(FileError::of("look up", &from))?;
-        if self.copied.get(name) != Some(&found) {
-            self.copied.remove(name);
-            copy_file(&from, &to)?;
-            self.copied.insert(name.to_owned(), found);
+    fn copy_if_present(&self, source: &Path, name: &str) -> Result<(), FileError> {
+        let from = source.join(name);
+        match copy_file(&from, &self.path.join(name)) {
+            Err(error)
+                if error.source.kind() == std::io::ErrorKind::NotFound && error.path == from =>
+            {
+                Ok(())
+            }
+            copied => copied,
         }
-        Ok(())
     }
 }
 
@@ -148,18 +182,6 @@ pub fn discard(path: &Path, name: &FutureDirName) -> Result<Option<PathBuf>, Fil
 fn segment_base(name: &str) -> Option<Offset> {
     let name = SegmentFileName::parse(name)?;
     (name.kind == SegmentFileKind::Log).then_some(name.base_offset)
-}
-
-/// Every file that belongs to the replica, except for its segments and its move count.
-fn small_files(directory: &Path) -> Result<BTreeSet<String>, FileError> {
-    let mut small = names(directory)?;
-    small.retain(|name| {
-        segment_base(name).is_none()
-            && !is_leftover(name)
-            && name != move_count::FILE_NAME
-            && (SegmentFileName::parse(name).is_some() || !fs::is_dir(directory.join(name)))
-    });
-    Ok(small)
 }
 
 fn names(directory: &Path) -> Result<BTreeSet<String>, FileError> {
@@ -207,7 +229,10 @@ mod tests {
         for name in [&deleted, &rebuilt, "partition.checkpoint", "a.tmp"] {
             std::fs::write(source.path().join(name), "old").unwrap();
         }
-        assert!(!future.copy_ahead(source.path(), Offset(9)).unwrap());
+        for base in [0, 5] {
+            future.copy_indexes(source.path(), Offset(base)).unwrap();
+        }
+        future.list_others(source.path()).unwrap();
         assert_eq!(names(future.path()).unwrap().len(), 2);
         for base in [0, 5] {
             std::fs::write(future.segment_path(Offset(base)), "batches").unwrap();
@@ -215,9 +240,8 @@ mod tests {
         std::fs::remove_file(source.path().join(deleted)).unwrap();
         std::fs::write(source.path().join(&rebuilt), "newer").unwrap();
 
-        future
-            .complete(source.path(), &[Offset(5)].into(), 2)
-            .unwrap();
+        future.remove_segment(Offset(0)).unwrap();
+        future.complete(source.path(), &[], 2).unwrap();
         future.promote(&mut Vec::new()).unwrap();
         let moved = target.path().join(format!("{topic}-3"));
         let segment = rebuilt.replace(".index", ".log");

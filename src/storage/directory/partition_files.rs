@@ -2,13 +2,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::segment::segment_table::SEGMENT_TABLE_FILE;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::fs;
 
 use crate::index::time_index::TimeIndexEntry;
 use crate::local_start::LOCAL_START_FILE;
 use crate::producers::roll_snapshot;
-use crate::segment::segment_name::{DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover};
+use crate::segment::segment_name::{
+    DELETED_SUFFIX, SWAP_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover,
+};
 use corelog_io::atomic_file;
 use corelog_io::fault_point;
 use corelog_io::file_error::{FileError, SYNC_LOG};
@@ -25,11 +28,53 @@ pub struct PartitionFiles {
     /// The files that a crash left partly created or partly removed.
     pub leftovers: Vec<String>,
     pub(crate) has_local_start: bool,
+    pub(crate) has_table: bool,
+    /// Whether a crash has interrupted the replacement of a segment.
+    pub(crate) has_swap: bool,
     pub(crate) roll_snapshots: BTreeSet<Offset>,
 }
 
 impl PartitionFiles {
     pub fn list(dir: &Path) -> Result<Self, FileError> {
+        let mut files = Self::list_names(dir)?;
+        files.measure(dir, |_| None)?;
+        Ok(files)
+    }
+
+    /// Finds the segments among `base_offsets`, without listing the directory.
+    pub(crate) fn among(dir: &Path, base_offsets: &[Offset]) -> Result<Self, FileError> {
+        let mut files = Self::default();
+        for &base_offset in base_offsets {
+            match size_bytes_of(dir, base_offset) {
+                Err(error) if error.source.kind() == io::ErrorKind::NotFound => {}
+                size_bytes => _ = files.segments.insert(base_offset, size_bytes?),
+            }
+        }
+        Ok(files)
+    }
+
+    /// Sets the size of each segment. Each size that `known` lacks can cost a disk read.
+    pub(crate) fn measure(
+        &mut self,
+        dir: &Path,
+        known: impl Fn(Offset) -> Option<u64>,
+    ) -> Result<(), FileError> {
+        for (&base_offset, size_bytes) in &mut self.segments {
+            *size_bytes = known(base_offset).map_or_else(|| size_bytes_of(dir, base_offset), Ok)?;
+        }
+        Ok(())
+    }
+
+    /// Whether both index files of the segment exist.
+    pub(crate) fn has_indexes(&self, base_offset: Offset) -> bool {
+        let [offsets, times] = [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex]
+            .map(|kind| SegmentFileName::new(base_offset, kind));
+        let found = self.others.binary_search(&offsets);
+        found.is_ok_and(|index| self.others.get(index + 1) == Some(&times))
+    }
+
+    /// Like `list`, but leaves the size of each segment at 0.
+    pub(crate) fn list_names(dir: &Path) -> Result<Self, FileError> {
         let mut files = Self::default();
         for entry in fs::read_dir(dir).map_err(FileError::of("list", dir))? {
             let entry = entry.map_err(FileError::of("list", dir))?;
@@ -40,13 +85,10 @@ impl PartitionFiles {
                 Some(SegmentFileName {
                     base_offset,
                     kind: SegmentFileKind::Log,
-                }) => {
-                    let metadata = entry
-                        .metadata()
-                        .map_err(FileError::of("look up", &entry.path()))?;
-                    files.segments.insert(base_offset, metadata.size_bytes());
-                }
+                }) => _ = files.segments.insert(base_offset, 0),
                 Some(other) => files.others.push(other),
+                None if name == SEGMENT_TABLE_FILE => files.has_table = true,
+                None if name.ends_with(SWAP_SUFFIX) => files.has_swap = true,
                 None if is_leftover(&name) => files.leftovers.push(name),
                 None if name == LOCAL_START_FILE => files.has_local_start = true,
                 None => files
@@ -54,6 +96,7 @@ impl PartitionFiles {
                     .extend(roll_snapshot::parse_name(&name)),
             }
         }
+        files.others.sort_unstable();
         Ok(files)
     }
 
@@ -79,6 +122,12 @@ impl PartitionFiles {
         }
         Ok(())
     }
+}
+
+fn size_bytes_of(dir: &Path, base_offset: Offset) -> Result<u64, FileError> {
+    let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
+    let metadata = fs::metadata(&path).map_err(FileError::of("look up", &path))?;
+    Ok(metadata.size_bytes())
 }
 
 /// The files of a segment. The `.log` file is renamed or removed first, so that recovery can recognize leftover indexes as strays.

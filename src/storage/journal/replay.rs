@@ -116,8 +116,8 @@ pub struct Placement {
 
 impl Placement {
     pub fn of(dir: &Path) -> Result<Self, FileError> {
-        let mut segments = PartitionFiles::list(dir)?.segments;
-        let last_segment = segments.keys().next_back().copied();
+        let mut files = PartitionFiles::list_names(dir)?;
+        let last_segment = files.segments.keys().next_back().copied();
         let from = match PartitionCheckpoint::read(dir)? {
             Ok(checkpoint) => {
                 let point = checkpoint.recovery_point;
@@ -130,7 +130,9 @@ impl Placement {
             Err(_) => (Offset::ZERO, FilePosition::ZERO),
         };
         let first_needed = last_segment.map_or(from.0, |last| last.min(from.0));
-        let segments = segments.split_off(&first_needed);
+        files.segments = files.segments.split_off(&first_needed);
+        files.measure(dir, |_| None)?;
+        let segments = files.segments;
         Ok(Self { from, segments })
     }
 

@@ -367,29 +367,35 @@ impl Log {
     /// The segments, oldest first, that may hold a record with a timestamp of `timestamp` or later. They are read up to `end`, which must
     /// be a batch boundary, because a reader treats a partial batch as damage.
     pub fn plan_time_lookup(&self, timestamp: TimestampMs, end: LogMark) -> Vec<SegmentView> {
+        self.views_by_time(timestamp, self.start, end).collect()
+    }
+
+    pub(super) fn views_by_time(
+        &self,
+        timestamp: TimestampMs,
+        from: Offset,
+        end: LogMark,
+    ) -> impl Iterator<Item = SegmentView> {
         let sealed = self
             .sealed
-            .iter()
-            .filter(|it| it.max_timestamp() >= timestamp && it.next_offset() > self.start);
-        let mut views: Vec<_> = sealed
-            .map(|segment| SegmentView {
+            .iter_from(from.max(self.start))
+            .filter(move |segment| segment.max_timestamp() >= timestamp)
+            .map(move |segment| SegmentView {
                 key: segment.key(self.id),
-                path: segment.path().to_owned(),
+                path: self.segment_path(segment.base_offset()),
                 floor: Floor::InIndexOf(segment.clone()),
                 readable: self.readable(segment.base_offset(), segment.size(), end),
-            })
-            .collect();
-        if self.active.max_timestamp() >= timestamp {
-            let indexes = self.active.indexes();
-            let offset = floor_by_time(indexes.times(), timestamp);
-            views.push(SegmentView {
-                key: self.active_key(),
-                path: self.active.path().to_owned(),
-                floor: Floor::Indexed(indexes.offsets().lookup(offset)),
-                readable: self.readable(self.active.base_offset(), self.active.size(), end),
             });
-        }
-        views
+        let active = Some(&self.active).filter(|active| active.max_timestamp() >= timestamp);
+        sealed.chain(active.into_iter().map(move |active| {
+            let offset = floor_by_time(active.indexes().times(), timestamp);
+            SegmentView {
+                key: self.active_key(),
+                path: active.path().to_owned(),
+                floor: Floor::Indexed(active.indexes().offsets().lookup(offset)),
+                readable: self.readable(active.base_offset(), active.size(), end),
+            }
+        }))
     }
 
     /// Plans the search for the largest timestamp between the log start offset and the batch boundary `end`, with one entry per segment.

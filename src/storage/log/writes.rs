@@ -125,9 +125,8 @@ impl Log {
             return Vec::new();
         };
         let synced = self.marks.segment_synced().offset;
-        let sealed = self.sealed.iter().filter(|segment| {
-            segment.next_offset() > synced && segment.base_offset() <= end.segment
-        });
+        let unsynced = self.sealed.iter_from(synced);
+        let sealed = unsynced.take_while(|segment| segment.base_offset() <= end.segment);
         let mut files: Vec<_> = sealed
             .map(|segment| (segment.key(self.id), segment.path().to_owned()))
             .collect();

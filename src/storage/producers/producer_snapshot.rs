@@ -1,11 +1,13 @@
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use rkyv::rancor;
 use smallvec::SmallVec;
 
+use crate::directory::partition_files::PartitionFiles;
 use crate::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
 use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
-use crate::transactions::aborted_index::IndexDigest;
+use crate::transactions::aborted_index::{AbortedIndex, IndexDigest};
 use crate::transactions::index_file::{self, TransactionIndexDamage};
 use crate::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -173,15 +175,32 @@ pub fn read(
     offset: Offset,
     now_ns: u64,
 ) -> Result<Result<ProducerState, SnapshotDamage>, FileError> {
+    read_with(dir, offset, now_ns, |digest| {
+        let files = PartitionFiles::list_names(dir)?;
+        index_file::load(dir, &files, BTreeMap::new(), digest, offset)
+    })
+}
+
+pub(crate) fn read_bytes(dir: &Path, offset: Offset) -> Result<Option<Vec<u8>>, FileError> {
     let path = dir.join(SegmentFileName::new(offset, SegmentFileKind::Producers).to_string());
-    let Some(file) = atomic_file::read(&path, FILE_BYTES_MAX)? else {
+    atomic_file::read(&path, FILE_BYTES_MAX)
+}
+
+/// Like [`read`]. `load` supplies the aborted-transaction index that matches the snapshot's digest.
+pub(crate) fn read_with(
+    dir: &Path,
+    offset: Offset,
+    now_ns: u64,
+    load: impl FnOnce(IndexDigest) -> Result<Result<AbortedIndex, TransactionIndexDamage>, FileError>,
+) -> Result<Result<ProducerState, SnapshotDamage>, FileError> {
+    let Some(file) = read_bytes(dir, offset)? else {
         return Ok(Err(SnapshotDamage::Missing));
     };
     let (mut state, digest) = match decode_with_digest(&file, offset, now_ns) {
         Ok(decoded) => decoded,
         Err(damage) => return Ok(Err(damage)),
     };
-    let loaded = index_file::load(dir, digest, offset)?.map(|index| {
+    let loaded = load(digest)?.map(|index| {
         *state.transactions_mut().aborted_mut() = index;
         state
     });

@@ -76,7 +76,7 @@ pub fn latest_below(
     epochs: &LeaderEpochs,
     now_ns: u64,
 ) -> Result<(Offset, ProducerState), FileError> {
-    let files = PartitionFiles::list(dir)?;
+    let files = PartitionFiles::list_names(dir)?;
     for &offset in files.roll_snapshots.range(base..end).rev() {
         let snapshot = read(dir, offset, epochs)?;
         if let Some(Ok(state)) = snapshot.map(|bytes| restore(&bytes, offset, now_ns)) {
@@ -101,7 +101,14 @@ pub fn restore(
 
 /// Removes the `.roll` files below `base`, whose segments are no longer on the local disk. Does blocking I/O.
 pub fn remove_below(dir: &Path, base: Offset) -> Result<(), FileError> {
-    remove_unless(dir, &PartitionFiles::list(dir)?, |offset| offset >= base)
+    remove_unless(dir, &PartitionFiles::list_names(dir)?, |offset| {
+        offset >= base
+    })
+}
+
+/// Removes the `.roll` file at `offset`, if there is one. Does blocking I/O.
+pub fn remove(dir: &Path, offset: Offset) -> Result<(), FileError> {
+    atomic_file::remove(&path_of(dir, offset))
 }
 
 pub(crate) fn remove_unless(
@@ -113,7 +120,7 @@ pub(crate) fn remove_unless(
         .roll_snapshots
         .iter()
         .filter(|offset| !stays(**offset));
-    unwanted.try_for_each(|offset| atomic_file::remove(&path_of(dir, *offset)))
+    unwanted.try_for_each(|offset| remove(dir, *offset))
 }
 
 /// Parses the offset in the name of a `.roll` file. `None` for any other file.
@@ -122,7 +129,7 @@ pub(crate) fn parse_name(name: &str) -> Option<Offset> {
     (name_of(offset) == name).then_some(offset)
 }
 
-fn name_of(offset: Offset) -> String {
+pub(crate) fn name_of(offset: Offset) -> String {
     format!("{:020}{SUFFIX}", offset.0)
 }
 

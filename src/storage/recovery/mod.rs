@@ -6,9 +6,11 @@
 //! After a crash during recovery: the next start reaches the same result.
 
 pub(super) mod crash;
+pub mod long_scans;
 pub mod recover;
 pub(super) mod recovered;
 mod recovery_start;
+pub mod reopen;
 mod replay;
 mod salvage;
 pub mod scan;

@@ -1,19 +1,21 @@
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use tracing::{debug, error, info};
 
+use crate::segment::segment_table::SegmentTable;
 use crate::transactions::index_file;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
 pub use super::crash::Crash;
+use super::long_scans::LongScans;
 pub use super::recovered::{
     ActiveSegmentInfo, DamagedSegment, FoundLog, LogTruncation, Recovered, SealedSegmentInfo,
     TruncationReason,
 };
-use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
 use super::scan::{ScanEnd, ScanStop};
 use super::truncation;
@@ -34,6 +36,8 @@ mod below;
 mod damage;
 mod evicted;
 mod new_point;
+mod reading;
+mod table;
 
 #[doc(hidden)]
 pub use super::salvage::LostEntries;
@@ -81,6 +85,18 @@ pub fn recover_after(
     rules: &RecoveryRules,
     repair: Repair,
 ) -> Result<Recovered, RecoveryError> {
+    recover_with(&LongScans::Run, crash, dir, partition, rules, repair)
+}
+
+/// Like [`recover_after`], with a choice of what happens if the whole log must be read.
+pub fn recover_with(
+    scans: &LongScans,
+    crash: Crash,
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    repair: Repair,
+) -> Result<Recovered, RecoveryError> {
     let checkpoint = PartitionCheckpoint::read(dir)?;
     if let Ok(PartitionCheckpoint {
         partition: found, ..
@@ -94,8 +110,11 @@ pub fn recover_after(
         });
     }
     truncation::settle_interrupted(dir)?;
-    swap::finish_interrupted(dir)?;
-    let mut files = PartitionFiles::list(dir)?;
+    let mut files = PartitionFiles::list_names(dir)?;
+    if files.has_swap {
+        swap::finish_interrupted(dir)?;
+        files = PartitionFiles::list_names(dir)?;
+    }
     files.remove_leftovers(dir)?;
     let mut recovery = Recovery {
         dir,
@@ -104,11 +123,15 @@ pub fn recover_after(
         crash,
         repair,
         files,
+        scans,
+        table: None,
+        listed: BTreeMap::new(),
         evicted: None,
         cuts: Vec::new(),
         indexes_rebuilt: Cell::new(0),
     };
     let checkpoint = recovery.finish_eviction(checkpoint)?;
+    recovery.load_table(checkpoint.as_ref().ok())?;
     // Do this first, because the later steps assume that a segment ends where the next segment starts.
     recovery.remove_abandoned(checkpoint.as_ref().ok())?;
     recovery.run(checkpoint)
@@ -121,6 +144,10 @@ struct Recovery<'a> {
     crash: Crash,
     repair: Repair,
     files: PartitionFiles,
+    scans: &'a LongScans,
+    table: Option<SegmentTable>,
+    /// The segments whose rows in `table` are used, with their sizes.
+    listed: BTreeMap<Offset, u64>,
     evicted: Option<LocalStart>,
     cuts: Vec<LogTruncation>,
     indexes_rebuilt: Cell<usize>,
@@ -161,7 +188,14 @@ impl Recovery<'_> {
         let mut below = self.check_below(first_read)?;
         if let Some(repair) = self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
             drop((replay, below));
-            return recover_after(self.crash, self.dir, self.partition, self.rules, repair);
+            return recover_with(
+                self.scans,
+                self.crash,
+                self.dir,
+                self.partition,
+                self.rules,
+                repair,
+            );
         }
         if let Some(evicted) = &self.evicted {
             replay.epochs.prepend(&evicted.epochs, evicted.offset);
@@ -249,7 +283,7 @@ impl Recovery<'_> {
         roll_snapshot::remove_unless(self.dir, &self.files, |offset| {
             offset == replay.last_segment || self.files.segments.contains_key(&offset)
         })?;
-        Ok(Recovered {
+        let recovered = Recovered {
             log_start_offset,
             log_end_offset: replay.end.next_offset,
             high_watermark,
@@ -264,13 +298,15 @@ impl Recovery<'_> {
             leader_epochs: replay.epochs,
             recovery_point,
             bytes_scanned: replay.bytes_read + below.bytes_read,
-            cuts: self.cuts,
+            cuts: std::mem::take(&mut self.cuts),
             indexes_rebuilt: self.indexes_rebuilt.get(),
             damaged: below.damaged,
             distrust: distrust.filter(|_| !is_new),
             is_unsynced,
             is_cut_short,
-        })
+        };
+        self.renew_table(&recovered)?;
+        Ok(recovered)
     }
 
     /// Removes the empty segment files that failed rolls have left.
@@ -282,7 +318,8 @@ impl Recovery<'_> {
         if Planted::FailedRollStays.is_here() {
             return Ok(());
         }
-        for abandoned in AbandonedSegment::find(self.dir, &self.files, point)? {
+        let real_below = self.table.as_ref().map_or(Offset::ZERO, SegmentTable::end);
+        for abandoned in AbandonedSegment::find(self.dir, &self.files, point, real_below)? {
             let AbandonedSegment {
                 base_offset,
                 within,
@@ -308,88 +345,6 @@ impl Recovery<'_> {
             self.remove_segment(pair[0])?;
         }
         Ok(())
-    }
-
-    /// Scans the log from the recovery point if that can be trusted, and otherwise from the start. Also returns the recovery point if it is
-    /// still valid, and the reason for a full scan.
-    fn read_log(
-        &mut self,
-        checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
-        epochs: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
-    ) -> Result<(Replay, Option<RecoveryPoint>, Option<Distrust>), FileError> {
-        let point = checkpoint
-            .as_ref()
-            .map(|checkpoint| &checkpoint.recovery_point);
-        let stored_epochs = epochs.clone().and_then(Result::ok).unwrap_or_default();
-        let distrust = match point {
-            Err(&damage) => damage.into(),
-            Ok(point) => {
-                match RecoveryStart::at_point(self.dir, point, &self.files, epochs, self.rules)? {
-                    Err(distrust) => distrust,
-                    Ok(start) => {
-                        let index_damage = start.index_damage;
-                        let replay = Replay::run(self.dir, start, &self.files, self.rules)?;
-                        let log_end_offset = replay.end.next_offset;
-                        if log_end_offset >= point.offset {
-                            if let Some(damage) = index_damage {
-                                let segment = point.segment.0;
-                                debug!(path = %self.dir.display(), segment, %damage, "rebuilt the indexes of the active segment");
-                                self.indexes_rebuilt.update(|count| count + 1);
-                            }
-                            return Ok((replay, index_damage.is_none().then_some(*point), None));
-                        }
-                        Distrust::CutBelowPoint {
-                            log_end_offset,
-                            recovery_point: point.offset,
-                        }
-                    }
-                }
-            }
-        };
-        // If no segment is left, the log continues after its last known offset, so that no offset is assigned twice.
-        let lost_end = checkpoint.as_ref().map_or(self.evicted_end(), |lost| {
-            lost.log_start_offset.max(lost.recovery_point.offset)
-        });
-        let first_segment = self
-            .files
-            .segments
-            .keys()
-            .next()
-            .copied()
-            .unwrap_or(lost_end);
-        if checkpoint.is_err() && self.files.segments.len() > 1 {
-            // Sync the segments first. The scan writes their indexes, and without a checkpoint a later recovery takes an index as proof of a sync.
-            for &base_offset in self.files.segments.keys() {
-                partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
-            }
-        }
-        let start = self.full_scan_start(first_segment, stored_epochs.clone());
-        let mut replay = Replay::run(self.dir, start, &self.files, self.rules)?;
-        if let Ok(point) = point
-            && let Some(longer) = self.replay_to_empty_segment(&replay, point, stored_epochs)?
-        {
-            replay = longer;
-        }
-        Ok((replay, None, Some(distrust)))
-    }
-
-    /// Handles a missing file for the recovery point's segment: the file was lost, or a roll failed to create it. The first scan (`short`) then
-    /// took the last file for the active segment, and may have stopped early at an offset gap from compaction. This rescans the log as if the
-    /// missing segment existed and were empty, and returns the new scan if it reaches that segment.
-    fn replay_to_empty_segment(
-        &mut self,
-        short: &Replay,
-        point: &RecoveryPoint,
-        stored_epochs: LeaderEpochs,
-    ) -> Result<Option<Replay>, FileError> {
-        if short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
-            return Ok(None);
-        }
-        let start = self.full_scan_start(short.first_segment(), stored_epochs);
-        self.files.segments.insert(point.segment, 0);
-        let replay = Replay::run(self.dir, start, &self.files, self.rules);
-        self.files.segments.remove(&point.segment);
-        Ok(Some(replay?).filter(|replay| replay.last_segment == point.segment))
     }
 
     /// Truncates the files to the log end. The truncation is durable before anything new is appended. Otherwise a power loss could bring

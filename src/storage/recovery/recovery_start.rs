@@ -10,7 +10,7 @@ use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files;
 use crate::index::offset_index::{IndexDamage, SegmentEnd};
 use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
-use crate::producers::producer_snapshot::{self, SnapshotDamage};
+use crate::producers::producer_snapshot::SnapshotDamage;
 use crate::producers::producer_state::ProducerState;
 use corelog_io::checksum_frame::FrameDamage;
 use corelog_io::file_error::FileError;
@@ -83,6 +83,7 @@ impl RecoveryStart {
         files: &PartitionFiles,
         epochs: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
         rules: &RecoveryRules,
+        read_producers: impl FnOnce() -> Result<Result<ProducerState, SnapshotDamage>, FileError>,
     ) -> Result<Result<Self, Distrust>, FileError> {
         if !fits_a_segment(point) {
             return Ok(Err(CheckpointDamage::Frame(FrameDamage::Body).into()));
@@ -104,7 +105,7 @@ impl RecoveryStart {
         }
         let producers = match point.producer_count {
             0 => ProducerState::default(),
-            _ => match producer_snapshot::read(dir, point.offset, rules.now_ns)? {
+            _ => match read_producers()? {
                 Ok(producers) => producers,
                 Err(damage) => return Ok(Err(damage.into())),
             },

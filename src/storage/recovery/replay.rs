@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use super::long_scans::LongScans;
 use crate::transactions::marker_reader::MarkerReader;
 use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{FilePosition, Offset};
@@ -43,6 +44,7 @@ impl Replay {
         start: RecoveryStart,
         files: &PartitionFiles,
         rules: &RecoveryRules,
+        scans: &LongScans,
     ) -> Result<Self, FileError> {
         let RecoveryStart {
             mut scan,
@@ -90,6 +92,7 @@ impl Replay {
             let end = scan_segment(dir, scan, size_bytes, next_segment, on_batch)?;
             markers_read?;
             bytes_read += end.bytes_read;
+            scans.advance(dir, end.bytes_read)?;
             if next_segment != Some(end.next_offset) {
                 let unreachable = following.collect();
                 let last_segment = scan.segment;

@@ -18,7 +18,7 @@ use crate::checkpoint::{CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, 
 use crate::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use crate::cleaner::{self, swap};
 use crate::directory::partition_files::{self, PartitionFiles};
-use crate::index::index_builder::IndexBuilder;
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::index::index_files::{self, IndexTail};
 use crate::index::offset_index::SegmentEnd;
 use crate::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
@@ -27,7 +27,8 @@ use crate::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::producers::{producer_snapshot, roll_snapshot};
 use crate::recovery::sealed_scan::has_compaction_gaps;
 use crate::recovery::transaction_rewind::rewind;
-use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, spare_file};
+use crate::segment::segment_table;
 use crate::set_aside::SetAside;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
@@ -113,6 +114,27 @@ pub enum Removed {
 pub fn truncate(
     dir: &Path,
     to: Offset,
+    producers: ProducerState,
+    rules: TruncationRules,
+    removed: Removed,
+) -> Result<Offset, TruncationError> {
+    truncate_known(dir, &KnownFiles::default(), to, producers, rules, removed)
+}
+
+/// What a log's owner knows about its directory.
+#[derive(Clone, Debug, Default)]
+pub struct KnownFiles {
+    /// Each base offset that may have a file, from the segment that holds the new end on. Set only if no segment is being replaced.
+    pub tail: Option<Vec<Offset>>,
+    /// The segment table describes nothing above this offset.
+    pub table_point: Option<Offset>,
+}
+
+/// Like [`truncate`]. `known` spares it the listing of the directory and the removal of the segment table.
+pub fn truncate_known(
+    dir: &Path,
+    known: &KnownFiles,
+    to: Offset,
     mut producers: ProducerState,
     rules: TruncationRules,
     removed: Removed,
@@ -126,8 +148,12 @@ pub fn truncate(
             return Err(TruncationError::Checkpoint { path, damage });
         }
     };
-    swap::finish_interrupted(dir)?;
-    let files = PartitionFiles::list(dir)?;
+    let tail = known.tail.as_deref();
+    let list_all = || swap::finish_interrupted(dir).and_then(|()| PartitionFiles::list(dir));
+    let mut files = tail.map_or_else(list_all, |tail| PartitionFiles::among(dir, tail))?;
+    if tail.is_some() && files.segments.range(..=to).next().is_none() {
+        files = list_all()?;
+    }
     let log_start_offset = checkpoint.map_or(Offset::ZERO, |it| it.log_start_offset);
     if files.segments.is_empty() {
         // Nothing was ever appended.
@@ -160,15 +186,19 @@ pub fn truncate(
     };
     let to = if may_have_gaps { segment } else { to };
     let point = checkpoint.map(|it| it.recovery_point);
-    let end_at = |segment: Offset, to: Offset| -> Result<End, TruncationError> {
-        let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;
-        find_end(dir, files.segments[&segment], to, indexes)
-    };
-    let mut end = end_at(segment, to)?;
+    let end_at =
+        |files: &PartitionFiles, segment: Offset, to: Offset| -> Result<End, TruncationError> {
+            let indexes = saved_indexes_below(dir, files, point, segment, to, rules)?;
+            find_end(dir, files.segments[&segment], to, indexes)
+        };
+    let mut end = end_at(&files, segment, to)?;
     let transactions = producers.transactions_mut();
     if transactions.can_undo_from(end.mark.offset) {
         transactions.undo_from(end.mark.offset);
     } else if !transactions.is_empty() {
+        if tail.is_some() {
+            files = list_all()?;
+        }
         let may_lack_markers = rules.is_compacted || first_dirty.is_some();
         let rewound = rewind(
             dir,
@@ -186,7 +216,7 @@ pub fn truncate(
                     verified_from,
                 });
             }
-            end = end_at(rewound.end, rewound.end)?;
+            end = end_at(&files, rewound.end, rewound.end)?;
         }
         transactions.replace_with(rewound.state, rewound.end);
     }
@@ -195,7 +225,10 @@ pub fn truncate(
     if removed == Removed::SetAside {
         let path = log_path(dir, segment);
         SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON)?;
-        set_segments_aside(dir, segment.plus(1))?;
+        link_aside(dir, &files, segment.plus(1))?;
+    }
+    if known.table_point.is_none_or(|point| point > end_offset) {
+        segment_table::remove(dir)?;
     }
     create_empty(&dir.join(IN_PROGRESS_FILE))?;
     let mut epochs = LeaderEpochs::read(dir)?.and_then(Result::ok);
@@ -212,6 +245,7 @@ pub fn truncate(
         let latest = epochs.as_ref().and_then(LeaderEpochs::latest);
         let epoch = latest.map_or(LeaderEpoch::UNKNOWN, |it| it.epoch);
         lower_point(dir, checkpoint, &end, epoch, &producers)?;
+        partition_files::remove_producers(dir, checkpoint.recovery_point.offset)?;
     }
     if let Some(epochs) = epochs.filter(|_| are_epochs_truncated) {
         or_remove(epochs.write(dir), dir, LEADER_EPOCHS_FILE)?;
@@ -226,10 +260,12 @@ pub fn truncate(
     }
 
     for (&base_offset, _) in files.segments.range(segment.plus(1)..).rev() {
+        roll_snapshot::remove(dir, base_offset)?;
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
     }
     truncate_file(&log_path(dir, segment), end.mark.position)?;
+    atomic_file::remove(&dir.join(spare_file()))?;
     atomic_file::remove(&dir.join(IN_PROGRESS_FILE))?;
     // If the truncation went below the log start offset, the log is empty and continues at its start offset.
     Ok(end_offset.max(log_start_offset))
@@ -237,8 +273,12 @@ pub fn truncate(
 
 /// Keeps the segments whose base offset is `from` or later in `__set_aside/`. The caller then removes them from the log. Does blocking I/O.
 pub fn set_segments_aside(dir: &Path, from: Offset) -> Result<(), TruncationError> {
+    link_aside(dir, &PartitionFiles::list_names(dir)?, from)
+}
+
+fn link_aside(dir: &Path, files: &PartitionFiles, from: Offset) -> Result<(), TruncationError> {
     let place = SetAside::of_partition(dir);
-    for (&base_offset, _) in PartitionFiles::list(dir)?.segments.range(from..) {
+    for (&base_offset, _) in files.segments.range(from..) {
         place.link_file(&log_path(dir, base_offset), SET_ASIDE_REASON)?;
     }
     Ok(())
@@ -284,7 +324,7 @@ pub fn remove_local_records(
     partition: TopicPartition,
     log_start: Offset,
 ) -> Result<Offset, TruncationError> {
-    match LocalStart::read_intact(dir, &PartitionFiles::list(dir)?)? {
+    match LocalStart::read_intact(dir, &PartitionFiles::list_names(dir)?)? {
         Some(start) if log_start < start.offset => reset(dir, &LocalStart { log_start, ..start }),
         _ => start_over(dir, partition, Offset::ZERO),
     }
@@ -293,12 +333,13 @@ pub fn remove_local_records(
 /// Removes the checkpoints and then the segments, last one first. Returns the files that were there.
 fn remove_log(dir: &Path) -> Result<PartitionFiles, FileError> {
     swap::finish_interrupted(dir)?;
+    segment_table::remove(dir)?;
     for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE, CLEANER_CHECKPOINT_FILE] {
         atomic_file::remove(&dir.join(name))?;
     }
     create_empty(&dir.join(IN_PROGRESS_FILE))?;
     dir::sync_dir(dir)?;
-    let files = PartitionFiles::list(dir)?;
+    let files = PartitionFiles::list_names(dir)?;
     for &base_offset in files.segments.keys().rev() {
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
@@ -494,9 +535,11 @@ fn lower_point(
         written => written?,
     }
     if end.are_indexes_saved {
-        IndexTail::of(&end.indexes, index_lengths).write(dir)?;
+        IndexTail::of(&end.indexes, index_lengths).write(dir)
+    } else {
+        let indexes = IndexTail::of(&end.indexes, IndexLengths::default());
+        indexes.write_if_there_is_space(dir).map(drop)
     }
-    Ok(())
 }
 
 fn truncate_file(path: &Path, end: FilePosition) -> Result<(), FileError> {

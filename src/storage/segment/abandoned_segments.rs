@@ -31,10 +31,12 @@ pub(crate) struct AbandonedSegment {
 
 impl AbandonedSegment {
     /// Finds the abandoned segments. This is cheap if there are none: a segment with index entries costs only a lookup of the index's length.
+    /// The segments below `real_below` are known to be real, and cost nothing.
     pub fn find(
         dir: &Path,
         files: &PartitionFiles,
         point: Option<&RecoveryPoint>,
+        real_below: Offset,
     ) -> Result<Vec<Self>, FileError> {
         let mut found = Vec::new();
         let mut before: Option<PreviousSegment> = None;
@@ -43,6 +45,7 @@ impl AbandonedSegment {
             let is_reached = point.is_some_and(|point| point.segment == base_offset);
             if let Some(before) = &mut before
                 && !is_reached
+                && base_offset >= real_below
                 && !has_index(dir, base_offset)?
                 && holds_nothing(dir, base_offset, size_bytes)?
                 && before.extends_beyond(dir, base_offset, point)?

@@ -11,6 +11,7 @@ pub mod next_segment;
 pub mod sealed_segment;
 pub mod sealed_segments;
 pub mod segment_name;
+pub mod segment_table;
 pub mod segment_times;
 pub mod segment_walk;
 pub mod space;

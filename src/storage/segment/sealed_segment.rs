@@ -1,6 +1,7 @@
 //! A sealed segment has been rolled and trimmed of its preallocated space, and is never written again. Its indexes are loaded on demand.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -18,7 +19,9 @@ pub struct SealedSegment {
     size: FilePosition,
     max_timestamp: TimestampMs,
     written_at: TimestampMs,
-    path: PathBuf,
+    directory: Rc<Path>,
+    /// Built at its first use. Most segments of a long log never need it.
+    path: OnceCell<PathBuf>,
     index_interval_bytes: u64,
     generation: u32,
     indexes: RefCell<Option<Rc<SegmentIndexes>>>,
@@ -42,18 +45,50 @@ impl SealedSegment {
         index_interval_bytes: u64,
         indexes: Option<SegmentIndexes>,
     ) -> Self {
+        Self::in_directory(
+            directory.into(),
+            base_offset..next_offset,
+            size,
+            max_timestamp,
+            index_interval_bytes,
+            indexes.map(Rc::new),
+        )
+    }
+
+    /// The same segment in a log that was reopened in `directory`.
+    pub(crate) fn reopened(&self, directory: Rc<Path>) -> Self {
+        let offsets = self.base_offset..self.next_offset;
+        Self::in_directory(
+            directory,
+            offsets,
+            self.size,
+            self.max_timestamp,
+            self.index_interval_bytes,
+            self.unstored_indexes(),
+        )
+        .written_at(self.written_at)
+    }
+
+    pub(crate) fn in_directory(
+        directory: Rc<Path>,
+        offsets: Range<Offset>,
+        size: FilePosition,
+        max_timestamp: TimestampMs,
+        index_interval_bytes: u64,
+        indexes: Option<Rc<SegmentIndexes>>,
+    ) -> Self {
         Self {
-            base_offset,
-            next_offset,
+            base_offset: offsets.start,
+            next_offset: offsets.end,
             size,
             max_timestamp,
             written_at: TimestampMs::NONE,
             index_interval_bytes,
-            path: directory
-                .join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string()),
+            directory,
+            path: OnceCell::new(),
             generation: 0,
             are_indexes_stored: Cell::new(indexes.is_none()),
-            indexes: RefCell::new(indexes.map(Rc::new)),
+            indexes: RefCell::new(indexes),
             loading_count: Cell::new(0),
             loaded: Event::new(),
             is_replaced: Cell::new(false),
@@ -108,7 +143,9 @@ impl SealedSegment {
     }
 
     pub fn path(&self) -> &Path {
-        &self.path
+        let name = SegmentFileName::new(self.base_offset, SegmentFileKind::Log);
+        self.path
+            .get_or_init(|| self.directory.join(name.to_string()))
     }
 
     /// The segment's indexes, if they are in memory.
@@ -121,11 +158,7 @@ impl SealedSegment {
         if let Some(indexes) = &*self.indexes.borrow() {
             return Ok(indexes.clone());
         }
-        let directory = self
-            .path
-            .parent()
-            .expect("a segment lies in a directory")
-            .to_owned();
+        let directory = self.directory.to_path_buf();
         let (base_offset, interval_bytes) = (self.base_offset, self.index_interval_bytes);
         let end = SegmentEnd {
             offset: self.next_offset,
@@ -134,7 +167,7 @@ impl SealedSegment {
         if self.is_replaced.get() {
             return Err(FileError {
                 operation: "read the replaced indexes of",
-                path: self.path.clone(),
+                path: self.path().to_owned(),
                 source: std::io::ErrorKind::NotFound.into(),
             });
         }

@@ -111,10 +111,15 @@ impl SealedSegments {
 
     /// The segment that holds `offset`, or the next segment if `offset` is in a gap.
     pub fn find(&self, offset: Offset) -> Option<&Rc<SealedSegment>> {
+        self.iter_from(offset).next()
+    }
+
+    /// The segments that end above `offset`, oldest first.
+    pub(crate) fn iter_from(&self, offset: Offset) -> impl Iterator<Item = &Rc<SealedSegment>> {
         let at = self
             .segments
             .partition_point(|segment| segment.next_offset() <= offset);
-        self.segments.get(at)
+        self.segments.range(at..)
     }
 
     /// Adds the former active segment after a roll.

@@ -61,12 +61,43 @@ impl AbortedIndex {
         digest: IndexDigest,
         end: Offset,
     ) -> Option<Self> {
+        Some(Self::of_files(files, digest.floor..end)).filter(|index| index.digest == digest)
+    }
+
+    /// The index of a log that is reopened with the end offset `end`. Returns `None` if the result does not match `digest`.
+    pub(crate) fn reopened(mut self, digest: IndexDigest, end: Offset) -> Option<Self> {
+        self.truncate_from_end(end);
+        for summary in self
+            .saved
+            .values_mut()
+            .filter(|summary| summary.last_marker >= end)
+        {
+            *summary = FileSummary::OUTDATED;
+        }
+        (self.digest == digest).then_some(self)
+    }
+
+    /// The base offsets that have a `.txnindex` file.
+    pub(crate) fn files(&self) -> impl Iterator<Item = Offset> {
+        self.saved.keys().copied()
+    }
+
+    /// Makes the next checkpoint write each file for which `is_saved` is false.
+    pub(crate) fn retain_files(&mut self, is_saved: impl Fn(Offset) -> bool) {
+        self.saved.retain(|base_offset, _| is_saved(*base_offset));
+    }
+
+    /// Builds the index of the entries whose markers are in `offsets`.
+    pub(crate) fn of_files(
+        files: Vec<(Offset, Vec<AbortedTransaction>)>,
+        offsets: Range<Offset>,
+    ) -> Self {
         let mut index = Self::default();
-        index.digest.floor = digest.floor;
+        index.digest.floor = offsets.start;
         let mut all = Vec::with_capacity(files.iter().map(|(_, entries)| entries.len()).sum());
         for (base_offset, mut entries) in files {
             let count = entries.len();
-            entries.retain(|entry| (digest.floor..end).contains(&entry.marker_offset));
+            entries.retain(|entry| offsets.contains(&entry.marker_offset));
             let summary = entries.last().filter(|_| entries.len() == count);
             let summary = summary.map_or(FileSummary::OUTDATED, |last| FileSummary {
                 count,
@@ -81,7 +112,7 @@ impl AbortedIndex {
         index.digest.count = all.len() as u64;
         index.digest.sum = all.iter().map(checksum_of).fold(0, u64::wrapping_add);
         index.entries = all.into();
-        (index.digest == digest).then_some(index)
+        index
     }
 
     pub fn is_empty(&self) -> bool {

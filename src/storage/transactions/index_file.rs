@@ -4,6 +4,7 @@
 //! | version i16 = 0 | producer id i64 | first offset i64 | marker offset i64 | last stable offset after the marker i64 |
 //! ```
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::directory::partition_files::PartitionFiles;
@@ -111,15 +112,22 @@ pub fn listed(files: &PartitionFiles) -> impl Iterator<Item = Offset> {
     indexes.map(|name| name.base_offset)
 }
 
-/// Loads the aborted-transaction index below `end`, and checks it against `digest` from the producer snapshot there. Does blocking I/O.
+/// Loads the aborted-transaction index below `end`, and checks it against `digest` from the producer snapshot there. The files in
+/// `known` are not read. Does blocking I/O.
 pub(crate) fn load(
     dir: &Path,
+    files: &PartitionFiles,
+    mut known: BTreeMap<Offset, Vec<AbortedTransaction>>,
     digest: IndexDigest,
     end: Offset,
 ) -> Result<Result<AbortedIndex, TransactionIndexDamage>, FileError> {
     let mut contents = Vec::new();
     if digest.count > 0 {
-        for base_offset in listed(&PartitionFiles::list(dir)?) {
+        for base_offset in listed(files) {
+            if let Some(entries) = known.remove(&base_offset) {
+                contents.push((base_offset, entries));
+                continue;
+            }
             match read(&path_of(dir, base_offset))? {
                 Ok(entries) => contents.push((base_offset, entries)),
                 Err(damage) => return Ok(Err(damage)),

@@ -29,6 +29,7 @@ use crate::killed_steps;
 use crate::ledger::Place;
 use crate::scenario::Report;
 
+mod aged_log;
 mod backup_drill;
 mod caching;
 mod compaction;
@@ -232,6 +233,7 @@ impl Scenario {
         if only_replica::is_used(seed, planted) {
             self.damage_only_replica()?;
         }
+        self.damage_aged_log(seed, planted)?;
         let mut clients = vec![
             self.spawn(admin::run),
             self.spawn(|it| Member::new(it).run()),

@@ -14,9 +14,6 @@ use corelog_base::model::{NodeId, counted};
 use corelog_client::directories::Directory;
 use corelog_client::metadata::TopicPartition;
 
-/// How many moves between log directories each shard of a broker runs at once.
-const MOVES_PER_SHARD: usize = 2;
-
 #[derive(Debug, Default)]
 pub(in crate::cli::reassign) struct DiskProposal {
     pub moves: Vec<DiskMove>,
@@ -137,8 +134,7 @@ impl DiskProposal {
             let transfers = own
                 .iter()
                 .map(|proposed| survey.transfer(&proposed.name, proposed.size_bytes));
-            let concurrent_count = MOVES_PER_SHARD * broker.shard_count.unwrap_or(1);
-            cost.add(transfers.collect(), concurrent_count);
+            cost.add(transfers.collect());
             let all = &broker.directories;
             let shown = all.iter().filter(|it| !own.is_empty() && !it.is_offline);
             loads.extend(shown.map(|directory| LoadChange::of(*node, directory, all, &own)));

@@ -1,6 +1,6 @@
 //! Copies a replica's segments into its future directory, with O_DIRECT, and checks the CRC of each batch on the way.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -14,10 +14,11 @@ use corelog_io::disk::{DiskError, LogFile, OpenMode};
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::OsErrorKind;
 use corelog_io::planted::Planted;
-use corelog_io::{atomic_file, blocking, executor};
+use corelog_io::{blocking, executor};
 use corelog_storage::directory::batch_check::BatchCheck;
 use corelog_storage::directory::future_directory::FutureDirectory;
-use corelog_storage::log::{Log, SegmentKey};
+use corelog_storage::log::{History, Log, SegmentKey};
+use corelog_writer::ThrottleClaim;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
@@ -27,6 +28,9 @@ const SYNC_INTERVAL_BYTES: u64 = 8 << 20;
 /// How often reading a segment may fail before the move is cancelled. Retention or compaction can cause one failure by removing the file.
 const READ_FAILURES_MAX: u32 = 3;
 
+/// The most segments that one pass looks at, so that planning it does not hold the shard.
+const SEGMENTS_PER_PASS_MAX: usize = 256;
+
 /// The state of copying one open log to another log directory. A truncation creates a new `HostedPartition`, so copying then starts over.
 pub(super) struct ReplicaCopy {
     context: Rc<ShardContext>,
@@ -34,6 +38,9 @@ pub(super) struct ReplicaCopy {
     pub target: LogDirIndex,
     pub future: FutureDirectory,
     segments: BTreeMap<Offset, SegmentCopy>,
+    /// The segments below this offset are copied with their indexes, as of the log's `replaced_count`.
+    finished_end: Offset,
+    replaced_count: u64,
     copied_bytes: u64,
     /// The offset after the last copied batch.
     end: Offset,
@@ -44,6 +51,7 @@ struct SegmentCopy {
     /// The bytes copied so far: a multiple of the page size, unless the segment is complete.
     copied_bytes: u64,
     is_complete: bool,
+    has_indexes: bool,
     /// Checks the CRCs of the copied batches. `None` once two reads have found the same damage: the segment is then copied unchecked.
     check: Option<BatchCheck>,
     damaged_at: Option<FilePosition>,
@@ -56,6 +64,8 @@ struct Extent {
     key: SegmentKey,
     size_bytes: u64,
     is_final: bool,
+    /// `None` for the active segment.
+    sealed_end: Option<Offset>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,6 +96,8 @@ impl ReplicaCopy {
             target,
             future,
             segments: BTreeMap::new(),
+            finished_end: Offset::ZERO,
+            replaced_count: 0,
             copied_bytes: 0,
             end: Offset::ZERO,
         }
@@ -93,10 +105,6 @@ impl ReplicaCopy {
 
     pub fn target_dir(&self) -> &LogDir {
         self.context.log_dirs().get(self.target)
-    }
-
-    pub fn bases(&self) -> BTreeSet<Offset> {
-        self.segments.keys().copied().collect()
     }
 
     pub fn remaining_bytes(&self) -> u64 {
@@ -126,15 +134,37 @@ impl ReplicaCopy {
         Ok(())
     }
 
-    /// Copies and syncs the bytes that the segment files have now. Returns false if a segment has to be copied again.
+    /// Copies and syncs the bytes that the segment files have now. Returns false if another pass is needed for that.
     pub async fn pass(&mut self, pass: Pass) -> Result<bool, MoveError> {
-        let extents = extents(self.partition.replica().log(), pass);
-        let keys: BTreeSet<_> = extents.iter().map(|extent| extent.key).collect();
-        let outdated = self.segments.values().map(|segment| segment.key);
-        for key in Vec::from_iter(outdated.filter(|key| !keys.contains(key))) {
+        let replaced_count = self.partition.sealed_files().replaced_count();
+        if std::mem::replace(&mut self.replaced_count, replaced_count) != replaced_count {
+            self.finished_end = Offset::ZERO;
+        }
+        let recovery_point = self.partition.writer().status().recovery_point;
+        let (extents, outdated) = {
+            let replica = self.partition.replica();
+            let log = replica.log();
+            let from = self.finished_end.max(log.base());
+            let extents = extents(log, from, pass);
+            let end = extents
+                .last()
+                .and_then(|last| last.sealed_end)
+                .unwrap_or(Offset(i64::MAX));
+            let copies = self
+                .segments
+                .range(..log.base())
+                .chain(self.segments.range(from..end));
+            let keys = copies.map(|(_, segment)| segment.key);
+            (
+                extents,
+                Vec::from_iter(keys.filter(|key| !log.has_segment(*key))),
+            )
+        };
+        for key in outdated {
             self.remove_file(key).await?;
             self.segments.remove(&key.segment);
         }
+        let reaches_end = extents.last().is_some_and(|last| last.sealed_end.is_none());
         let mut is_whole = true;
         for extent in extents {
             let base = extent.key.segment;
@@ -143,13 +173,28 @@ impl ReplicaCopy {
                 .remove(&base)
                 .unwrap_or(SegmentCopy::new(extent.key));
             let outcome = self.copy(&mut segment, extent, pass).await;
+            // A checkpoint above the segment's end shows that its indexes are final.
+            let is_settled =
+                pass == Pass::Last || extent.sealed_end.is_some_and(|end| end < recovery_point);
+            let needs_indexes = is_settled && !std::mem::replace(&mut segment.has_indexes, true);
             self.segments.insert(base, segment);
             if let Outcome::Repeat = outcome? {
                 self.remove_file(extent.key).await?;
                 is_whole = false;
+                continue;
+            }
+            if needs_indexes {
+                self.with_future(move |future, source| future.copy_indexes(source, base))
+                    .await?;
+            }
+            if is_whole
+                && is_settled
+                && let Some(end) = extent.sealed_end
+            {
+                self.finished_end = end;
             }
         }
-        Ok(is_whole)
+        Ok(is_whole && reaches_end)
     }
 
     /// Runs `work` on a blocking thread, with the future directory and the source path. A disk failure takes the affected log directory offline.
@@ -173,7 +218,8 @@ impl ReplicaCopy {
         let segment = (self.segments.get_mut(&key.segment)).expect("the segment is listed");
         self.copied_bytes -= std::mem::take(&mut segment.copied_bytes);
         (segment.is_complete, segment.check) = (false, Some(BatchCheck::default()));
-        self.with_future(move |future, _| atomic_file::remove(&future.segment_path(key.segment)))
+        segment.has_indexes = false;
+        self.with_future(move |future, _| future.remove_segment(key.segment))
             .await
     }
 
@@ -262,6 +308,18 @@ impl ReplicaCopy {
     /// Charges `size_bytes` to the rate limit for moves between log directories, and waits until the limit allows them. `Pass::Last` does not
     /// wait: its bytes delay the next move instead.
     async fn throttle(&self, size_bytes: usize, pass: Pass) -> Result<(), MoveError> {
+        // The move with the least to copy goes first. With even shares, each could stay below its partition's ingest, and none would end.
+        let claim = || ThrottleClaim {
+            partition: self.partition.id(),
+            follower: self.context.me(),
+            rank: self.remaining_bytes() as i64,
+        };
+        while pass == Pass::Ahead
+            && let Some(wait) = self.context.disk().move_turn_wait(claim())
+        {
+            self.check()?;
+            executor::sleep(wait).await;
+        }
         let debt = self.context.disk().charge_move(size_bytes);
         if pass == Pass::Last {
             return Ok(());
@@ -331,6 +389,7 @@ impl SegmentCopy {
             key,
             copied_bytes: 0,
             is_complete: false,
+            has_indexes: false,
             check: Some(BatchCheck::default()),
             damaged_at: None,
             failure_count: 0,
@@ -364,12 +423,18 @@ pub(super) fn progress(
 
 /// How much of each segment can be copied now. A segment that is still being written is copied in whole pages only, because its last page
 /// will be written again.
-fn extents(log: &Log, pass: Pass) -> Vec<Extent> {
+fn extents(log: &Log, from: Offset, pass: Pass) -> Vec<Extent> {
     let written = log.marks().in_segment();
-    let sealed = log.sealed().iter();
-    let sealed = sealed.map(|segment| (segment.key(log.id()), segment.size().0));
-    let all = sealed.chain([(log.active_key(), log.active().size().0)]);
-    let extent = |(key, size_bytes): (SegmentKey, u64)| {
+    let sealed = log.sealed_from(from);
+    let sealed = sealed.map(|segment| {
+        (
+            segment.key(log.id()),
+            segment.size().0,
+            Some(segment.next_offset()),
+        )
+    });
+    let all = sealed.chain([(log.active_key(), log.active().size().0, None)]);
+    let extent = |(key, size_bytes, sealed_end): (SegmentKey, u64, _)| {
         let is_final = pass == Pass::Last || key.segment < written.segment;
         let size_bytes = match key.segment {
             _ if is_final => size_bytes,
@@ -383,7 +448,8 @@ fn extents(log: &Log, pass: Pass) -> Vec<Extent> {
             key,
             size_bytes,
             is_final,
+            sealed_end,
         }
     };
-    all.map(extent).collect()
+    all.take(SEGMENTS_PER_PASS_MAX).map(extent).collect()
 }

@@ -135,13 +135,19 @@ impl Mover {
         // Checkpoint first: it moves records from the journal (the shard's write-ahead log) into the segments. They are then copied while
         // the replica is still served, and not during the final switch.
         let _repeated_at_switch = copy.partition.checkpoint().await;
-        let mut retry_pause = RETRY_PAUSE_MIN;
+        let (mut retry_pause, mut is_listed) = (RETRY_PAUSE_MIN, false);
         loop {
             copy.check()?;
-            let is_whole = copy.pass(Pass::Ahead).await? && !copy_small_files(copy).await?;
+            let is_whole = copy.pass(Pass::Ahead).await?;
             copy.report_progress();
             if !is_whole || copy.remaining_bytes() > SWITCH_BYTES_MAX {
                 executor::sleep(PASS_PAUSE).await;
+                continue;
+            }
+            if !std::mem::replace(&mut is_listed, true) {
+                // If the replica was deleted meanwhile, its directory is gone. Report that cause instead of the file error.
+                let listed = copy.with_future(FutureDirectory::list_others).await;
+                listed.map_err(|error| copy.check().err().unwrap_or(error))?;
                 continue;
             }
             let lock = self.switches.take().await;
@@ -169,19 +175,4 @@ impl Mover {
         }
         Ok(())
     }
-}
-
-/// Copies some of the small files, such as indexes, of segments below the recovery point. Returns whether any such files are left to copy.
-async fn copy_small_files(copy: &mut ReplicaCopy) -> Result<bool, MoveError> {
-    let recovery_point = copy.partition.writer().status().recovery_point;
-    let below = copy
-        .bases()
-        .into_iter()
-        .rfind(|base| *base <= recovery_point);
-    let below = below.unwrap_or(Offset::ZERO);
-    let copied = copy.with_future(move |future, source| future.copy_ahead(source, below));
-    // If the replica was deleted meanwhile, its directory is gone. Report that cause (from `check`) instead of the file error.
-    copied
-        .await
-        .map_err(|error| copy.check().err().unwrap_or(error))
 }

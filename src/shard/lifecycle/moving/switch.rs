@@ -13,6 +13,7 @@ use crate::command::PartitionError;
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{OpenReason, PartitionTable};
+use crate::lifecycle::closed::Closed;
 use crate::lifecycle::deleter::{repeat_or_fail, set_all_aside};
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
@@ -23,6 +24,7 @@ use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{PartitionRequest, RequestedChange};
+use corelog_partition::replica::KeepsLossMarks;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
 use corelog_writer::log_dir::LogDir;
@@ -114,6 +116,7 @@ impl Switcher {
             damage: partition.health().damage(),
         };
         store_high_watermark(&partition, partition.writer().log_dir());
+        let known = Closed::of(&partition);
         self.table
             .set_pending(id, open_reason, PartitionError::NotLeader);
         self.hosting.close(&partition, &PartitionError::NotLeader);
@@ -127,7 +130,9 @@ impl Switcher {
             Ok(()) => self.commit(copy).await,
             Err(offline) => Err(MoveError::Failed(offline.to_string())),
         };
-        self.hosting.reopen(id, open_reason, lock).await;
+        self.hosting
+            .reopen(id, open_reason, known.filter(|_| moved.is_ok()), lock)
+            .await;
         // Delete the old directory only if the reopened replica has the same log end offset. Otherwise keep it until a restart opens the replica.
         let is_intact = |reopened: Rc<HostedPartition>| {
             reopened.replica().log().end().offset == partition.replica().log().end().offset
@@ -143,12 +148,15 @@ impl Switcher {
         let target = copy.target_dir().clone();
         // Repeat until every segment is copied. The loop ends, because each segment is repeated at most `READ_FAILURES_MAX` times.
         while !copy.pass(Pass::Last).await? {}
-        let (bases, log_dir) = (copy.bases(), target.clone());
+        let (marks, log_dir) = (
+            copy.partition.replica().loss_marks().to_vec(),
+            target.clone(),
+        );
         let move_count = log_dirs.next_move_count(id).ok_or(MoveError::Ended)?;
         let completed = copy.with_future(move |future, source| {
             // Drop journal entries that the target directory may have kept for an earlier replica that could not be opened there.
             log_dir.stored_journal().release(&[id].into())?;
-            future.complete(source, &bases, move_count)
+            future.complete(source, &marks, move_count)
         });
         completed.await?;
         if let Some(why) = target.failure() {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use super::{LookUpError, Lookups};
 use crate::command::PartitionError;
+use crate::hosted::damaged_segments::DamagedRange;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::remote_end::remote_log_with;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::DecompressionLimits;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
-use corelog_storage::log::{Log, ReadPlan, SegmentKey};
+use corelog_storage::log::{History, Log, ReadPlan, SegmentKey};
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
 use corelog_storage::reading::read_steps::ReadSteps;
@@ -155,24 +156,52 @@ impl Lookups {
         timestamp: TimestampMs,
         from: Offset,
     ) -> Result<FoundByTime, LookUpError> {
-        let (views, from, below) = {
-            let replica = partition.replica();
-            let log = replica.log();
-            let mut views = log.plan_time_lookup(timestamp, replica.committed_mark());
-            views.retain(|view| reaches_past(log, view.key, from));
-            (views, from.max(log.start()), replica.high_watermark())
-        };
-        let keys = views.iter().map(|view| view.key).collect();
-        let found = find_by_time(
-            views,
-            timestamp,
-            from,
-            below,
-            bounds,
-            self.context.read_ahead(),
-        )
-        .await;
-        found.map_err(|error| self.lookup_failed(partition, keys, error))
+        let (mut from, mut misleading) = (from, Vec::new());
+        loop {
+            let (view, below) = {
+                let replica = partition.replica();
+                let (log, end) = (replica.log(), replica.committed_mark());
+                from = from.max(log.start());
+                let view = log.next_by_time(timestamp, from, end);
+                (view.filter(|_| from < end.offset), end.offset)
+            };
+            // The timestamps of a segment that has lost its end are unknown, so the record may be in the damaged segment before `view`.
+            let passed = view.as_ref().map_or(below, |view| view.key.segment);
+            let is_passed = |range: &DamagedRange| from < passed && range.offsets.end == passed;
+            let damaged = partition.damaged_ranges().into_iter().find(is_passed);
+            let Some(view) = view else {
+                return unless_after(
+                    damaged,
+                    FoundByTime {
+                        record: None,
+                        misleading,
+                    },
+                );
+            };
+            let (key, next) = (view.key, view.readable.segment_next.min(below));
+            let found = find_by_time(
+                vec![view],
+                timestamp,
+                from,
+                below,
+                bounds,
+                self.context.read_ahead(),
+            );
+            let found = found
+                .await
+                .map_err(|error| self.lookup_failed(partition, vec![key], error))?;
+            misleading.extend(found.misleading);
+            if found.record.is_some() || next >= below {
+                return unless_after(
+                    damaged,
+                    FoundByTime {
+                        misleading,
+                        ..found
+                    },
+                );
+            }
+            from = next;
+        }
     }
 
     /// Finds the local record with the largest timestamp among those that consumers may see. On a tie the first wins. `None` if it is below `from`.
@@ -251,6 +280,23 @@ impl Lookups {
             return LookUpError::Refused(PartitionError::NotLeader);
         }
         LookUpError::Refused(PartitionError::Read(Arc::new(error)))
+    }
+}
+
+/// Refuses a result that directly follows `damaged`.
+fn unless_after(
+    damaged: Option<DamagedRange>,
+    found: FoundByTime,
+) -> Result<FoundByTime, LookUpError> {
+    match damaged {
+        Some(range)
+            if found
+                .record
+                .is_none_or(|record| record.offset == range.offsets.end) =>
+        {
+            Err(PartitionError::NotLeader.into())
+        }
+        _ => Ok(found),
     }
 }
 

@@ -37,6 +37,7 @@ pub(super) fn completion(
             .filter(|node| followers.is_in_sync(*node))
             .all(|node| followers.durable_end_of(node) >= Some(leader.inherited_end()))
         && partition.health().damage().is_none()
+        && partition.damaged_ranges().is_empty()
         && partition.check_usable().is_ok();
     is_due.then_some(RequestedChange::CompleteReassignment {
         partition_epoch: state.partition_epoch,

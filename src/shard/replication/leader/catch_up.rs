@@ -283,7 +283,7 @@ impl CatchUp {
                 (subscription.ticket(), subscription.next())
             });
         if position == Some((ticket, from))
-            && !partition.report_damage(from, &self.context)
+            && !partition.report_unreadable(from, &self.context)
             && let Some(pointer) =
                 remote_log_with(&self.context.newest_image(), ticket.partition, from)
         {

@@ -10,9 +10,14 @@ use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
 
 impl Recovery<'_> {
-    /// Checks the segments before `first_read`, the first scanned segment. Reads only the ends of their index files.
+    /// Checks the segments before `first_read`, the first scanned segment. Reads only the ends of their index files, and
+    /// nothing of a segment in the segment table.
     pub(super) fn check_below(&self, first_read: Offset) -> Result<CheckedSegments, FileError> {
         let mut below = CheckedSegments::default();
+        let segments = self.files.segments.range(..first_read);
+        let unindexed = segments.filter(|(base_offset, _)| !self.files.has_indexes(**base_offset));
+        self.scans
+            .begin(self.dir, unindexed.map(|(_, size_bytes)| size_bytes))?;
         let ends = self
             .files
             .segments
@@ -26,6 +31,10 @@ impl Recovery<'_> {
             .range(..first_read)
             .zip(ends.chain([first_read]))
         {
+            if let Some(listed) = self.listed_segment(base_offset, end_offset) {
+                below.sealed.push(listed);
+                continue;
+            }
             let end = SegmentEnd {
                 position: FilePosition(size_bytes),
                 offset: end_offset,
@@ -50,6 +59,7 @@ impl Recovery<'_> {
                         !matches!(self.repair, Repair::Salvage { .. }),
                     )?;
                     below.bytes_read += scanned.bytes_read;
+                    self.scans.advance(self.dir, scanned.bytes_read)?;
                     if scanned.next_offset < end_offset {
                         let (position, offset) = (scanned.position, scanned.next_offset);
                         error!(path = %path.display(), %position, %offset, stop = ?scanned.stop, "a sealed segment is damaged");

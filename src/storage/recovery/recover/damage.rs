@@ -12,6 +12,7 @@ use crate::recovery::salvage::{DamagedLog, LostEntries, Salvage};
 use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
+use crate::segment::segment_table;
 use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
 use corelog_io::clock::Clock;
@@ -67,6 +68,11 @@ impl Recovery<'_> {
         if !ends_early && below.damaged.is_empty() {
             return Ok(None);
         }
+        if self.table.is_some() {
+            // A salvage needs the real size of each file, and replaces segments.
+            segment_table::remove(self.dir)?;
+            return Ok(Some(self.repair));
+        }
         if self.files.segments.is_empty() && lost_entries.is_some() {
             // The log has no segment, so create one to hold the empty batch that skips the lost offsets.
             partition_files::create_if_missing(self.dir, end.segment)?;
@@ -75,7 +81,7 @@ impl Recovery<'_> {
                 files: &files,
                 ..log
             }
-            .rewrite(self.rules.now_ns)?;
+            .rewrite(self.rules.now_ns, self.scans)?;
             salvage.map(Salvage::commit).transpose()?;
             return Ok(Some(Repair::FromLeader));
         }
@@ -85,7 +91,7 @@ impl Recovery<'_> {
             warn!(path = %self.dir.display(), "the log is damaged; evicting the segments that the remote store has");
             return Ok(Some(self.repair));
         }
-        match log.rewrite(self.rules.now_ns) {
+        match log.rewrite(self.rules.now_ns, self.scans) {
             // Postpone the salvage on a full disk if the damage is only below the recovery point: recovery truncates nothing for such damage.
             Err(error) if error.is_disk_full() && !ends_early => {
                 warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");

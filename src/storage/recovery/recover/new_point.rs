@@ -23,6 +23,7 @@ impl Recovery<'_> {
         replay: &mut Replay,
     ) -> Result<RecoveryPoint, FileError> {
         for (&base_offset, _) in self.files.segments.range(first_read..) {
+            self.scans.advance(self.dir, 0)?;
             partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
         }
 

@@ -28,6 +28,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::crash::Crash;
+use super::long_scans::LongScans;
 use super::scan::ScanStart;
 use super::truncation::log_path;
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
@@ -113,10 +114,11 @@ impl<'a> DamagedLog<'a> {
     }
 
     /// Reads the whole log, and rewrites its damaged segments under temporary names. `None` if there are none. An error changes nothing.
-    pub fn rewrite(self, now_ns: u64) -> Result<Option<Salvage<'a>>, FileError> {
+    pub fn rewrite(self, now_ns: u64, scans: &LongScans) -> Result<Option<Salvage<'a>>, FileError> {
         let Some(&first_segment) = self.files.segments.keys().next() else {
             return Ok(None);
         };
+        scans.begin(self.dir, self.files.segments.values())?;
         let start = ScanStart::of_segment(first_segment, LeaderEpoch::UNKNOWN);
         let mut transactions = Transactions::read(self, now_ns)?;
         let mut segments: BTreeMap<Offset, Vec<Splice>> = BTreeMap::new();
@@ -129,6 +131,7 @@ impl<'a> DamagedLog<'a> {
                     repair,
                     ..
                 } => {
+                    scans.advance(self.dir, header.size_bytes() as u64)?;
                     transactions.on_batch(&header, marker);
                     if let Some(repair) = repair {
                         segments
@@ -154,6 +157,7 @@ impl<'a> DamagedLog<'a> {
         while !dropped.is_empty()
             && let Some(piece) = walk.next_piece()?
         {
+            scans.advance(self.dir, 0)?;
             if let Piece::Batch {
                 header, position, ..
             } = piece

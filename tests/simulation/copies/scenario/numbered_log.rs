@@ -1,4 +1,4 @@
-//! Writes and reads a tiered side topic. Each batch has one record whose sequence number is its offset, so the producer ids describe the log.
+//! Writes and reads a side topic. Each batch has one record whose sequence number is its offset, so the producer ids describe the log.
 
 use std::ops::RangeInclusive;
 
@@ -49,7 +49,7 @@ impl Scenario {
                     "the log of {topic} starts at {start}, outside {starts:?}"
                 );
             });
-            self.finish("a tiered log is read", vec![reader])?;
+            self.finish("a numbered log is read", vec![reader])?;
             self.move_leaders();
             self.stage.run_for(100)?;
             self.heal()?;

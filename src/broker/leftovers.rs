@@ -21,6 +21,9 @@ const SMALL_BYTES_MAX: u64 = 256 << 20;
 /// could fail before a shard runs.
 const START_ROOM_BYTES: u64 = 4 << 30;
 
+/// It also frees this part of the disk, so that a restart brings a full disk below its high watermark.
+const START_ROOM_PART: u64 = 8;
+
 /// Stray partition directories, which are removed some time after startup.
 #[derive(Debug, Default)]
 pub struct Strays {
@@ -69,7 +72,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     }
     strays
         .earlier
-        .extend(remove_small(log_dir, deleted, START_ROOM_BYTES));
+        .extend(remove_small(log_dir, deleted, start_room_bytes(log_dir)));
     strays
 }
 
@@ -96,6 +99,12 @@ fn remove_small(log_dir: &Path, deleted: Vec<PathBuf>, room_bytes: u64) -> Vec<P
         }
     }
     large
+}
+
+fn start_room_bytes(log_dir: &Path) -> u64 {
+    let total_bytes =
+        FileSystemSpace::of(log_dir).map_or(0, |space| space.used_bytes + space.free_bytes);
+    START_ROOM_BYTES.max(total_bytes / START_ROOM_PART)
 }
 
 fn is_large(directory: &Path) -> io::Result<bool> {

@@ -228,7 +228,9 @@ fn restart_journals(
             return Ok(PreparedJournal::default());
         }
         let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
-        let unopened = unopened.filter(|id| log_dirs.index_of(*id) == Some(index));
+        let unopened = unopened.filter(|id| {
+            log_dirs.index_of(*id) == Some(index) && !recovered.postponed.contains(id)
+        });
         let restarted = journal_start::restart(log_dir, &unopened.collect(), config, counts);
         Ok(offline_if_failed(log_dirs, log_dir, restarted)?.unwrap_or_default())
     };

@@ -56,6 +56,8 @@ pub struct RecoveredAll {
     pub partitions: Vec<RecoveredPartition>,
     /// Partitions that could not be opened. The broker starts without them and retries.
     pub unopened: Vec<UnopenedPartition>,
+    /// Those of `unopened` that await a long recovery, and no longer need their journal entries.
+    pub postponed: Vec<TopicPartition>,
     /// Replicas whose log is missing from the disk, although the cluster metadata says that this broker has it.
     pub lost: Vec<(TopicPartition, OpenError)>,
     /// Directories that were renamed because they had an assigned partition's name but did not belong to that partition.
@@ -149,6 +151,7 @@ pub fn recover_all(
     };
     for some in opened {
         all.unopened.extend(some.unopened);
+        all.postponed.extend(some.postponed);
         all.lost.extend(some.lost);
         all.displaced.extend(some.displaced);
     }
@@ -198,7 +201,12 @@ fn open<'a>(
             found.lost.push((*partition, error));
             Ok(None)
         }
-        Err(error) if error.allows_startup() => leave_unopened(error.to_string().into()),
+        Err(error) if error.allows_startup() => {
+            found
+                .postponed
+                .extend(opening::is_postponed(&error).then_some(*partition));
+            leave_unopened(error.to_string().into())
+        }
         Err(source) => {
             let error = RecoverAllError::Partition {
                 topic: topic.name.to_string(),

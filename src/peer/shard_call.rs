@@ -68,6 +68,8 @@ pub enum RepairPiece {
     },
     /// The replica does not have the record, or its copy is damaged too.
     Lacking,
+    /// The replica has a committed record of another leader epoch there.
+    Different,
     /// The replica cannot tell at the moment.
     Unavailable,
 }

@@ -75,7 +75,7 @@ impl Shard {
         for partition in found.lost {
             parts.table.set_lost(partition, OpenReason::Start);
         }
-        parts.strays.remove_leftovers(found.strays);
+        parts.strays.remove_later(found.strays);
         let writer_tasks = parts.writers.iter().flat_map(|writer| writer.start());
         writer_tasks.for_each(executor::Task::detach);
         executor::spawn_local(parts.applier.clone().run()).detach();

@@ -59,6 +59,9 @@ const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
 /// replicas of its connection meanwhile, and one of those may have come to rank first.
 const CLAIM_WAIT_MAX: Duration = Duration::from_secs(30);
 
+/// A large run waits longer: this multiple of its own time at the throttle's rate. So a hundred waiting connections take only a tenth of the rate.
+const CLAIM_WAIT_FACTOR: f64 = 1000.0;
+
 /// Bytes that were charged to a replication or move throttle. They may be transferred once the throttle's rate has covered ("paid") them.
 /// Charges are paid first come, first served, across all shards.
 #[derive(Clone, Copy, Debug)]
@@ -236,8 +239,13 @@ impl DiskScheduler {
     /// Completes when the replication throttle has admitted `claim` and paid for `size_bytes`.
     pub async fn pass_throttle(&self, side: ThrottleSide, claim: ThrottleClaim, size_bytes: usize) {
         let since = self.clock.monotonic();
+        let wait_max = || {
+            CLAIM_WAIT_MAX.max(Duration::from_secs_f64(
+                CLAIM_WAIT_FACTOR * size_bytes as f64 / self.throttle_rate(side),
+            ))
+        };
         while let Some(wait) = self.turn_wait(Throttle::Replication(side), claim)
-            && self.clock.monotonic().since(since) < CLAIM_WAIT_MAX
+            && self.clock.monotonic().since(since) < wait_max()
         {
             executor::sleep(wait).await;
         }

@@ -67,8 +67,8 @@ impl HostedPartition {
     /// Records that the batch at `offset` cannot be read, and has it repaired. Returns whether another replica may have it.
     pub fn report_unreadable(&self, offset: Offset, context: &ShardContext) -> bool {
         let damaged_count = self.damaged_ranges().len();
-        if let Some(state) = self.repair_state(offset) {
-            return state == RepairState::Repairing || self.has_eligible_peer(context);
+        if self.repair_state(offset).is_some() {
+            return true;
         }
         let committed = self.replica().log().local_start()..self.replica().high_watermark();
         let is_copied_anyway = self

@@ -282,7 +282,7 @@ impl HostedPartition {
         self.has_eligible_peer(context)
     }
 
-    pub(super) fn has_eligible_peer(&self, context: &ShardContext) -> bool {
+    pub fn has_eligible_peer(&self, context: &ShardContext) -> bool {
         let image = context.newest_image();
         image.partition(self.partition).is_some_and(|state| {
             let mut others = state.replicas.iter().filter(|node| **node != context.me());

@@ -76,6 +76,12 @@ impl Uploads {
         true
     }
 
+    pub fn on_repaired(&self, segment: &Range<Offset>) {
+        self.damaged
+            .borrow_mut()
+            .retain(|range| !segment.contains(&range.end.plus(-1)));
+    }
+
     /// An upper bound on the end of the remote log that was discarded when tiered storage was switched off: the log end offset when this leader
     /// first saw that switch-off. `discard` identifies the switch-off.
     pub fn end_at_discard(&self, discard: u64, log_end: Offset) -> Offset {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::lifecycle::created_replicas::TopicList;
 use crate::lifecycle::opening::{
-    OpenError, PartitionToOpen, RecoveredPartition, replay_journal, sync_opened,
+    OpenError, PartitionToOpen, RecoveredPartition, is_postponed, replay_journal, sync_opened,
 };
 use crate::log_dirs::LogDirs;
 use corelog_base::config::TopicConfig;
@@ -102,7 +102,7 @@ impl Opened {
                 Err(error) => {
                     let why: Arc<str> = error.to_string().into();
                     self.postponed
-                        .extend(error.is_postponed().then_some(partition.partition));
+                        .extend(is_postponed(&error).then_some(partition.partition));
                     let is_salvage = (error.file_error()).is_some_and(|at| at.operation == SALVAGE);
                     if error.is_disk_failure() {
                         log_dir.fail(&error);

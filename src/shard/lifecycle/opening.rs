@@ -25,9 +25,9 @@ use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
-use corelog_io::fs;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
+use corelog_io::{dir, fs};
 use corelog_metadata::{Loss, MetadataImage, Partition, Topic};
 use corelog_partition::replica::KeepsLossMarks;
 use corelog_partition::replica::Replica;
@@ -78,6 +78,11 @@ pub fn without_long_scan(to_open: PartitionToOpen) -> PartitionToOpen {
         long_scans: LongScans::Postpone,
         ..to_open
     }
+}
+
+/// Whether the partition only awaits a long recovery. Its journal entries are then synced in its segments.
+pub fn is_postponed(error: &OpenError) -> bool {
+    error.file_error().is_some_and(long_scans::is_postponed)
 }
 
 /// A partition whose log has been recovered, and that its shard does not host yet.
@@ -140,12 +145,8 @@ impl OpenError {
     #[doc(hidden)]
     pub fn allows_startup(&self) -> bool {
         self.is_shortage()
-            || self.is_postponed()
+            || is_postponed(self)
             || matches!(self, Self::Claim(ClaimError::Foreign(_)))
-    }
-
-    pub(super) fn is_postponed(&self) -> bool {
-        self.file_error().is_some_and(long_scans::is_postponed)
     }
 
     /// Whether the replica counts as lost: its journal entries are dropped, and it opens only once the controller cannot elect it any more.
@@ -364,17 +365,21 @@ impl PartitionToOpen {
                 remote_end: self.remote.as_ref().map(|remote| remote.end),
             }
         };
-        let mut recovered = match reopened {
-            Some(reopened) => reopened,
-            None => recover_with(
-                &self.long_scans,
-                crash,
-                &directory,
-                *partition,
-                &rules,
-                repair,
-            )?,
+        // What the journal shows of a loss is only in memory once the start has ended, so such a recovery cannot wait.
+        let may_have_lost = lost_entries.is_some() || journal.may_lack_unsynced(*partition);
+        let scans = match self.open_reason {
+            OpenReason::Start if may_have_lost => &LongScans::Run,
+            _ => &self.long_scans,
         };
+        let recovered = reopened.map_or_else(
+            || recover_with(scans, crash, &directory, *partition, &rules, repair),
+            Ok,
+        );
+        let recovered = recovered.map_err(OpenError::from);
+        if replayed_bytes > 0 && recovered.as_ref().is_err_and(is_postponed) {
+            dir::sync_file_system(&directory)?;
+        }
+        let mut recovered = recovered?;
         if !self.state().is_replicated() {
             let transactions = recovered.producers.transactions_mut();
             transactions.on_recovered(recovered.log_end_offset);

@@ -263,9 +263,9 @@ mod tests {
             assert_eq!(failure(-1).await, Some(Unreadable::Gone));
             assert_eq!(failure(99).await, Some(Unreadable::Retry));
             assert_eq!(failure(1).await, Some(Unreadable::Damaged));
-            assert_eq!(partition.health().damage().unwrap().from, Offset(1));
+            assert_eq!(partition.damaged_ranges()[0].offsets.start, Offset(1));
             assert!(shard.offsets(&partition, 0).await.is_err());
-            assert_eq!(partition.health().damage().unwrap().from, Offset(0));
+            assert_eq!(partition.damaged_ranges()[0].offsets.start, Offset(0));
         });
     }
 
@@ -293,7 +293,7 @@ mod tests {
             // Read from offset 1, because compaction keeps an empty batch at offset 0 to mark the start of its leader epoch.
             let first = read(&shard.parts.context, &partition, Offset(1), 1).await;
             assert!(first.unwrap().had_gap);
-            assert!(partition.health().damage().is_none());
+            assert!(partition.health().damage().is_none() && partition.damaged_ranges().is_empty());
         });
     }
 }

@@ -7,7 +7,7 @@ use crate::command::PartitionError;
 use crate::hosted::partition::HostedPartition;
 use crate::test_shard::{TestShard, file_count, sequenced};
 use crate::upkeep::segment_tables;
-use corelog_base::model::Offset;
+use corelog_base::model::{NodeId, Offset};
 use corelog_io::{atomic_file, executor, fs};
 use corelog_storage::checkpoint::CHECKPOINT_FILE;
 use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
@@ -132,6 +132,33 @@ fn a_start_notices_a_missing_segment_of_an_only_replica() {
         let shard = shard.restart().await;
         assert_eq!(file_count(&current(&shard), ".loss"), 1);
         assert_eq!(offsets(&shard).await, Vec::from_iter((0..9).chain(10..20)));
+    });
+}
+
+#[test]
+fn a_shortened_segment_is_salvaged_by_the_start_after_its_first_read() {
+    TestShard::run(async |shard| {
+        create_long(&shard, 20).await;
+        atomic_file::replace(&path("00000000000000000009.log"), b"short").unwrap();
+        let shard = shard.restart().await;
+        assert!(shard.offsets(&current(&shard), 9).await.is_err());
+        let shard = shard.restart().await;
+        assert_eq!(offsets(&shard).await, Vec::from_iter((0..9).chain(10..20)));
+    });
+}
+
+#[test]
+fn every_start_finds_a_replicas_missing_segment_until_it_is_repaired() {
+    TestShard::run(async |mut shard| {
+        create_long(&shard, 20).await;
+        shard
+            .change_partition(&current(&shard), |state| state.replicas.push(NodeId(2)))
+            .await;
+        fs::remove_file(path("00000000000000000009.log")).unwrap();
+        for _ in 0..2 {
+            shard = shard.restart().await;
+            assert_eq!(current(&shard).damaged_ranges()[0].offsets.start, Offset(9));
+        }
     });
 }
 

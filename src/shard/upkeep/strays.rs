@@ -58,22 +58,6 @@ impl Strays {
         })
     }
 
-    /// Takes the directories that the startup has left, whose names are synced. The removal of
-    /// deleted replicas begins at once.
-    pub fn remove_leftovers(&self, paths: Vec<PathBuf>) {
-        let is_deleted = |path: &PathBuf| {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            RemovedDirName::parse(&name).is_some_and(|name| name.removal == Removal::Deleted)
-        };
-        let (deleted, strays): (Vec<_>, Vec<_>) = paths.into_iter().partition(is_deleted);
-        self.remove_later(strays);
-        if !deleted.is_empty() {
-            let context = self.context.clone();
-            let removal = async move { slow_removal::remove_directories(deleted, &context).await };
-            executor::spawn_background(removal).detach();
-        }
-    }
-
     /// Schedules the removal of stray directories after `file.delete.delay.ms`.
     pub fn remove_later(&self, paths: Vec<PathBuf>) {
         if paths.is_empty() {
@@ -192,7 +176,6 @@ pub fn log_stray_directories(strays: &[PathBuf]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_shard::TestShard;
 
     #[test]
     fn each_stray_directory_is_removed_when_it_is_due() {
@@ -205,20 +188,5 @@ mod tests {
         assert_eq!(strays.take_due(at(5)), [PathBuf::from("a"), "b".into()]);
         assert!(strays.take_due(at(59)).is_empty());
         assert_eq!(strays.take_due(at(60)), [PathBuf::from("c")]);
-    }
-
-    #[test]
-    fn of_a_starts_leftovers_only_the_strays_wait_for_the_delay() {
-        TestShard::run(async |shard| {
-            let log_dir = shard.parts.context.log_dir().path();
-            let paths =
-                ["delete", "stray"].map(|end| log_dir.join(format!("t-0.{:032x}-{end}", 7)));
-            for path in &paths {
-                fs::create_dir(path).unwrap();
-            }
-            shard.parts.strays.remove_leftovers(paths.to_vec());
-            shard.pass(1).await;
-            assert_eq!(paths.map(fs::is_dir), [false, true]);
-        });
     }
 }

@@ -2,7 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::directory::partition_files;
+use crate::recovery::truncation::log_path;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
+use corelog_io::fs;
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::index_files::{self, IndexTail};
@@ -28,6 +31,23 @@ impl SegmentIndexes {
         end: SegmentEnd,
         interval_bytes: u64,
     ) -> Result<(Self, bool), FileError> {
+        let segment = log_path(directory, base_offset);
+        let size_bytes = fs::metadata(&segment)
+            .map_err(FileError::of("look up", &segment))?
+            .size_bytes();
+        if size_bytes != end.position.0 {
+            tracing::error!(path = %segment.display(), size_bytes, expected_bytes = end.position.0, "a segment's file has changed its size; the next start checks it");
+            let rebuilt = index_files::rebuild_sealed_with(
+                directory,
+                base_offset,
+                end,
+                interval_bytes,
+                false,
+            )?;
+            // A start trusts the segment table only for segments that have indexes. These count as stored, so that nothing stores them.
+            partition_files::remove_indexes(directory, base_offset)?;
+            return Ok((Self::from(rebuilt.indexes), true));
+        }
         match index_files::load_sealed(directory, base_offset, end, interval_bytes)? {
             Ok((offsets, times)) => Ok((Self { offsets, times }, true)),
             Err(damage) => {

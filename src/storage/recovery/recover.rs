@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tracing::{debug, error, info};
 
-use crate::segment::segment_table::SegmentTable;
+use crate::segment::segment_table::{self, SegmentTable};
 use crate::transactions::index_file;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
 use corelog_io::fs::File;
@@ -85,10 +85,12 @@ pub fn recover_after(
     rules: &RecoveryRules,
     repair: Repair,
 ) -> Result<Recovered, RecoveryError> {
-    recover_with(&LongScans::Run, crash, dir, partition, rules, repair)
+    segment_table::remove(dir)?;
+    recover_files(&LongScans::Run, crash, dir, partition, rules, repair)
+        .map(|(recovered, _)| recovered)
 }
 
-/// Like [`recover_after`], with a choice of what happens if the whole log must be read.
+/// Like [`recover_after`], for a caller that keeps the segment table current. `scans` says what happens if the whole log must be read.
 pub fn recover_with(
     scans: &LongScans,
     crash: Crash,
@@ -97,6 +99,22 @@ pub fn recover_with(
     rules: &RecoveryRules,
     repair: Repair,
 ) -> Result<Recovered, RecoveryError> {
+    let (recovered, needs_table) = recover_files(scans, crash, dir, partition, rules, repair)?;
+    if needs_table {
+        table::write(dir, &recovered)?;
+    }
+    Ok(recovered)
+}
+
+/// Also returns whether the log needs a new segment table.
+fn recover_files(
+    scans: &LongScans,
+    crash: Crash,
+    dir: &Path,
+    partition: TopicPartition,
+    rules: &RecoveryRules,
+    repair: Repair,
+) -> Result<(Recovered, bool), RecoveryError> {
     let checkpoint = PartitionCheckpoint::read(dir)?;
     if let Ok(PartitionCheckpoint {
         partition: found, ..
@@ -165,7 +183,7 @@ impl Recovery<'_> {
     fn run(
         mut self,
         checkpoint: Result<PartitionCheckpoint, CheckpointDamage>,
-    ) -> Result<Recovered, RecoveryError> {
+    ) -> Result<(Recovered, bool), RecoveryError> {
         let is_new = checkpoint == Err(CheckpointDamage::Missing)
             && self.files.segments.is_empty()
             && self.evicted.is_none();
@@ -188,7 +206,7 @@ impl Recovery<'_> {
         let mut below = self.check_below(first_read)?;
         if let Some(repair) = self.salvage(checkpoint.as_ref().ok(), &replay, &below)? {
             drop((replay, below));
-            return recover_with(
+            return recover_files(
                 self.scans,
                 self.crash,
                 self.dir,
@@ -305,8 +323,8 @@ impl Recovery<'_> {
             is_unsynced,
             is_cut_short,
         };
-        self.renew_table(&recovered)?;
-        Ok(recovered)
+        let needs_table = self.needs_table(&recovered);
+        Ok((recovered, needs_table))
     }
 
     /// Removes the empty segment files that failed rolls have left.

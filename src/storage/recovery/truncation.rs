@@ -148,11 +148,12 @@ pub fn truncate_known(
             return Err(TruncationError::Checkpoint { path, damage });
         }
     };
-    let tail = known.tail.as_deref();
-    let list_all = || swap::finish_interrupted(dir).and_then(|()| PartitionFiles::list(dir));
-    let mut files = tail.map_or_else(list_all, |tail| PartitionFiles::among(dir, tail))?;
-    if tail.is_some() && files.segments.range(..=to).next().is_none() {
-        files = list_all()?;
+    let mut files = PartitionFiles::among(dir, known.tail.as_deref().unwrap_or_default())?;
+    if files.segments.range(..=to).next().is_none() {
+        swap::finish_interrupted(dir)?;
+        let all = Vec::from_iter(PartitionFiles::list_names(dir)?.segments.into_keys());
+        let holding = all.partition_point(|base| *base <= to).saturating_sub(1);
+        files = PartitionFiles::among(dir, &all[holding..])?;
     }
     let log_start_offset = checkpoint.map_or(Offset::ZERO, |it| it.log_start_offset);
     if files.segments.is_empty() {
@@ -196,9 +197,7 @@ pub fn truncate_known(
     if transactions.can_undo_from(end.mark.offset) {
         transactions.undo_from(end.mark.offset);
     } else if !transactions.is_empty() {
-        if tail.is_some() {
-            files = list_all()?;
-        }
+        files = PartitionFiles::list(dir)?;
         let may_lack_markers = rules.is_compacted || first_dirty.is_some();
         let rewound = rewind(
             dir,

@@ -173,7 +173,7 @@ impl NewTable {
     /// Writes the table for the segments below `recovery_point`. Keeps the previous table if a file that it would copy is damaged, or has
     /// another recovery point. Does blocking I/O.
     pub fn write(mut self, dir: &Path, recovery_point: Offset) -> Result<(), FileError> {
-        let (Ok(checkpoint), Some(Ok(epochs))) =
+        let (Ok(checkpoint), Some(Ok(mut epochs))) =
             (PartitionCheckpoint::read(dir)?, LeaderEpochs::read(dir)?)
         else {
             return Ok(());
@@ -186,6 +186,7 @@ impl NewTable {
         {
             return Ok(());
         }
+        epochs.truncate_from_end(point.offset);
         self.rows.retain(|row| row.base_offset < point.segment.0);
         self.aborted
             .retain(|entry| entry.marker_offset < point.offset);

@@ -73,20 +73,16 @@ class TestDamage:
         until("it leads again", lambda: elect_preferred(cluster.clients[2]) or p0.state(1).leader == 1)
         expect_consumed(p0, 1, "abc")
 
-    def test_where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all(self, cluster):
-        p0 = with_abc(cluster, "all-damaged", ["unclean.leader.election.enable=true"])
+    def test_replicas_that_are_all_damaged_in_their_active_segments_repair_each_other(self, cluster):
+        p0 = with_abc(cluster, "all-damaged")
+        p0.confirm(1, "d")
         for node in (1, 2, 3):
             cluster.script("stop", node)
             damage(p0, node, node - 1)
         for node in (3, 2, 1):
             cluster.script("restart", node)
-            await_damage(cluster, node)
-        # A copy that is going to drop something has done so by then.
-        time.sleep(2)
-        expect_row(p0, "Xbc", "aXc", "abX")
-        until("the damage of broker 1 is deleted", lambda: any(p0.delete_before(node, 1) == 0 for node in (1, 2, 3)))
-        until("the others have its records", lambda: all(p0.stored(node)[-2:] == list("bc") for node in (1, 2, 3)))
-        p0.confirm(p0.await_isr(1, 2, 3), "d")
+        expect_row(p0, "abcd", "abcd", "abcd")
+        p0.confirm(p0.await_isr(1, 2, 3), "e")
 
     def test_followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up(self, cluster):
         deleted = Replicated(cluster, "deleted", settings=["min.insync.replicas=1"])
@@ -206,3 +202,21 @@ class TestDamage:
         time.sleep(2)
         cluster.script("restart", 2)
         cluster.expect_not_logged(2, "replica is damaged", f"topic={p0.topic} ")
+
+
+def test_below_level_7_where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all(start_cluster):
+    cluster = start_cluster(3, ["cluster.level.pin=6"])
+    cluster.await_whole()
+    p0 = with_abc(cluster, "all-damaged", ["unclean.leader.election.enable=true"])
+    for node in (1, 2, 3):
+        cluster.script("stop", node)
+        damage(p0, node, node - 1)
+    for node in (3, 2, 1):
+        cluster.script("restart", node)
+        await_damage(cluster, node)
+    # A copy that is going to drop something has done so by then.
+    time.sleep(2)
+    expect_row(p0, "Xbc", "aXc", "abX")
+    until("the damage of broker 1 is deleted", lambda: any(p0.delete_before(node, 1) == 0 for node in (1, 2, 3)))
+    until("the others have its records", lambda: all(p0.stored(node)[-2:] == list("bc") for node in (1, 2, 3)))
+    p0.confirm(p0.await_isr(1, 2, 3), "d")

@@ -23,6 +23,8 @@ SETTINGS = [
     "log.cleaner.min.cleanable.ratio=0.01",
     "log.cleaner.delete.retention.ms=1",
 ]
+# Below level 7, a damaged replica always truncates its log.
+REPAIR_BY_COPYING = [*SETTINGS[:2], "cluster.level.pin=6"]
 
 
 def check(brokers, model, producers, max_bytes):
@@ -105,7 +107,7 @@ def flip_last_value_byte(path, batch_bytes):
 
 
 def test_a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="compact"):
-    with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
+    with LocalCluster(binary, folder, 2, REPAIR_BY_COPYING, controllers=1) as cluster:
         settings = [f"cleanup.policy={policy}", "min.compaction.lag.ms=3600000", "segment.ms=200", "min.insync.replicas=1"]
         topic, brokers = Replicated(cluster, "compacted", [1, 2], settings), Brokers(cluster)
         brokers.do("compacted", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
@@ -144,8 +146,30 @@ def test_a_repair_of_a_formerly_compacted_log_keeps_the_records_that_the_leader_
     test_a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="delete")
 
 
-def test_a_repair_does_not_take_an_outcome_from_a_damaged_marker(binary, folder):
+def test_compacted_replicas_that_are_damaged_inside_one_transaction_repair_each_other(binary, folder):
     with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
+        settings = ["cleanup.policy=compact", "min.compaction.lag.ms=3600000", "segment.ms=200"]
+        topic, brokers = Replicated(cluster, "compacted", [1, 2], settings), Brokers(cluster)
+        brokers.do("compacted", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
+        producer = Producer(brokers, Model(), "p", is_v2=True)
+        for key in (b"a", b"b"):
+            producer.produce("compacted", key)
+            time.sleep(0.4)
+        producer.end(commits=True)
+        until("the marker is committed", lambda: brokers.offset("compacted", -1) == 3)
+        for node in (2, 1):
+            cluster.script("stop", node)
+        intact = {path: path.read_bytes() for path in (topic.segments(1)[1], topic.segments(2)[0])}
+        for path in intact:
+            flip_last_value_byte(path, len(intact[path]))
+        for node in (1, 2):
+            cluster.script("restart", node)
+        until("both are repaired", lambda: all(path.read_bytes() == before for path, before in intact.items()))
+        assert [cluster.of_shards(node, "log_truncations_total") for node in (1, 2)] == [0, 0]
+
+
+def test_a_repair_does_not_take_an_outcome_from_a_damaged_marker(binary, folder):
+    with LocalCluster(binary, folder, 2, REPAIR_BY_COPYING, controllers=1) as cluster:
         topic, brokers = Replicated(cluster, "trimmed", [1, 2], ["segment.ms=200", "min.insync.replicas=1"]), Brokers(cluster)
         brokers.do("trimmed", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
         producer = Producer(brokers, Model(), "p", is_v2=True)

@@ -234,7 +234,7 @@ fn a_load_skips_no_record_that_an_offline_replica_has_and_blocks_no_other_load()
                 committed(&shard, &offsets).await,
                 Err(GroupError::CoordinatorLoading)
             );
-            assert!(offsets.health().damage().is_some());
+            assert!(offsets.repair_state(Offset::ZERO).is_some());
             drop(shard.parts.groups.hosted.loads().take().await);
         });
     }

@@ -272,6 +272,18 @@ impl ReplicaCopy {
             Ok(source) => source,
             Err(error) => return self.on_source_error(segment, &error),
         };
+        let recovery_point = self.partition.writer().status().recovery_point;
+        if extent.sealed_end.is_some_and(|end| end < recovery_point) {
+            // The size may come from the segment table, and an operator may have replaced the file since.
+            match source.read(FilePosition(extent.size_bytes), 1).await {
+                Ok(excess) if excess.is_empty() => {}
+                Ok(_) => {
+                    return segment
+                        .on_unreadable(format!("{} is longer than expected", path.display()));
+                }
+                Err(error) => return self.on_source_error(segment, &error),
+            }
+        }
         while segment.copied_bytes < extent.size_bytes {
             let position = FilePosition(segment.copied_bytes);
             let size_bytes = (extent.size_bytes - position.0).min(CHUNK_BYTES_MAX as u64) as usize;

@@ -132,6 +132,8 @@ impl Mover {
         copy.check()?;
         self.discard(copy).await?;
         copy.with_future(|future, _| future.create()).await?;
+        // A compaction that is still ending may merge segments, and the checkpoint then merges their `.txnindex` files.
+        drop(copy.partition.sealed_files().rewrites().take().await);
         // Checkpoint first: it moves records from the journal (the shard's write-ahead log) into the segments. They are then copied while
         // the replica is still served, and not during the final switch.
         let _repeated_at_switch = copy.partition.checkpoint().await;
@@ -140,7 +142,8 @@ impl Mover {
             copy.check()?;
             let is_whole = copy.pass(Pass::Ahead).await?;
             copy.report_progress();
-            if !is_whole || copy.remaining_bytes() > SWITCH_BYTES_MAX {
+            let is_settled = copy.partition.sealed_files().are_as_in_memory();
+            if !is_whole || !is_settled || copy.remaining_bytes() > SWITCH_BYTES_MAX {
                 executor::sleep(PASS_PAUSE).await;
                 continue;
             }

@@ -275,7 +275,12 @@ impl Lookups {
         }
         tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, %error, "timestamp lookup failed");
         let start = partition.replica().log().start();
-        let from = keys.first().map_or(start, |it| it.segment.max(start));
+        let is_named = |key: &&SegmentKey| matches!(&error, ReadError::Corrupt { path, .. } if *path == partition.replica().log().segment_path(key.segment));
+        let from = keys
+            .iter()
+            .find(is_named)
+            .or(keys.first())
+            .map_or(start, |it| it.segment.max(start));
         if error.shortage().is_none() && partition.report_read_damage(from..from, &self.context) {
             return LookUpError::Refused(PartitionError::NotLeader);
         }

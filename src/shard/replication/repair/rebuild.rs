@@ -42,6 +42,8 @@ pub(super) struct Rebuild<'a> {
     pub may_give_up: bool,
     /// The number of offsets that empty batches have taken.
     pub given_up_count: i64,
+    /// Whether a search has moved `stored` to the next intact batch.
+    pub is_past_damage: bool,
 }
 
 impl Rebuild<'_> {
@@ -63,6 +65,7 @@ impl Rebuild<'_> {
                 .push(&header, self.stored.peek(header.size_bytes()).await?)
                 .await?;
             self.stored.skip(header.size_bytes());
+            self.is_past_damage = false;
             return Ok(true);
         }
         match self.fetch().await? {
@@ -123,6 +126,10 @@ impl Rebuild<'_> {
 
     /// The size of a lost batch is unknown, so this tries each position.
     async fn find_next_intact(&mut self) -> Result<(), DiskError> {
+        // A batch with a damaged base offset would pass for a later one.
+        if !std::mem::replace(&mut self.is_past_damage, true) {
+            self.stored.skip(1);
+        }
         while !self.stored.is_at_end() && self.stored.intact_within(self.rest()).await?.is_none() {
             self.stored.skip(1);
             self.stored.refill_unless_held(RECORD_BATCH_HEADER_BYTES);

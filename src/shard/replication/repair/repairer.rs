@@ -24,6 +24,7 @@ use crate::remote::objects::RemoteObjects;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::upkeep::swapper::{Rewrite, Swapper};
 use corelog_base::metrics::Counter;
+use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLock;
@@ -38,6 +39,9 @@ use corelog_writer::Background;
 /// The pause before the next attempt. It doubles up to `RETRY_PAUSE_MAX`.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// After this many rounds in a row with a local failure, which take about a minute, the replica copies its log instead.
+const FAILED_ROUNDS_MAX: u32 = 30;
 
 const SET_ASIDE_REASON: &str =
     "the segment is damaged, and no replica has the records that it lacks";
@@ -103,10 +107,12 @@ impl Repairer {
     }
 
     async fn repair_all(self: Rc<Self>, partition: Rc<HostedPartition>) {
-        let (mut stored, mut pause) = (None, Duration::ZERO);
+        let (mut stored, mut pause, mut failed_count) = (None, Duration::ZERO, 0);
         while self.swapper.check_may(Rewrite::Repair, &partition).is_ok() {
             let ranges = partition.damaged_ranges();
-            let offsets = Vec::from_iter(ranges.iter().map(|range| range.offsets.start));
+            let mut offsets = Vec::from_iter(ranges.iter().map(|range| range.offsets.start));
+            // A restart before the copy has begun must not forget why it was needed.
+            offsets.extend(partition.health().damage().map(|damage| damage.from));
             if stored.as_ref() != Some(&offsets) {
                 (stored, pause) = (Some(offsets.clone()), Duration::ZERO);
                 store_damage(&partition, offsets).await;
@@ -117,8 +123,17 @@ impl Repairer {
             }
             executor::sleep(pause).await;
             pause = (2 * pause).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+            let mut failed = None;
             for range in ranges {
                 self.attempt(&partition, &range).await;
+                let from = range.offsets.start;
+                failed = failed.or(
+                    (partition.repair_state(from) == Some(RepairState::Repairing)).then_some(from),
+                );
+            }
+            failed_count = failed.map_or(0, |_| failed_count + 1);
+            if let Some(from) = failed.filter(|_| failed_count >= FAILED_ROUNDS_MAX) {
+                self.copy_instead(&partition, from, "the repair keeps failing");
             }
         }
         self.running.borrow_mut().remove(&partition.log_id());
@@ -141,22 +156,34 @@ impl Repairer {
         match repaired {
             Ok(()) => {
                 partition.set_repair_state(from, None);
+                partition
+                    .uploads()
+                    .on_repaired(&partition.segment_around(from));
                 self.context.metrics().count(Counter::RepairedSegments, 1);
                 tracing::info!(%topic, partition = %index, %from, "repaired a segment");
             }
             Err(_) if partition.is_gone() || from < partition.replica().log().local_start() => {}
             Err(NotRebuilt::Unsupplied(offset, why)) => {
+                // The last eligible replica lets a coordinator, or with unclean elections its followers, skip the batch. It must then
+                // give up its leadership and take their log.
+                let is_skipped = (is_internal(topic.as_str())
+                    || partition.config().unclean_leader_election)
+                    && range.state != RepairState::Repairing
+                    && !partition.has_eligible_peer(&self.context);
+                if is_skipped || offset < start {
+                    return self.copy_instead(partition, from, "no running replica has the batch");
+                }
                 let state = match why {
                     Unsupplied::Unavailable => RepairState::AwaitsReplica,
-                    Unsupplied::Lacking if !is_compacted && offset >= start => RepairState::Lost,
+                    Unsupplied::Lacking if !is_compacted => RepairState::Lost,
                     Unsupplied::Lacking | Unsupplied::Different => {
                         return self.copy_instead(partition, from, "no replica has the same batch");
                     }
                 };
                 if state != range.state {
-                    tracing::warn!(%topic, partition = %index, %offset, ?state, "no running replica has an intact copy of a damaged batch; its consumers wait");
+                    tracing::warn!(%topic, partition = %index, %offset, ?state, "replica is damaged, and no running replica has the records; their consumers wait");
                 }
-                partition.set_repair_state(offset.max(start), Some(state));
+                partition.set_repair_state(offset, Some(state));
             }
             Err(NotRebuilt::Failed(CleaningError::Ended)) => {}
             Err(NotRebuilt::Unfit(why)) => self.copy_instead(partition, from, why),
@@ -267,6 +294,7 @@ impl Repairer {
             is_compacted,
             may_give_up,
             given_up_count: 0,
+            is_past_damage: false,
         };
         while rebuild.step().await? {
             context

@@ -40,7 +40,7 @@ struct Unread {
     next: Offset,
     /// The recovery point when the pass reached the log. `None` until then.
     end: Option<Offset>,
-    /// Where the batch at `next` is. If that file has left the log, the pass continues at the start of the segment that holds `next`.
+    /// Where the batch at `next` is. If the log was reopened, the pass continues at the start of the segment that holds `next`.
     place: Option<(SegmentKey, FilePosition)>,
     /// The position in the log's `scrub-position` file.
     saved: Option<Offset>,
@@ -219,6 +219,11 @@ impl Scrubber {
         };
         let (mut next, from) = match unread.place {
             Some((known, position)) if known == key => (unread.next, position),
+            // The segment was just written again. Starting it over could keep the pass in a busy compacted log for ever.
+            Some((known, _)) if known.log == key.log && key.segment < unread.next => {
+                unread.next = end;
+                return Some(0);
+            }
             _ => (key.segment, FilePosition::ZERO),
         };
         let mut stored = StoredBatches::open(&self.context, partition, key, from..size)
@@ -317,11 +322,11 @@ mod tests {
 
             table.set_pending(id, OpenReason::Start, PartitionError::NotLeader);
             Scrubber::start(context, table);
-            shard.pass(1).await;
+            executor::sleep(Duration::from_millis(1)).await;
             table.insert(partition.clone());
 
             shard.pass(1).await;
-            assert_eq!(partition.health().damage().unwrap().from, Offset(1));
+            assert_eq!(partition.damaged_ranges()[0].offsets.start, Offset(1));
         });
     }
 }

@@ -166,6 +166,7 @@ impl<'a> Sources<'a> {
                         return Ok((received.into(), is_compacted));
                     }
                 }
+                RepairPiece::Different => return Err(Unsupplied::Different),
                 RepairPiece::Lacking => return Err(Unsupplied::Lacking),
                 RepairPiece::Unavailable => return Err(Unsupplied::Unavailable),
             }

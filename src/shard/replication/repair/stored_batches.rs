@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
 use corelog_io::disk::{DiskError, OpenMode};
@@ -17,8 +17,8 @@ use corelog_storage::reading::open_files::SegmentFile;
 /// No checksum covers a batch's length, so a larger batch is checked block by block before it is held in memory.
 const UNCHECKED_BYTES_MAX: usize = 4 * READ_BLOCK_BYTES;
 
-/// A read also fails if the file grows under it.
-const READ_ATTEMPT_COUNT: usize = 2;
+/// After a failed read, its pages are read one by one, until this many have failed. A bad sector can take seconds to fail.
+const FAILED_PAGES_MAX: usize = 8;
 
 pub(super) struct StoredBatches<'a> {
     partition: &'a HostedPartition,
@@ -154,17 +154,30 @@ async fn read_into(
     wanted_bytes: usize,
 ) -> Result<(), DiskError> {
     let size_bytes = wanted_bytes.min(READ_BLOCK_BYTES);
-    let end = buffer.len() + size_bytes;
-    for file in file.into_iter().cycle().take(READ_ATTEMPT_COUNT) {
-        match file.read(from, size_bytes).await {
-            Ok(bytes) => {
-                buffer.extend_from_slice(&bytes);
-                break;
-            }
+    let (start, mut done_bytes, mut failed_count) = (buffer.len(), 0, 0);
+    while let Some(file) =
+        file.filter(|_| done_bytes < size_bytes && failed_count <= FAILED_PAGES_MAX)
+    {
+        let position = from.plus(done_bytes as u64);
+        let step_bytes = match failed_count {
+            0 => size_bytes,
+            _ => (size_bytes - done_bytes).min(PAGE_BYTES - position.0 as usize % PAGE_BYTES),
+        };
+        match file.read(position, step_bytes).await {
+            Ok(bytes) => buffer.extend_from_slice(&bytes),
             Err(error) if error.shortage().is_some() => return Err(error),
-            Err(error) => tracing::warn!(%error, "cannot read a segment"),
+            Err(_) if failed_count == 0 => {
+                failed_count = 1;
+                continue;
+            }
+            Err(error) => {
+                failed_count += 1;
+                tracing::warn!(%error, "cannot read a page of a segment");
+            }
         }
+        done_bytes += step_bytes;
+        buffer.resize(start + done_bytes, 0);
     }
-    buffer.resize(end, 0);
+    buffer.resize(start + size_bytes, 0);
     Ok(())
 }

@@ -46,6 +46,16 @@ impl Supplier {
         let Some(partition) = partition.filter(|partition| partition.check_usable().is_ok()) else {
             return RepairPiece::Unavailable;
         };
+        let epoch = partition.replica().log().epochs().epoch_of(read.offset);
+        let is_other = epoch
+            .zip(read.epoch)
+            .is_some_and(|(own, wanted)| own != wanted);
+        if is_other && read.offset < partition.replica().high_watermark() {
+            return RepairPiece::Different;
+        }
+        if is_other || read.offset >= partition.replica().log().end().offset {
+            return RepairPiece::Lacking;
+        }
         let is_same =
             |run: &Run| run.of == (partition.log_id(), read.offset) && read.received_bytes > 0;
         let run = match self.unfinished.take().filter(is_same) {
@@ -78,14 +88,6 @@ impl Supplier {
         partition: &HostedPartition,
         read: &RepairRead,
     ) -> Result<Run, Unreadable> {
-        let epoch = partition.replica().log().epochs().epoch_of(read.offset);
-        if read.offset >= partition.replica().log().end().offset
-            || epoch
-                .zip(read.epoch)
-                .is_some_and(|(own, wanted)| own != wanted)
-        {
-            return Err(Unreadable::Gone);
-        }
         let from = backlog::batch_of(&self.context, partition, read.offset).await?;
         let batches = backlog::read(&self.context, partition, from, RUN_BYTES_MAX).await?;
         Ok(Run {

@@ -5,7 +5,7 @@ use tracing::{debug, error};
 use super::{CheckedSegments, DamagedSegment, Recovery, Repair, SealedSegmentInfo};
 use crate::directory::partition_files::written_at;
 use crate::index::index_files;
-use crate::index::offset_index::SegmentEnd;
+use crate::index::offset_index::{IndexDamage, SegmentEnd};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
 
@@ -40,7 +40,14 @@ impl Recovery<'_> {
                 offset: end_offset,
             };
             let mut unstored_indexes = None;
-            let latest = match index_files::check_ends(self.dir, base_offset, end)? {
+            self.scans.advance(self.dir, 0)?;
+            // An empty file stands for a missing segment, and counts as damaged at every start.
+            let checked = match size_bytes {
+                0 => Err(IndexDamage::EndLost),
+                _ => index_files::check_ends(self.dir, base_offset, end)?,
+            };
+            let mut before = None;
+            let latest = match checked {
                 Ok(latest) => latest,
                 Err(damage) => {
                     let path = self.path_of(base_offset);
@@ -56,13 +63,17 @@ impl Recovery<'_> {
                         end,
                         self.rules.index_interval_bytes,
                         // When salvaging, store no indexes for a damaged segment, so that the next start finds the damage again after a crash.
-                        !matches!(self.repair, Repair::Salvage { .. }),
+                        size_bytes > 0 && !matches!(self.repair, Repair::Salvage { .. }),
                     )?;
                     below.bytes_read += scanned.bytes_read;
                     self.scans.advance(self.dir, scanned.bytes_read)?;
                     if scanned.next_offset < end_offset {
                         let (position, offset) = (scanned.position, scanned.next_offset);
                         error!(path = %path.display(), %position, %offset, stop = ?scanned.stop, "a sealed segment is damaged");
+                        before = self
+                            .table
+                            .as_ref()
+                            .and_then(|table| table.segment(base_offset));
                         below.damaged.push(DamagedSegment {
                             path,
                             position,
@@ -75,12 +86,17 @@ impl Recovery<'_> {
                     latest
                 }
             };
+            // Retention and lookups by time must still know the timestamps of the records that await their repair.
+            let (latest, written_at) = match before {
+                Some(before) => (before.latest, before.written_at),
+                None => (latest, written_at(self.dir, base_offset, None)?),
+            };
             below.sealed.push(SealedSegmentInfo {
                 base_offset,
                 size_bytes,
                 end_offset,
                 latest,
-                written_at: written_at(self.dir, base_offset, None)?,
+                written_at,
                 unstored_indexes,
             });
         }

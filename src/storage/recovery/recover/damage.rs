@@ -69,6 +69,7 @@ impl Recovery<'_> {
             return Ok(None);
         }
         if self.table.is_some() {
+            self.scans.begin(self.dir, self.files.segments.values())?;
             // A salvage needs the real size of each file, and replaces segments.
             segment_table::remove(self.dir)?;
             return Ok(Some(self.repair));

@@ -1,6 +1,7 @@
 //! The recovery steps that use the segment table, so that they open no file of an old segment.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use tracing::{error, warn};
 
@@ -167,8 +168,8 @@ impl Recovery<'_> {
         Ok(start.ok())
     }
 
-    /// Writes a new table if this recovery had to open many segments.
-    pub(super) fn renew_table(&self, log: &Recovered) -> Result<(), FileError> {
+    /// Whether this recovery had to open so many segments that a new table pays.
+    pub(super) fn needs_table(&self, log: &Recovered) -> bool {
         let settled = log
             .sealed
             .iter()
@@ -176,19 +177,21 @@ impl Recovery<'_> {
         let unlisted = settled.filter(|segment| !self.listed.contains_key(&segment.base_offset));
         let aborted = log.producers.transactions().aborted();
         // The rebuilt indexes of a segment would make the next start trust its old row.
-        let is_due = self.table.is_some() && log.indexes_rebuilt > 0
+        self.table.is_some() && log.indexes_rebuilt > 0
             || segment_table::is_due(
                 log.sealed.len(),
                 aborted,
                 unlisted.map(|segment| segment.size_bytes),
-            );
-        match is_due.then(|| NewTable::of_recovered(log).write(self.dir, log.recovery_point.offset))
-        {
-            Some(Err(error)) if error.shortage().is_some() => {
-                warn!(%error, "cannot write a segment table; the next start will take longer");
-                Ok(())
-            }
-            written => written.unwrap_or(Ok(())),
+            )
+    }
+}
+
+pub(super) fn write(dir: &Path, log: &Recovered) -> Result<(), FileError> {
+    match NewTable::of_recovered(log).write(dir, log.recovery_point.offset) {
+        Err(error) if error.shortage().is_some() => {
+            warn!(%error, "cannot write a segment table; the next start will take longer");
+            Ok(())
         }
+        written => written,
     }
 }

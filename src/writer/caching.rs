@@ -121,3 +121,7 @@ pub async fn remove_mark(partition: &OpenPartition, lock: &DirectoryLock) {
         }
     }
 }
+
+pub fn may_have_mark(partition: &OpenPartition) -> bool {
+    is_enabled(partition) || has_outdated_mark(partition)
+}

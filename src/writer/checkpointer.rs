@@ -50,6 +50,7 @@ impl Checkpointer {
         let _in_flight = checkpoints.begin();
         partition.until(OpenPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
+        checkpoints.raise_highest_point(snapshot.offset());
         // Read the time and the log size before the fdatasync, because the checkpoint does not cover the appends that arrive during it.
         let at = self.context.clock().monotonic();
         let size_bytes = partition.replica().log().size_bytes();
@@ -119,7 +120,7 @@ impl Checkpointer {
     }
 
     /// Completes when the segments are synced up to `offset`.
-    async fn await_sync(
+    pub async fn await_sync(
         &self,
         partition: &Rc<OpenPartition>,
         offset: Offset,

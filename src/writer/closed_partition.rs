@@ -65,7 +65,7 @@ impl ClosedPartition {
     }
 
     /// Revokes the partition's entries in the ack buffer and the journal, so that no replay revives removed records. Then runs `truncate_files`
-    /// with the directory's path, on a thread that may block. The records that stay must have been checkpointed before the close.
+    /// with the directory's path, on a thread that may block. The records that stay must have been synced in their segments before the close.
     pub async fn truncate<T: Send + 'static>(
         &self,
         truncate_files: impl FnOnce(&Path) -> T + Send + 'static,

@@ -4,12 +4,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::append_memory::AppendPriority;
+use crate::caching;
 use crate::closed_partition::ClosedPartition;
 use crate::directory::Directory;
 use crate::error::WriteError;
 use crate::events::WaitingAppends;
 use crate::log_dir::LogDir;
 use crate::partition::OpenPartition;
+use crate::partition::preparation::Spare;
 use crate::writer::Writer;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::Offset;
@@ -100,6 +102,38 @@ impl PartitionWriter {
     /// Completes when a checkpoint of everything appended so far is on disk.
     pub async fn checkpoint(&self) -> Result<(), WriteError> {
         self.writer.checkpointer.checkpoint(&self.partition).await
+    }
+
+    /// Completes when everything appended so far is synced in its segments.
+    pub async fn sync_segments(&self) -> Result<(), WriteError> {
+        let end = self.partition.replica().log().end().offset;
+        self.writer
+            .checkpointer
+            .await_sync(&self.partition, end)
+            .await
+    }
+
+    /// The highest recovery point that may be on disk. `None` during a roll or a preallocation, and with a `write.caching` file.
+    pub fn highest_point_if_tidy(&self) -> Option<Offset> {
+        let (partition, preparation) = (&self.partition, self.partition.preparation());
+        let is_tidy = !preparation.is_running() && !caching::may_have_mark(partition);
+        is_tidy.then(|| partition.checkpoints().highest_point())
+    }
+
+    /// Whether the file for the next segment exists.
+    pub fn has_spare(&self) -> bool {
+        matches!(self.partition.preparation().spare(), Spare::Ready(_))
+    }
+
+    /// Takes over the age and the size of the checkpoint that this log shares with its `closed` predecessor.
+    pub fn continue_checkpoints(&self, closed: &Self) {
+        self.partition
+            .checkpoints()
+            .set_last(closed.partition.checkpoints().last());
+    }
+
+    pub fn stored_high_watermark(&self) -> Offset {
+        self.partition.checkpoints().last().high_watermark
     }
 
     /// Starts a new segment if `is_due` still holds under the directory lock. Completes when the previous segment is sealed.

@@ -61,6 +61,11 @@ impl SealedFiles {
         self.is_table_outdated.set(false);
     }
 
+    pub fn continue_table(&self, closed: &Self) {
+        self.table_point.set(closed.table_point());
+        self.is_table_outdated.set(closed.is_table_outdated.get());
+    }
+
     pub fn request_table(&self) {
         self.is_table_outdated.set(true);
     }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::command::{PartitionError, UnopenedPartition};
 use crate::context::ShardContext;
 use crate::hosted::damaged_segments::RepairState;
-use crate::hosted::partition::HostedPartition;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::closed::Closed;
@@ -25,7 +25,7 @@ use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_io::{blocking, executor};
 use corelog_metadata::Loss;
 use corelog_storage::log::LogId;
-use corelog_writer::Writer;
+use corelog_writer::{PartitionSetup, Writer};
 
 pub struct Hosting {
     context: Rc<ShardContext>,
@@ -82,7 +82,6 @@ impl Hosting {
         open_reason: OpenReason,
         closed: Option<&HostedPartition>,
     ) {
-        let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let unreadable = Vec::from_iter(
             found
                 .recovered()
@@ -94,24 +93,10 @@ impl Hosting {
             .damaged_from()
             .filter(|from| !unreadable.contains(from));
         let known_damage = std::mem::take(&mut found.known_damage);
-        let (setup, replica) = found.into_replica(id, closed, &self.context);
-        let traffic = self.table.traffic().of(setup.id.topic);
-        let index = self.context.log_dirs().index_of(setup.id);
-        let index = index.expect("an opened replica has a log directory");
-        let writer = &self.writers[index.position()];
-        assert!(
-            replica
-                .log()
-                .directory()
-                .starts_with(writer.log_dir().path()),
-            "a replica is opened in its own log directory"
-        );
-        let partition =
-            HostedPartition::open(setup, replica, traffic, (index, writer), &self.replies);
-        let files = partition.sealed_files();
-        files.set_table_point(partition.writer().status().recovery_point);
+        let (setup, replica) = found.into_replica(self.new_log_id(), closed, &self.context);
+        let partition = self.start_writer(setup, replica);
         if closed.is_some() {
-            files.request_table();
+            partition.sealed_files().request_table();
         }
         if let Some(from) = missing_from {
             partition.report_damage(from, &self.context);
@@ -130,6 +115,37 @@ impl Hosting {
         {
             partition.health().on_damage(damage);
         }
+        self.serve(partition);
+    }
+
+    pub(super) fn new_log_id(&self) -> LogId {
+        LogId(self.next_log_id.replace(self.next_log_id.get() + 1))
+    }
+
+    pub(super) fn start_writer(
+        &self,
+        setup: PartitionSetup,
+        replica: HostedReplica,
+    ) -> Rc<HostedPartition> {
+        let traffic = self.table.traffic().of(setup.id.topic);
+        let index = self.context.log_dirs().index_of(setup.id);
+        let index = index.expect("an opened replica has a log directory");
+        let writer = &self.writers[index.position()];
+        assert!(
+            replica
+                .log()
+                .directory()
+                .starts_with(writer.log_dir().path()),
+            "a replica is opened in its own log directory"
+        );
+        let partition =
+            HostedPartition::open(setup, replica, traffic, (index, writer), &self.replies);
+        let files = partition.sealed_files();
+        files.set_table_point(partition.writer().status().recovery_point);
+        partition
+    }
+
+    pub(super) fn serve(&self, partition: Rc<HostedPartition>) {
         self.roles.follow_image(&partition);
         self.table.insert(partition);
     }

@@ -21,7 +21,8 @@ use crate::log_dirs::Placing;
 use crate::placement;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
-use corelog_base::model::limits::PAGE_BYTES;
+use corelog_storage::producers::producer_state::ProducerState;
+
 use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
@@ -47,7 +48,7 @@ use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::{
     Crash, FoundLog, LostEntries, Recovered, RecoveryError, RecoveryRules, Repair, recover_with,
 };
-use corelog_storage::segment::active_segment::RollRules;
+use corelog_storage::segment::active_segment::{RollRules, read_tail_page};
 use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_storage::segment::segment_times::SegmentTimes;
 use corelog_writer::PartitionSetup;
@@ -395,7 +396,10 @@ impl PartitionToOpen {
                 from,
             });
         }
-        let tail_page = read_tail_page(&directory, &recovered)?;
+        let tail_page = read_tail_page(
+            &active_path(&directory, &recovered),
+            recovered.active.size_bytes,
+        )?;
         let active = &recovered.active;
         let active_times =
             SegmentTimes::read(&active_path(&directory, &recovered), active.size_bytes)?;
@@ -516,14 +520,6 @@ impl RecoveredPartition {
             let closed = closed.expect("only a closed log is reopened");
             log.adopt_sealed(closed.replica().log());
         }
-        let mut replica = Replica::new(
-            log,
-            recovered.producers,
-            self.high_watermark,
-            flush_message_count(context, &self.topic, &config),
-        );
-        replica.set_loss_marks(self.loss_marks);
-        replica.set_syncs_transactions(context.config().syncs_transactions());
         let setup = PartitionSetup {
             id: self.partition,
             topic: self.topic,
@@ -532,8 +528,31 @@ impl RecoveredPartition {
             stored_high_watermark: recovered.high_watermark.offset,
             changes: Event::new(),
         };
+        let replica = new_replica(
+            log,
+            recovered.producers,
+            self.high_watermark,
+            self.loss_marks,
+            &setup,
+            context,
+        );
         (setup, replica)
     }
+}
+
+pub(super) fn new_replica(
+    log: Log,
+    producers: ProducerState,
+    high_watermark: LogMark,
+    loss_marks: Vec<LossMark>,
+    setup: &PartitionSetup,
+    context: &ShardContext,
+) -> HostedReplica {
+    let flush_count = flush_message_count(context, &setup.topic, &setup.config);
+    let mut replica = Replica::new(log, producers, high_watermark, flush_count);
+    replica.set_loss_marks(loss_marks);
+    replica.set_syncs_transactions(context.config().syncs_transactions());
+    replica
 }
 
 /// The topic's effective `flush.messages`. If transactions are synced, each step of a transaction is synced before the next one begins, so
@@ -566,18 +585,4 @@ pub(super) fn log_settings(config: &TopicConfig) -> LogSettings {
 fn active_path(directory: &Path, recovered: &Recovered) -> PathBuf {
     let name = SegmentFileName::new(recovered.active.base_offset, SegmentFileKind::Log);
     directory.join(name.to_string())
-}
-
-/// Reads the partial last page of the active segment. The next write rewrites that page.
-fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, FileError> {
-    let partial_bytes = recovered.active.size_bytes as usize % PAGE_BYTES;
-    let mut page = vec![0; partial_bytes].into_boxed_slice();
-    if partial_bytes > 0 {
-        let path = active_path(directory, recovered);
-        let file = fs::File::open(&path).map_err(FileError::of("open", &path))?;
-        let position = recovered.active.size_bytes - partial_bytes as u64;
-        file.read_exact_at(&mut page, position)
-            .map_err(FileError::of("read", &path))?;
-    }
-    Ok(page)
 }

@@ -8,6 +8,8 @@
 //!         -> the log is reopened at the new recovery point, under a new `LogId`, in the role that the image assigns
 //! ```
 //!
+//! `tail` takes a shorter way if no checkpoint has seen the removed records.
+//!
 //! So no state in memory can refer to the removed records, and their file positions are not written again until the truncation is durable.
 
 use std::path::Path;
@@ -30,6 +32,8 @@ use corelog_storage::recovery::truncation;
 use corelog_storage::recovery::truncation::{
     KnownFiles, Removed, TruncationError, TruncationRules,
 };
+
+mod tail;
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {
@@ -132,6 +136,12 @@ impl Truncator {
         );
         let end = partition.replica().log().end().offset;
         if to >= end {
+            return Ok(end);
+        }
+        if removed == Removed::Discard
+            && verified_from.is_none()
+            && let Some(end) = self.truncate_tail(partition, to, lock).await?
+        {
             return Ok(end);
         }
         let (producers, config) = (partition.replica().producers().clone(), partition.config());
@@ -254,22 +264,13 @@ impl Truncator {
         + Send
         + 'static,
     ) -> Result<Offset, NotTruncated> {
-        let epoch_now = || {
-            self.context
-                .newest_image()
-                .partition(partition.id())
-                .map(|it| it.leader_epoch)
-        };
-        let (epoch, end) = (epoch_now(), partition.replica().log().end().offset);
+        let epoch = self.newest_epoch(partition);
         match partition.checkpoint().await {
             // Continue without the checkpoint: the log is synced anyway, and the truncation may free the disk space that the checkpoint lacked.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
-        // Give up if the leadership has changed: the new leader, which may be this replica, may need records that this truncation would remove.
-        if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
-            return Err(PartitionError::NotLeader.into());
-        }
+        self.check_unchanged(partition, epoch)?;
         let (id, damage) = (partition.id(), partition.health().damage());
         let agreed = self
             .context
@@ -305,19 +306,7 @@ impl Truncator {
                 return Err(why.into());
             }
         };
-        let (topic, index) = (partition.topic(), id.partition);
-        match &truncated {
-            Ok(to) => {
-                self.context.metrics().count(Counter::LogTruncations, 1);
-                tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");
-            }
-            Err(TruncationError::File(error)) if error.shortage().is_none() => {
-                partition.writer().log_dir().fail(error)
-            }
-            Err(error) => {
-                tracing::warn!(%topic, partition = %index, %error, "cannot truncate a log")
-            }
-        }
+        self.report(partition, truncated.as_ref().copied());
         let is_left = |damage: &Damage| !truncated.as_ref().is_ok_and(|end| *end <= damage.from);
         let open_reason = open_reason(damage.filter(is_left));
         if let Some(why) = partition.writer().log_dir().failure() {
@@ -330,6 +319,46 @@ impl Truncator {
             self.hosting.reopen(id, open_reason, known, lock).await;
         }
         Ok(truncated?)
+    }
+
+    fn newest_epoch(&self, partition: &HostedPartition) -> Option<LeaderEpoch> {
+        Some(
+            self.context
+                .newest_image()
+                .partition(partition.id())?
+                .leader_epoch,
+        )
+    }
+
+    /// Fails if the leadership has changed: the new leader, which may be this replica, may need records that the truncation would remove.
+    fn check_unchanged(
+        &self,
+        partition: &HostedPartition,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<(), PartitionError> {
+        let has_changed = self.newest_epoch(partition) != epoch || partition.leader_epoch().is_ok();
+        if has_changed || self.context.is_stopping() {
+            return Err(PartitionError::NotLeader);
+        }
+        Ok(())
+    }
+
+    /// Logs the result of a truncation. A disk failure takes the log directory offline.
+    fn report(&self, partition: &HostedPartition, truncated: Result<Offset, &TruncationError>) {
+        let end = partition.replica().log().end().offset;
+        let (topic, index) = (partition.topic(), partition.id().partition);
+        match truncated {
+            Ok(to) => {
+                self.context.metrics().count(Counter::LogTruncations, 1);
+                tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");
+            }
+            Err(TruncationError::File(error)) if error.shortage().is_none() => {
+                partition.writer().log_dir().fail(error)
+            }
+            Err(error) => {
+                tracing::warn!(%topic, partition = %index, %error, "cannot truncate a log")
+            }
+        }
     }
 }
 

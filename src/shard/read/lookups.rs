@@ -132,6 +132,8 @@ impl Lookups {
             match self.look_up(&partition, item, deadline).await {
                 Err(LookUpError::SegmentReplaced(key)) => partition.segment_replaced(key).await?,
                 Err(LookUpError::Refused(why)) => return Err(why),
+                // A truncation may have taken the segments that the lookup should have searched.
+                Ok(_) if partition.is_gone() => return Err(partition.why_gone()),
                 Ok(found) => return Ok(found),
             }
         }

@@ -125,6 +125,36 @@ fn a_truncation_lists_no_directory_and_leaves_no_stale_row_in_the_table() {
 }
 
 #[test]
+fn a_truncation_of_uncommitted_records_writes_no_checkpoint_and_outlasts_a_kill() {
+    for to in [20, 22] {
+        TestShard::run(async move |shard| {
+            create_long(&shard, 20).await;
+            let partition = current(&shard);
+            shard.add_silent_follower(&partition).await;
+            let _unacknowledged = [20, 21, 22, 23]
+                .map(|sequence| shard.append(&partition, sequenced(sequence, 5_000)));
+            shard.pass(1).await;
+            atomic_file::replace(&path("00000000000000000024.producers"), b"").unwrap();
+            truncate(&shard, to.into()).await;
+            assert_eq!(file_count(&partition, ".producers"), 2);
+            shard
+                .change_partition(&partition, |state| state.isr.truncate(1))
+                .await;
+            for sequence in [to - 1, to] {
+                let offset = shard.append(&partition, sequenced(sequence, 10)).await;
+                assert_eq!(offset.unwrap(), Offset(sequence.into()));
+            }
+            assert_eq!(offsets(&shard).await, Vec::from_iter(0..=to.into()));
+            shard.pass(1).await;
+            assert_eq!(
+                offsets(&shard.restart_after_kill().await).await,
+                Vec::from_iter(0..=to.into())
+            );
+        });
+    }
+}
+
+#[test]
 fn a_start_notices_a_missing_segment_of_an_only_replica() {
     TestShard::run(async |shard| {
         create_long(&shard, 20).await;

@@ -187,6 +187,22 @@ impl IndexBuilder {
         (self.offsets, self.times) = (offsets, times);
     }
 
+    pub(crate) fn has_all_saved_entries(&self) -> bool {
+        self.only_in_files == IndexLengths::default()
+    }
+
+    /// The builder as it was at its last entry below `to`.
+    pub(crate) fn below(mut self, to: Offset) -> Self {
+        self.offsets.truncate_to(to);
+        let end = self
+            .offsets
+            .last()
+            .map_or(self.base_offset(), |last| last.offset.plus(1));
+        self.times.truncate_to(end);
+        self.latest = self.times.last();
+        self
+    }
+
     pub fn into_indexes(self) -> (OffsetIndex, TimeIndex) {
         (self.offsets, self.times)
     }

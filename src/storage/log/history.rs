@@ -25,6 +25,9 @@ pub trait History {
 
     /// Gives a reopened log the sealed segments that it had before it was closed, as far as they precede its active segment.
     fn adopt_sealed(&mut self, closed: &Log);
+
+    /// Exchanges all sealed segments at once, to move them from a closed log to its successor in the same directory.
+    fn replace_sealed(&mut self, sealed: SealedSegments) -> SealedSegments;
 }
 
 impl History for Log {
@@ -39,6 +42,11 @@ impl History for Log {
         end: LogMark,
     ) -> Option<SegmentView> {
         self.views_by_time(timestamp, from, end).next()
+    }
+
+    fn replace_sealed(&mut self, sealed: SealedSegments) -> SealedSegments {
+        sealed.assert_invariants(self.active.base_offset());
+        std::mem::replace(&mut self.sealed, sealed)
     }
 
     fn adopt_sealed(&mut self, closed: &Log) {

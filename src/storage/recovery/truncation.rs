@@ -38,6 +38,10 @@ use corelog_io::fs::{self, File};
 use corelog_io::planted::Planted;
 use corelog_io::{atomic_file, dir, fault_point};
 
+mod tail;
+
+pub use tail::TailTruncation;
+
 /// An empty file that exists during a truncation. If recovery finds it, the truncation's changes may not be synced yet.
 const IN_PROGRESS_FILE: &str = "truncating";
 
@@ -390,12 +394,10 @@ fn saved_indexes_below(
         }
         Some(_) | None => None,
     };
-    let Some((mut offsets, mut times)) = saved else {
+    let Some((offsets, times)) = saved else {
         return Ok(IndexBuilder::new(segment, interval_bytes));
     };
-    offsets.truncate_to(to);
-    times.truncate_to(offsets.last().map_or(segment, |it| it.offset.plus(1)));
-    Ok(IndexBuilder::resume(offsets, times, None, interval_bytes))
+    Ok(IndexBuilder::resume(offsets, times, None, interval_bytes).below(to))
 }
 
 /// Finds the new log end in the segment that `indexes` belong to: the end of the last batch that lies wholly below `to`.

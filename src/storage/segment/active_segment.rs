@@ -1,14 +1,17 @@
 //! The active segment: the only file of a log that is appended to.
 
 use std::cell::OnceCell;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::segment::segment_times::SegmentTimes;
 use crate::segment::space::PreparedSpace;
+use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
 use corelog_io::random;
 
 /// The topic configs that decide when the log rolls to a new segment.
@@ -45,7 +48,7 @@ pub struct ActiveSegment {
 impl ActiveSegment {
     /// Continues a segment that holds `size` bytes, or starts an empty one.
     pub fn new(
-        directory: &std::path::Path,
+        directory: &Path,
         base_offset: Offset,
         size: FilePosition,
         indexes: IndexBuilder,
@@ -74,7 +77,7 @@ impl ActiveSegment {
         self.base_offset
     }
 
-    pub fn path(&self) -> &std::path::Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -157,4 +160,16 @@ impl ActiveSegment {
     pub fn into_indexes(self) -> IndexBuilder {
         self.indexes
     }
+}
+
+/// Reads the partial last page of an active segment of `size_bytes`. The next write rewrites that page. Does blocking I/O.
+pub fn read_tail_page(path: &Path, size_bytes: u64) -> Result<Box<[u8]>, FileError> {
+    let mut page = vec![0; size_bytes as usize % PAGE_BYTES].into_boxed_slice();
+    if !page.is_empty() {
+        let file = File::open(path).map_err(FileError::of("open", path))?;
+        let position = size_bytes - page.len() as u64;
+        file.read_exact_at(&mut page, position)
+            .map_err(FileError::of("read", path))?;
+    }
+    Ok(page)
 }

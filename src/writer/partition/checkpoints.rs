@@ -16,6 +16,8 @@ pub struct Checkpoints {
     written: Cell<u64>,
     /// The offsets in the checkpoint on disk. `None` until this process has written a checkpoint.
     on_disk: Cell<Option<SavedPoint>>,
+    /// The highest recovery point of any checkpoint, including those in flight and those that have failed.
+    highest_point: Cell<Offset>,
     in_flight_count: Cell<usize>,
 }
 
@@ -46,6 +48,7 @@ impl Checkpoints {
             taken: Cell::new(0),
             written: Cell::new(0),
             on_disk: Cell::new(None),
+            highest_point: Cell::new(last.offset),
             in_flight_count: Cell::new(0),
         }
     }
@@ -54,8 +57,20 @@ impl Checkpoints {
         self.last.get()
     }
 
+    pub fn set_last(&self, last: Checkpointed) {
+        self.last.set(last);
+    }
+
     pub fn on_disk(&self) -> Option<SavedPoint> {
         self.on_disk.get()
+    }
+
+    pub fn highest_point(&self) -> Offset {
+        self.highest_point.get()
+    }
+
+    pub fn raise_highest_point(&self, to: Offset) {
+        self.highest_point.update(|point| point.max(to));
     }
 
     /// Whether a background checkpoint may start.

@@ -284,28 +284,30 @@ impl PartitionToOpen {
             .then_some(start)
     }
 
-    /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker. Does blocking I/O.
+    /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker. Returns
+    /// whether that included a directory. Does blocking I/O.
     fn clear_earlier_replica(
         &self,
         directory: &PartitionDirectory,
         log_dir: &LogDir,
         displaced: &mut Vec<PathBuf>,
-    ) -> Result<(), OpenError> {
+    ) -> Result<bool, OpenError> {
         // Only a new replica may lack its directory. If a replica that has been in sync has none, it has lost its log.
         let may_be_new = matches!(self.open_reason, OpenReason::Creation)
             || !self.state().counts_on(self.node, Loss::Everything);
         if !may_be_new || !directory.awaits_creation()? {
-            return Ok(());
+            return Ok(false);
         }
         if log_dir.stored_journal().has_entries(self.partition) || log_dir.failure().is_some() {
             Reached::StaleEntriesVoided.count();
             return Err(OpenError::StaleJournal);
         }
         let stale = directory.set_aside_reassigned()?;
-        Reached::StaleDirectoryReplaced.count_if(stale.is_some());
+        let is_replaced = stale.is_some();
+        Reached::StaleDirectoryReplaced.count_if(is_replaced);
         displaced.extend(stale);
         log_dir.high_watermarks().forget(self.partition);
-        Ok(())
+        Ok(is_replaced)
     }
 
     /// Creates or verifies the partition's directory, and recovers its log. Directories that were renamed to free the name are added to
@@ -322,7 +324,7 @@ impl PartitionToOpen {
         } = self;
 
         let directory = self.directory(log_dir);
-        self.clear_earlier_replica(&directory, log_dir, displaced)?;
+        let replaces_earlier = self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.open_reason {
             OpenReason::Creation => Expected::Nothing,
             OpenReason::UnfinishedCreation | OpenReason::GivenUp => Expected::Anything,
@@ -357,7 +359,14 @@ impl PartitionToOpen {
                 !self.state().is_replicated(),
             )?;
         }
-        let (crash, lost_entries) = (self.crash(journal), self.lost_entries(journal));
+        let crash = match self.crash(journal) {
+            // The stored synced end belongs to the earlier replica.
+            Crash::PowerLoss { .. } if replaces_earlier => Crash::PowerLoss {
+                synced_end: Offset::default(),
+            },
+            crash => crash,
+        };
+        let lost_entries = self.lost_entries(journal);
         let repair = if self.state().is_replicated() {
             Repair::FromLeader
         } else {

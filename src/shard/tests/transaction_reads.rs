@@ -59,23 +59,31 @@ fn an_open_transaction_bounds_fetches_polls_and_offset_lookups() {
 
 #[test]
 fn a_marker_above_the_high_watermark_releases_nothing_and_can_be_truncated() {
-    TestShard::run(async |shard| {
-        let mut log = Fixture::new(shard, Classic, &[]).await;
-        log.send((1, 0), 0).await.unwrap();
-        log.shard.add_silent_follower(&log.partition).await;
-        let _unacknowledged = log.end((1, 1), Abort);
-        log.shard.pass(1).await;
-        assert_eq!(log.last_stable_offset(), 0);
-        assert_eq!(log.truncate(1).await, 1);
-        assert_eq!(file_count(&log.partition, ".txnindex"), 1);
-        let alone = |state: &mut corelog_metadata::Partition| state.isr.truncate(1);
-        log.shard.change_partition(&log.partition, alone).await;
-        assert_eq!(log.send((1, 0), 1).await.unwrap(), 1);
-        log.end((1, 0), Commit).await.unwrap();
-        let log = log.restart().await;
-        assert_eq!(log.committed(0, ALL).await, [0, 1]);
-        assert_eq!(file_count(&log.partition, ".txnindex"), 0);
-    });
+    for is_checkpointed in [false, true] {
+        TestShard::run(async move |shard| {
+            let mut log = Fixture::new(shard, Classic, &[]).await;
+            log.send((1, 0), 0).await.unwrap();
+            log.shard.add_silent_follower(&log.partition).await;
+            let _unacknowledged = log.end((1, 1), Abort);
+            log.shard.pass(1).await;
+            assert_eq!(log.last_stable_offset(), 0);
+            if is_checkpointed {
+                log.partition.checkpoint().await.unwrap();
+            }
+            assert_eq!(log.truncate(1).await, 1);
+            assert_eq!(
+                file_count(&log.partition, ".txnindex"),
+                usize::from(is_checkpointed)
+            );
+            let alone = |state: &mut corelog_metadata::Partition| state.isr.truncate(1);
+            log.shard.change_partition(&log.partition, alone).await;
+            assert_eq!(log.send((1, 0), 1).await.unwrap(), 1);
+            log.end((1, 0), Commit).await.unwrap();
+            let log = log.restart().await;
+            assert_eq!(log.committed(0, ALL).await, [0, 1]);
+            assert_eq!(file_count(&log.partition, ".txnindex"), 0);
+        });
+    }
 }
 
 #[test]

@@ -26,6 +26,8 @@ CLONE_SWEEP_S = 2
 def copy(source: pathlib.Path, target: pathlib.Path) -> None:
     target.parent.mkdir(exist_ok=True)
     run("cp", "--archive", "--sparse=always", source, target)
+    # A real disk or snapshot is durable. An unsynced copy would lose its files in a later power cut.
+    run("sync", "--file-system", target)
 
 
 def start_outdated(lab: Round, broker: int, saved: pathlib.Path) -> None:

@@ -205,7 +205,7 @@ class TestDamage:
 
 
 def test_below_level_7_where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all(start_cluster):
-    cluster = start_cluster(3, ["cluster.level.pin=6"])
+    cluster = start_cluster(3, ["cluster.level.pin=6"], controllers=1)
     cluster.await_whole()
     p0 = with_abc(cluster, "all-damaged", ["unclean.leader.election.enable=true"])
     for node in (1, 2, 3):

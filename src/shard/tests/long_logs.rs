@@ -1,4 +1,4 @@
-//! Logs with enough segments for a segment table. An old segment's index is overwritten as a witness: whoever opens it rebuilds it.
+//! Logs with enough segments for a segment table. The tests corrupt an old segment's index, so a rebuilt index shows that it was opened.
 
 use std::path::PathBuf;
 use std::rc::Rc;

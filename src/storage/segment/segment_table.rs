@@ -1,7 +1,7 @@
 //! The segment table of a long log. It holds what recovery would otherwise read from each sealed segment, and a spare copy of the checkpoint.
 //!
 //! The table is only a shortcut: without it, recovery reaches the same result from the segments. It may lag behind the log, but it must never
-//! contradict it. So whoever replaces or truncates a segment below the recovery point first calls [`remove`].
+//! contradict it. Call [`remove`] before replacing or truncating a segment below the recovery point.
 
 use std::collections::BTreeMap;
 use std::path::Path;

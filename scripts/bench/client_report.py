@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from . import results
 from .client_cases import RECORD_BYTES, Case, records_per_s
 from .client_run import Metrics
+from .client_warm_up import WarmUp
 
 UNITS = {"throughput": "MB/s", "consumed": "MB/s", "broker-cpu": "CPU-s/GB", "client-cpu": "CPU-s/GB", "write-factor": "B/B"}
 KEPT_UP_SHARE_MIN = 0.95
@@ -22,6 +23,7 @@ class Comparison:
     # By side. The reference comes first.
     runs: dict[str, list[Metrics]]
     failures: list[str] = dataclasses.field(default_factory=list)
+    warm_ups: dict[str, WarmUp] = dataclasses.field(default_factory=dict)
 
     def values(self, metric: str) -> list[list[float]]:
         return [[run[metric] for run in runs if metric in run] for runs in self.runs.values()]
@@ -70,7 +72,8 @@ class Comparison:
             ratio = f"{ratios[metric]:.2f}" if metric in ratios else "-"
             verdict = verdicts.get(metric, "-").replace("_", " ")
             rows.append([f"{metric} {UNITS.get(metric, '')}", *map(results.spread, self.values(metric)), ratio, verdict])
-        notes = [*(f"WARNING {warning}" for warning in self.warnings()), *(f"FAILED {failure}" for failure in self.failures)]
+        notes = [f"{side}: {warm_up.text()}" for side, warm_up in self.warm_ups.items()]
+        notes += [*(f"WARNING {warning}" for warning in self.warnings()), *(f"FAILED {failure}" for failure in self.failures)]
         return "\n".join(["", f"{self.case.name} at {self.rate}", self.case.describe(), results.table(rows), *notes])
 
 

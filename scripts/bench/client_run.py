@@ -9,7 +9,7 @@ import pathlib
 import subprocess
 import time
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import NamedTuple
 
 from harness import procfs
@@ -51,6 +51,14 @@ class Client(NamedTuple):
             raise RunError(f"the producer could not deliver records: {error[0]}")
 
 
+class Load(NamedTuple):
+    producer: Client
+    consumer: Client | None
+    # The topic's records and the device's writes before the producer started.
+    probe_count: int
+    device_bytes: int | None
+
+
 @contextlib.contextmanager
 def running(command: Sequence[object], log: pathlib.Path) -> Iterator[Client]:
     with log.open("wb") as file:
@@ -85,14 +93,38 @@ class Run:
         self.topic = f"clients-{uuid.uuid4().hex[:8]}"
 
     def measure(self, case: Case, rate: str) -> Metrics:
+        with self.created_topic(case):
+            return self.load(case, rate)
+
+    def load(self, case: Case, rate: str) -> Metrics:
+        with self.loading(case, rate) as load:
+            metrics = self.window(case.duration_s, load.producer, load.consumer)
+        if not metrics["throughput"]:
+            raise RunError("no record was produced during the measurement")
+        time.sleep(FLUSH_WAIT_S)
+        device_bytes = device_written_bytes(self.data)
+        if load.device_bytes is not None and device_bytes is not None:
+            replicated_bytes = (self.record_count() - load.probe_count) * RECORD_BYTES * len(self.cluster.pids)
+            metrics["write-factor"] = (device_bytes - load.device_bytes) / replicated_bytes
+        return metrics
+
+    def rounds(self, case: Case, rate: str, round_s: float) -> Generator[Metrics, None, None]:
+        """Divides one run into rounds, so it needs no more disk space than `measure`."""
+        with self.created_topic(case), self.loading(case, rate) as load:
+            for _ in range(max(1, int(case.duration_s / round_s))):
+                yield self.window(round_s, load.producer, load.consumer)
+
+    @contextlib.contextmanager
+    def created_topic(self, case: Case) -> Iterator[None]:
         configs = [*case.topic_configs, *(case.corelog_topic_configs if self.cluster.name != "kafka" else ())]
         self.corelog("topic", "create", f"-p{case.partitions}", f"-r{len(self.cluster.pids)}", *(f"--set={config}" for config in configs))
         try:
-            return self.load(case, rate)
+            yield
         finally:
             self.corelog("topic", "delete")
 
-    def load(self, case: Case, rate: str) -> Metrics:
+    @contextlib.contextmanager
+    def loading(self, case: Case, rate: str) -> Iterator[Load]:
         commands = self.programs.commands(case, rate, self.cluster.bootstrap, self.topic)
         with contextlib.ExitStack() as clients:
             consumer = None
@@ -109,13 +141,7 @@ class Run:
                 if self.record_count() > probe_count:
                     break
             time.sleep(case.warmup_s)
-            metrics = self.window(case.duration_s, producer, consumer)
-        time.sleep(FLUSH_WAIT_S)
-        device_after = device_written_bytes(self.data)
-        if device_before is not None and device_after is not None:
-            replicated_bytes = (self.record_count() - probe_count) * RECORD_BYTES * len(self.cluster.pids)
-            metrics["write-factor"] = (device_after - device_before) / replicated_bytes
-        return metrics
+            yield Load(producer, consumer, probe_count, device_before)
 
     def window(self, duration_s: float, producer: Client, consumer: Client | None) -> Metrics:
         def sample() -> Metrics:
@@ -134,7 +160,7 @@ class Run:
         growth = {name: value - before[name] for name, value in sample().items()}
         elapsed_s, payload_gb = growth.pop("time"), growth["throughput"] / 1000
         if payload_gb <= 0:
-            raise RunError("no record was produced during the measurement")
+            return dict.fromkeys(growth, 0.0)
         return {name: value / (payload_gb if name.endswith("-cpu") else elapsed_s) for name, value in growth.items()}
 
     def record_count(self) -> int:

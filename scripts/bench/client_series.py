@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
-import math
 import pathlib
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from harness import io_backend
 
@@ -14,7 +14,8 @@ from . import client_report, results
 from .client_cases import Case
 from .client_programs import Programs
 from .client_report import Comparison
-from .client_run import Metrics, Run, RunError
+from .client_run import Run, RunError
+from .client_warm_up import ROUND_S, WarmUp
 from .clusters import Cluster
 
 
@@ -25,7 +26,7 @@ class Series:
     data: pathlib.Path
     switch: pathlib.Path
     run_count: int
-    # Limits the unmeasured load on each side before each case. 0 skips every warm-up.
+    # Limits the warm-up of each side for each case and rate. 0 skips every warm-up.
     warm_max_s: float
     # Extra warm-up of Kafka before the first case.
     jit_s: float
@@ -42,8 +43,8 @@ class Series:
                 for rate in case.rates:
                     comparison = Comparison(case, rate, {cluster.name: [] for cluster in self.clusters})
                     comparisons.append(comparison)
-                    if self.warm_max_s and rate == case.rates[0]:
-                        self.warm_up(comparison, self.jit_s if case == cases[0] else 0)
+                    for cluster in self.clusters if self.warm_max_s else ():
+                        self.warm_up(comparison, cluster, self.jit_s if cluster.name == "kafka" and len(comparisons) == 1 else 0)
                     self.alternate(comparison)
                     print(comparison.text(), flush=True)
             is_complete = True
@@ -52,27 +53,26 @@ class Series:
             print(f"\nReport of the stock clients: {folder / 'clients.txt'}", flush=True)
         return int(any(comparison.failures for comparison in comparisons))
 
-    def warm_up(self, comparison: Comparison, jit_s: float) -> None:
-        """No round is longer than a measured run, which bounds the disk space."""
-        case = comparison.case
-        run_s = max(1, case.warmup_s + case.duration_s)
-        for cluster in self.clusters:
-            total_s = min(run_s, self.warm_max_s) + (jit_s if cluster.name == "kafka" else 0)
-            round_count = math.ceil(total_s / run_s)
-            for _ in range(round_count):
-                self.measure(comparison, dataclasses.replace(case, warmup_s=0, duration_s=total_s / round_count), cluster, "warm-up")
+    def warm_up(self, comparison: Comparison, cluster: Cluster, min_s: float) -> None:
+        warm_up = comparison.warm_ups[cluster.name] = WarmUp()
+        with noting_failure(comparison, cluster, "warm-up"):
+            warm_up.run(lambda: self.switch_to(cluster).rounds(comparison.case, comparison.rate, ROUND_S), min_s, min_s + self.warm_max_s)
 
     def alternate(self, comparison: Comparison) -> None:
         for number in range(1, self.run_count + 1):
             for cluster in self.clusters:
-                if metrics := self.measure(comparison, comparison.case, cluster, f"run {number}"):
-                    comparison.runs[cluster.name].append(metrics)
+                with noting_failure(comparison, cluster, f"run {number}"):
+                    comparison.runs[cluster.name].append(self.switch_to(cluster).measure(comparison.case, comparison.rate))
 
-    def measure(self, comparison: Comparison, case: Case, cluster: Cluster, label: str) -> Metrics | None:
-        print(f"== {case.name} at {comparison.rate}: {cluster.name}, {label} ==", flush=True)
-        try:
-            subprocess.run([self.switch, cluster.name], check=True)
-            return Run(self.programs, cluster, self.data).measure(case, comparison.rate)
-        except (RunError, OSError, subprocess.CalledProcessError) as error:
-            comparison.failures.append(f"{cluster.name}, {label}: {error}")
-            return None
+    def switch_to(self, cluster: Cluster) -> Run:
+        subprocess.run([self.switch, cluster.name], check=True)
+        return Run(self.programs, cluster, self.data)
+
+
+@contextlib.contextmanager
+def noting_failure(comparison: Comparison, cluster: Cluster, label: str) -> Iterator[None]:
+    print(f"== {comparison.case.name} at {comparison.rate}: {cluster.name}, {label} ==", flush=True)
+    try:
+        yield
+    except (RunError, OSError, subprocess.CalledProcessError) as error:
+        comparison.failures.append(f"{cluster.name}, {label}: {error}")

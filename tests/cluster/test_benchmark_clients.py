@@ -10,6 +10,7 @@ from bench.client_cases import Case
 from bench.client_programs import CONSUMED, PRODUCE_ERROR, Programs
 from bench.client_report import Comparison
 from bench.client_run import Run, RunError, device_written_bytes, running
+from bench.client_warm_up import ROUND_S, WarmUp
 from bench.clusters import Cluster
 from harness.local_cluster import until
 
@@ -60,6 +61,44 @@ def test_a_report_names_the_runs_that_did_not_keep_up():
 def test_a_difference_counts_only_beyond_the_spread_of_three_runs(metric, values, verdict):
     runs = {"a": [{metric: value} for value in (9, 10, 11)], "b": [{metric: value} for value in values]}
     assert Comparison(CASES[0], "max", runs).verdicts() == {metric: verdict}
+
+
+def warmed_up(rate_of, cost_of, min_s=0, max_s=200):
+    """Each load has five rounds. The functions get the number of a round."""
+    warm_up, open_loads = WarmUp(), []
+
+    def load():
+        open_loads.append(None)
+        try:
+            for _ in range(5):
+                yield {"throughput": rate_of(len(warm_up.rounds)), "broker-cpu": cost_of(len(warm_up.rounds))}
+        finally:
+            open_loads.pop()
+
+    warm_up.run(load, min_s, max_s)
+    assert not open_loads
+    return warm_up
+
+
+@pytest.mark.parametrize(
+    ("rate_of", "cost_of"),
+    [(lambda number: 100 + 3 * min(number, 20), lambda _: 4), (lambda _: 30, lambda number: 30 - min(number, 20))],
+    ids=["throughput", "cpu"],
+)
+def test_a_warm_up_lasts_as_long_as_the_broker_improves(rate_of, cost_of):
+    warm_up = warmed_up(rate_of, cost_of)
+    assert warm_up.is_steady
+    assert 20 < len(warm_up.rounds) < 40
+
+
+def test_noise_does_not_prolong_a_warm_up_beyond_its_minimum():
+    assert warmed_up(lambda number: 100 + 20 * (number % 2), lambda _: 4, min_s=25 * ROUND_S).seconds() == 25 * ROUND_S
+
+
+@pytest.mark.parametrize("rate_of", [lambda number: 100 + 3 * number, lambda _: 0], ids=["improving", "stalled"])
+def test_a_report_flags_a_side_that_is_not_steady_at_the_limit(rate_of):
+    comparison = Comparison(CASES[0], "max", {"a": [], "b": []}, warm_ups={"a": warmed_up(rate_of, lambda _: 4, max_s=40)})
+    assert "a: warmed up for 40 s, NOT STEADY" in comparison.text()
 
 
 def test_a_client_that_exits_fails_the_run(folder):

@@ -106,7 +106,8 @@ class Member:
         self.reader.start()
 
     def read(self):
-        for line in map(str.strip, self.process.stdout):
+        # A kill can leave the last line incomplete.
+        for line in (text.strip() for text in self.process.stdout if text.endswith("\n")):
             with self.changed:
                 self.lines.append((time.monotonic() - self.started, line))
                 self.take(line)

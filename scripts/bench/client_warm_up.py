@@ -42,7 +42,7 @@ def is_steady(rounds: Sequence[Metrics]) -> bool:
     latest = rounds[-max(WINDOW_ROUNDS, len(rounds) // 2) :]
     if len(rounds) < ROUNDS_MIN or not is_level([each["throughput"] for each in latest]):
         return False
-    costs = [each["broker-cpu"] for each in latest]
+    costs = [each["broker-cpu"] for each in latest if each["throughput"]]
     # A very light load can cost less than one clock tick in a round.
     return not all(costs) or is_level([1 / cost for cost in costs])
 

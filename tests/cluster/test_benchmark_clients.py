@@ -10,6 +10,7 @@ from bench.client_cases import Case
 from bench.client_programs import CONSUMED, PRODUCE_ERROR, Programs
 from bench.client_report import Comparison
 from bench.client_run import Run, RunError, device_written_bytes, running
+from bench.client_series import Series
 from bench.client_warm_up import ROUND_S, WarmUp
 from bench.clusters import Cluster
 from harness.local_cluster import until
@@ -91,6 +92,10 @@ def test_a_warm_up_lasts_as_long_as_the_broker_improves(rate_of, cost_of):
     assert 20 < len(warm_up.rounds) < 40
 
 
+def test_a_stalled_round_does_not_hide_a_falling_cpu_cost():
+    assert not warmed_up(lambda number: 30 * (number != 6), lambda number: (30 - 2 * number) * (number != 6), max_s=8 * ROUND_S).is_steady
+
+
 def test_noise_does_not_prolong_a_warm_up_beyond_its_minimum():
     assert warmed_up(lambda number: 100 + 20 * (number % 2), lambda _: 4, min_s=25 * ROUND_S).seconds() == 25 * ROUND_S
 
@@ -116,6 +121,17 @@ def test_stock_clients_produce_and_consume(start_cluster, binary, folder, client
     metrics = run.measure(Case("test", client, (), partitions=4, is_keyed=True, warmup_s=1, duration_s=3), "200msg/s")
     assert min(metrics["throughput"], metrics["consumed"], metrics["broker-cpu"]) > 0
     assert device_written_bytes(folder) is None or metrics["write-factor"] >= 1
+
+
+@pytest.mark.long
+def test_a_series_warms_up_before_its_runs_and_leaves_no_topic(start_cluster, binary, folder):
+    cluster = start_cluster(1)
+    programs, side = Programs(folder / "clients", pathlib.Path(binary).parent), Cluster("a", cluster.bootstrap, [cluster.pids[1]])
+    series = Series(programs, [side, side._replace(name="b")], folder, pathlib.Path("true"), run_count=1, warm_max_s=ROUND_S, jit_s=0)
+    assert series.run([Case("test", "rdkafka", ("200msg/s",), partitions=2, warmup_s=0, duration_s=2 * ROUND_S)], [], folder) == 0
+    (case,) = json.loads((folder / "clients.json").read_text())["cases"]
+    assert [(len(each["rounds"]), each["is_steady"]) for each in case["warm_ups"].values()] == [(1, False)] * 2
+    assert "clients-" not in subprocess.check_output([binary, "topic", "list", "-b", cluster.bootstrap], text=True)
 
 
 @pytest.mark.long

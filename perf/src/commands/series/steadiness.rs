@@ -49,6 +49,7 @@ pub fn steadiness(rounds: &[Round]) -> Steadiness {
     // Invert CPU-s/GB, because `is_level` expects higher values to be better.
     let gb_per_cpu_s: Option<Vec<f64>> = latest
         .iter()
+        .filter(|round| round.acked_mb_per_s > 0.0)
         .map(|round| round.broker_cpu_s_per_gb.filter(|cost| *cost > 0.0))
         .map(|cost| cost.map(f64::recip))
         .collect();
@@ -117,6 +118,16 @@ mod tests {
     /// The rates of a simulated JIT warm-up: they rise from 35 to 94 MB/s over 18 rounds of 5 s, and then stay there.
     fn jit_ramp() -> impl Iterator<Item = f64> {
         (0..40).map(|round| 35.0 + 59.0 * (f64::from(round) / 18.0).min(1.0))
+    }
+
+    #[test]
+    fn a_stalled_round_does_not_hide_a_falling_cpu_cost() {
+        let round = |number: u8| Round {
+            acked_mb_per_s: if number == 3 { 0.0 } else { 30.0 },
+            broker_cpu_s_per_gb: (number != 3).then_some(f64::from(30 - 2 * number)),
+        };
+        let rounds: Vec<_> = (0..8).map(round).collect();
+        assert_eq!(steadiness(&rounds), Steadiness::CpuChanging);
     }
 
     #[test]

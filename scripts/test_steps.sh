@@ -1,35 +1,37 @@
 # shellcheck shell=bash
 # Runs the steps of scripts/test, and records their results for the summary and for --resume.
 
-export progress=target/test-progress
-export step_results=$progress/steps.tsv python_results=$progress/python.tsv rust_failures=$progress/rust-failures.txt
 readonly SLOWEST_COUNT=8
 
 hash_of_files() { # PATHSPEC...
     { git ls-files -z --cached --others --exclude-standard -- "$@" | xargs -0 sha256sum || true; } 2>/dev/null | sha256sum
 }
 
-# Forgets the previous run, unless this one resumes it with the same options and files.
+# Forgets the previous run with these options, unless this one resumes it with the same files.
 begin_steps() { # RESUME OPTIONS
     local inputs
-    inputs=$2\ $(hash_of_files .)
-    mkdir -p $progress
-    : >$rust_failures
+    inputs=$(hash_of_files .)
+    export progress=target/test-progress/${2//[^[:alnum:]]/-}
+    export step_results=$progress/steps.tsv python_results=$progress/python.tsv rust_failures=$progress/rust-failures.txt
+    mkdir -p "$progress"
+    : >"$rust_failures"
     # Without git, the list of files is empty and would show no change.
-    if [ -n "$1" ] && git ls-files >/dev/null 2>&1 && [ "$(cat $progress/inputs 2>/dev/null)" = "$inputs" ]; then
+    if [ -n "$1" ] && git ls-files >/dev/null 2>&1 && [ "$(cat "$progress/inputs" 2>/dev/null)" = "$inputs" ]; then
         echo "resuming: what has passed does not run again"
-        sed -i '/^failed/d' $step_results
+        # A power loss can leave an incomplete line or zeros. awk ends every line.
+        tr '\0' '\n' <"$step_results" | awk '/^(passed|finished)\t/' >"$progress/kept"
+        mv "$progress/kept" "$step_results"
         return
     fi
     [ -z "$1" ] || echo "starting over: no earlier run had these options and files"
-    : >$step_results
-    : >$python_results
-    echo "$inputs" >$progress/inputs
+    : >"$step_results"
+    : >"$python_results"
+    echo "$inputs" >"$progress/inputs"
 }
 
 record_step() { # OUTCOME STARTED NAME
     echo "   $1, took $((SECONDS - $2)) s"
-    printf '%s\t%s\t%s\n' "$1" $((SECONDS - $2)) "$3" >>$step_results
+    printf '%s\t%s\t%s\n' "$1" $((SECONDS - $2)) "$3" >>"$step_results"
 }
 
 # A step that later ones need. Its failure ends the run.
@@ -43,7 +45,7 @@ step() { # NAME COMMAND...
 # A step that tests something. After its failure, the other steps still run.
 check() { # NAME COMMAND...
     local started=$SECONDS status=0
-    if cut -f 1,3 $step_results | grep -qxF passed$'\t'"$1"; then
+    if cut -f 1,3 "$step_results" | grep -qxF passed$'\t'"$1"; then
         return
     fi
     echo "== $1"
@@ -65,7 +67,7 @@ noting_rust_failures() { # COMMAND...
         /^(stack backtrace:|note: run with|failures:)/ { left = 0 }
         /panicked at |^Error: |^note: test did not panic/ && !has_message { left = lines_max; has_message = 1 }
         NF && left-- > 0 { print "    " substr($0, 1, columns_max) }
-    ' "$log" >>$rust_failures
+    ' "$log" >>"$rust_failures"
     rm "$log"
     return $status
 }
@@ -76,14 +78,17 @@ print_slowest() { # RESULTS
 
 # Prints the summary. Fails if a check has failed.
 end_steps() {
+    local failures
     echo "== the slowest steps"
-    print_slowest $step_results
-    if [ -s $python_results ]; then
+    print_slowest "$step_results"
+    if [ -s "$python_results" ]; then
         echo "== the slowest Python tests"
-        print_slowest $python_results
+        print_slowest "$python_results"
     fi
-    if grep -h ^failed $step_results $python_results | cut -f 3 | sed 's/^/FAILED: /' | grep .; then
-        cat $rust_failures
+    failures=$(awk -F '\t' '$1 == "failed" { print "FAILED: " $3 }' "$step_results" "$python_results")
+    if [ -n "$failures" ]; then
+        echo "$failures"
+        cat "$rust_failures"
         echo "tests failed after $SECONDS s"
         return 1
     fi

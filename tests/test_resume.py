@@ -4,6 +4,7 @@ import shutil
 import subprocess
 
 from harness.suite import CHECKOUT
+from testkit import results_file
 
 TESTS = """
 import pathlib
@@ -73,6 +74,29 @@ def test_a_resumed_script_repeats_its_builds_and_its_failed_checks(folder):
     assert run("yes", 0) == (0, ["ran-build", "ran-a"])
     (folder / "source").touch()
     assert run("yes", 0) == (0, ["ran-build", "ran-a", "ran-b"])
+
+
+def test_only_the_latest_result_of_a_test_counts(folder):
+    path = folder / "results"
+    path.write_text("passed\t1\ta\nfailed\t1\tb\nfailed\t2\ta\npassed\t2\tb\npassed\t2\tincompl")
+    results_file.drop_failures(path)
+    assert path.read_text() == "passed\t2\tb\n"
+
+
+def test_a_test_that_ends_its_process_is_recorded_as_failed(folder):
+    (folder / "test_sample.py").write_text("import os\ndef test_exit(): os._exit(1)")
+    done = subprocess.run([CHECKOUT / "tests/run", "--jobs=2", f"--results={folder / 'results'}", "-p", "conftest", folder], check=False)
+    outcome, _, name = (folder / "results").read_text().split()
+    assert (done.returncode, outcome) == (1, "failed") and name.endswith("::test_exit")
+
+
+def test_progress_survives_another_tier_and_a_torn_write_hides_no_failure(folder):
+    subprocess.run(["git", "init", "--quiet", folder], check=True)
+    (folder / ".gitignore").write_text("target\n")
+    run_steps(folder, "begin_steps '' long; check a true; printf 'pass\\0\\0' >>$step_results")
+    run_steps(folder, "begin_steps '' quick")
+    done = run_steps(folder, "begin_steps yes long; check a echo ran-a; check b false")
+    assert done.returncode == 1 and "FAILED: b" in done.stdout and "ran-a" not in done.stdout
 
 
 def test_without_git_a_resumed_script_starts_over(folder, monkeypatch):

@@ -18,7 +18,9 @@ def without_group(node_id: str) -> str:
 def drop_failures(path: pathlib.Path) -> None:
     """Call this before a run. Tests that have failed run again, and get a new line."""
     lines = path.read_text().splitlines(keepends=True) if path.exists() else []
-    path.write_text("".join(line for line in lines if line.startswith("passed\t") and line.endswith("\n")))
+    # A class runs again as a whole, so a test may have passed first and failed later.
+    latest = {line.rpartition("\t")[2]: line for line in lines if line.endswith("\n")}
+    path.write_text("".join(line for line in latest.values() if line.startswith("passed\t") and "\0" not in line))
 
 
 def unfinished(path: pathlib.Path, items: list[pytest.Function]) -> list[pytest.Function]:
@@ -39,6 +41,11 @@ class Recorder:
     def pytest_runtest_logfinish(self, nodeid: str) -> None:
         reports = self.reports.pop(nodeid)
         has_passed = all(report.passed for report in reports) and any(report.when == "call" for report in reports)
-        seconds = sum(report.duration for report in reports)
+        self.append("passed" if has_passed else "failed", sum(report.duration for report in reports), nodeid)
+
+    def pytest_handlecrashitem(self, crashitem: str) -> None:
+        self.append("failed", 0, crashitem)
+
+    def append(self, outcome: str, seconds: float, node_id: str) -> None:
         with self.path.open("a") as file:
-            file.write(f"{'passed' if has_passed else 'failed'}\t{seconds:.0f}\t{without_group(nodeid)}\n")
+            file.write(f"{outcome}\t{seconds:.0f}\t{without_group(node_id)}\n")

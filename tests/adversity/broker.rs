@@ -16,6 +16,9 @@ use crate::wire::Client;
 /// The timeout that makes a stuck broker fail the test instead of hanging it.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
+/// A start may replay millions of journal entries, in a debug build on a busy machine.
+const START_WAIT_MAX: Duration = Duration::from_secs(600);
+
 /// Creates a directory in Cargo's target directory. Tests need O_DIRECT, which /tmp may not support.
 pub fn new_directory() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
@@ -116,7 +119,7 @@ impl Broker {
             admin,
             log,
         };
-        let deadline = Instant::now() + WAIT_MAX;
+        let deadline = Instant::now() + START_WAIT_MAX;
         while !is_ready(admin) {
             let ended = broker.process.try_wait().unwrap();
             if let Some(status) = ended {

@@ -48,15 +48,13 @@ fn assert_fits(recovered: &Recovered, writer: &Writer) {
     for segment in &writer.segments {
         let file = std::fs::read(writer.dir().join(writer::log_name(segment.base_offset)))
             .unwrap_or_default();
-        let place = file
-            .iter()
-            .zip(&segment.bytes)
-            .position(|(file, written)| file != written);
         let sizes = (file.len(), segment.bytes.len());
+        let mut pairs = file.iter().zip(&segment.bytes);
         assert!(
             file == segment.bytes,
-            "segment {}: sizes {sizes:?}, differs at {place:?}",
-            segment.base_offset
+            "segment {}: sizes {sizes:?}, differs at {:?}",
+            segment.base_offset,
+            pairs.position(|(file, written)| file != written)
         );
     }
     assert_eq!(

@@ -109,10 +109,8 @@ impl Writer {
     }
 
     pub fn log_bytes(&self) -> Vec<u8> {
-        self.segments
-            .iter()
-            .flat_map(|segment| segment.bytes.clone())
-            .collect()
+        let parts = self.segments.iter().map(|segment| &segment.bytes[..]);
+        parts.collect::<Vec<_>>().concat()
     }
 
     /// Appends batches, rolls segments, changes leaders and writes checkpoints, in random order.

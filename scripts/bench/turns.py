@@ -1,17 +1,30 @@
 """Two brokers that take turns: one runs, the other is stopped (SIGSTOP), so that it keeps its JIT and its memory warm and takes nothing."""
 
 import os
+import shlex
 import signal
 import time
 
 # Files that were deleted go in the background, and a broker that was stopped has timers to catch up with.
 SETTLE_S = 3
 
+# A deletion is over once the data directories are this small, or have not shrunk for this long.
+NEGLIGIBLE_MB = 500
+DELETION_PAUSE_S = 3
+
 # Kafka's controller would take a broker that was stopped for so long for dead.
 KAFKA_SETTINGS = ["broker.session.timeout.ms=3600000"]
 
 SWITCH = """#!/bin/sh
 # Lets one broker run and stops the other.
+# A broker that is stopped before it has deleted its last topic would do that during its next run.
+used_mb() {{ du -sm {data} 2>/dev/null | cut -f1; }}
+used=$(used_mb)
+while [ "$used" -gt {negligible_mb} ]; do
+    sleep {deletion_pause_s}
+    before=$used used=$(used_mb)
+    [ "$used" -lt "$before" ] || break
+done
 case "$1" in
 {cases}
 *) echo "unknown broker: $1" >&2; exit 1 ;;
@@ -21,14 +34,15 @@ sleep {settle_s}
 """
 
 
-def write_switch(path, started, settle_s=SETTLE_S):
+def write_switch(path, started, data, settle_s=SETTLE_S):
     """The same as a program, for `corelog-perf versus --switch`. `started`: of `clusters`."""
     cases = []
     for broker in started:
         others = " ".join(str(pid) for other in started if other is not broker for pid in other.pids)
         stop = f"kill -STOP {others} && " if others else ""
         cases.append(f"{broker.name}) {stop}kill -CONT {' '.join(map(str, broker.pids))} ;;")
-    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s))
+    deletion = {"data": shlex.quote(str(data)), "negligible_mb": NEGLIGIBLE_MB, "deletion_pause_s": DELETION_PAUSE_S}
+    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s, **deletion))
     path.chmod(0o755)
 
 

@@ -30,20 +30,11 @@ case "$1" in
 *) echo "unknown broker: $1" >&2; exit 1 ;;
 esac
 sync
-{fill}
 sleep {settle_s}
 """
 
-# Reading a sparse file takes pages of the cache, and no disk space. Two readers finish sooner.
-FILL_PAGE_CACHE = """half_free=$(awk '/^MemFree/ {{ print int($2 / 2) "K" }}' /proc/meminfo)
-for _ in 1 2; do
-    filler=$(mktemp -p {data} filler.XXXXXX) && truncate -s "$half_free" "$filler" || exit
-    dd if="$filler" of=/dev/null bs=256K status=none &
-done
-wait"""
 
-
-def write_switch(path, started, settle_s=SETTLE_S, fills_page_cache=False, data=None):
+def write_switch(path, started, settle_s=SETTLE_S, data=None):
     """The same as a program, for `corelog-perf versus --switch`. `started`: of `clusters`, whose logs are below `data` or beside `path`."""
     cases = []
     for broker in started:
@@ -51,9 +42,8 @@ def write_switch(path, started, settle_s=SETTLE_S, fills_page_cache=False, data=
         stop = f"kill -STOP {others} && " if others else ""
         cases.append(f"{broker.name}) {stop}kill -CONT {' '.join(map(str, broker.pids))} ;;")
     data = shlex.quote(str(data or path.parent))
-    fill = FILL_PAGE_CACHE.format(data=data) if fills_page_cache else ""
     deletion = {"data": data, "negligible_mb": NEGLIGIBLE_MB, "deletion_pause_s": DELETION_PAUSE_S}
-    path.write_text(SWITCH.format(cases="\n".join(cases), fill=fill, settle_s=settle_s, **deletion))
+    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s, **deletion))
     path.chmod(0o755)
 
 

@@ -13,7 +13,7 @@ from .client_run import Metrics
 
 ROUND_S = 2
 ROUNDS_MIN, WINDOW_ROUNDS = 8, 12
-TREND_SCORE_MAX, CHANGE_MAX = 1.645, 0.05
+TREND_SCORE_MAX, CHANGE_MAX, STALLED_SHARE = 1.645, 0.05, 0.25
 
 
 @dataclasses.dataclass
@@ -40,8 +40,11 @@ class WarmUp:
 
 def is_steady(rounds: Sequence[Metrics]) -> bool:
     latest = rounds[-max(WINDOW_ROUNDS, len(rounds) // 2) :]
-    if len(rounds) < ROUNDS_MIN or not is_level([each["throughput"] for each in latest]):
+    rates = [each["throughput"] for each in latest]
+    if len(rounds) < ROUNDS_MIN or not is_level(rates):
         return False
+    if len(rounds) > ROUNDS_MIN and rates[-1] < STALLED_SHARE * statistics.median(rates):
+        return is_steady(rounds[:-1])
     costs = [each["broker-cpu"] for each in latest if each["throughput"]]
     # A very light load can cost less than one clock tick in a round.
     return not all(costs) or is_level([1 / cost for cost in costs])

@@ -92,6 +92,11 @@ def test_a_warm_up_lasts_as_long_as_the_broker_improves(rate_of, cost_of):
     assert 20 < len(warm_up.rounds) < 40
 
 
+def test_a_stalled_round_does_not_end_a_warm_up():
+    rates = [50, 60, 70, 80, 90, 100, 95, 92, 5]
+    assert not warmed_up(rates.__getitem__, lambda _: 4, max_s=len(rates) * ROUND_S).is_steady
+
+
 def test_a_stalled_round_does_not_hide_a_falling_cpu_cost():
     assert not warmed_up(lambda number: 30 * (number != 6), lambda number: (30 - 2 * number) * (number != 6), max_s=8 * ROUND_S).is_steady
 

@@ -18,6 +18,9 @@ const TREND_SCORE_MAX: f64 = 1.645;
 /// If the fitted trend changes by at most this share of the median over the judged warm-up rounds, it is too small to count as a trend.
 const CHANGE_MAX: f64 = 0.05;
 
+/// A round below this share of the median rate has stalled.
+const STALLED_SHARE: f64 = 0.25;
+
 /// One measured interval of a warm-up.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Round {
@@ -45,6 +48,11 @@ pub fn steadiness(rounds: &[Round]) -> Steadiness {
     let rates: Vec<f64> = latest.iter().map(|round| round.acked_mb_per_s).collect();
     if !is_level(&rates) {
         return Steadiness::ThroughputChanging;
+    }
+    // A stalled round can cancel the score of a rise, so it keeps the previous verdict.
+    let (last, earlier) = rounds.split_last().expect("several rounds are judged");
+    if earlier.len() >= ROUNDS_MIN && last.acked_mb_per_s < STALLED_SHARE * median(rates) {
+        return steadiness(earlier);
     }
     // Invert CPU-s/GB, because `is_level` expects higher values to be better.
     let gb_per_cpu_s: Option<Vec<f64>> = latest
@@ -158,6 +166,12 @@ mod tests {
             rates[stalled] = 20.0;
             assert_eq!(steadiness(&at_rates(rates)), Steadiness::Steady);
         }
+    }
+
+    #[test]
+    fn a_stalled_round_does_not_end_a_warm_up() {
+        let rounds = at_rates([50.0, 60.0, 70.0, 80.0, 90.0, 100.0, 95.0, 92.0, 5.0]);
+        assert_eq!(rounds_until_steady(&rounds), None);
     }
 
     #[test]

@@ -8,9 +8,8 @@ import time
 # Files that were deleted go in the background, and a broker that was stopped has timers to catch up with.
 SETTLE_S = 3
 
-# A deletion is over once the data directories are this small, or have not shrunk for this long.
-NEGLIGIBLE_MB = 500
-DELETION_PAUSE_S = 3
+# After this time, the switch prints a warning and continues.
+DELETION_WAIT_S = 120
 
 # Kafka's controller would take a broker that was stopped for so long for dead.
 KAFKA_SETTINGS = ["broker.session.timeout.ms=3600000"]
@@ -18,12 +17,13 @@ KAFKA_SETTINGS = ["broker.session.timeout.ms=3600000"]
 SWITCH = """#!/bin/sh
 # Lets one broker run and stops the other.
 # A broker that is stopped before it has deleted its last topic would do that during its next run.
-used_mb() {{ du -sm {data} 2>/dev/null | cut -f1; }}
-used=$(used_mb)
-while [ "$used" -gt {negligible_mb} ]; do
-    sleep {deletion_pause_s}
-    before=$used used=$(used_mb)
-    [ "$used" -lt "$before" ] || break
+waited=0
+while sleep 1 && [ -n "$(find {data} -type d -name '*-delete' -print -quit 2>/dev/null)" ]; do
+    waited=$((waited + 1))
+    if [ "$waited" -ge {deletion_wait_s} ]; then
+        echo "warning: a deleted topic still has files, which may slow down a later run" >&2
+        break
+    fi
 done
 case "$1" in
 {cases}
@@ -42,8 +42,7 @@ def write_switch(path, started, settle_s=SETTLE_S, data=None):
         stop = f"kill -STOP {others} && " if others else ""
         cases.append(f"{broker.name}) {stop}kill -CONT {' '.join(map(str, broker.pids))} ;;")
     data = shlex.quote(str(data or path.parent))
-    deletion = {"data": data, "negligible_mb": NEGLIGIBLE_MB, "deletion_pause_s": DELETION_PAUSE_S}
-    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s, **deletion))
+    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s, data=data, deletion_wait_s=DELETION_WAIT_S))
     path.chmod(0o755)
 
 

@@ -562,12 +562,14 @@ impl Log {
     }
 
     /// Raises the log start offset as [`raise_start`](Self::raise_start) does, and removes and returns the sealed segments that lie entirely
-    /// below it. The caller must delete their files.
+    /// below `to`, which a checkpoint must store. The caller must delete their files.
     pub fn drop_below(&mut self, to: Offset) -> Vec<Rc<SealedSegment>> {
         self.raise_start(to);
-        let dropped = self.sealed.drop_below(self.start);
+        // The metadata may have raised the log start offset further. Recovery reads only the
+        // checkpoint, and would report the segments in between as lost.
+        let dropped = self.sealed.drop_below(to);
         if !dropped.is_empty() {
-            self.epochs.truncate_from_start(self.start);
+            self.epochs.truncate_from_start(to);
         }
         self.assert_invariants();
         dropped

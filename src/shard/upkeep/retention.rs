@@ -481,6 +481,23 @@ mod tests {
     }
 
     #[test]
+    fn a_log_start_offset_that_rises_during_a_deletion_is_checkpointed_too() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 3).await;
+            shard.pass(1).await;
+            let lock = partition.directory().lock().await;
+            shard.parts.retention.follow_start(&partition, Offset(1));
+            shard.pass(1).await;
+            shard.parts.retention.follow_start(&partition, Offset(2));
+            drop(lock);
+            shard.pass(1).await;
+            assert_eq!(file_count(&partition, ".log"), 1);
+            assert_eq!(stored_checkpoint(&partition).log_start_offset, Offset(2));
+        });
+    }
+
+    #[test]
     fn a_fully_expired_log_continues_at_its_log_end_offset() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("retention.ms", "10000")]).await;

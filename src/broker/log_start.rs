@@ -1,7 +1,6 @@
 //! The storage part of a broker's startup: opens the log directories, recovers the replicas in them, and gives each shard an empty journal
 //! (write-ahead log) in each directory.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
 
@@ -15,7 +14,7 @@ use corelog_io::reached::Reached;
 use corelog_metadata::{Loss, MetadataImage};
 use corelog_shard::lifecycle::created_replicas::{self, CreatedReplicas};
 use corelog_shard::lifecycle::recovered_set::RecoveredSet;
-use corelog_shard::lifecycle::{missing, opening};
+use corelog_shard::lifecycle::{missing, open_batch, opening};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::{self, GivenUp, LogDirs, LogDirsError, StartedLogDirs};
 use corelog_shard::upkeep::strays::log_stray_directories;
@@ -117,31 +116,16 @@ impl LogStart<'_> {
             return Err(LogDirsError::all_offline(log_dirs.all()).into());
         }
 
-        // A replica can have directories in several log directories, and `started.surplus` lists the ones that are not in use. Remove such a
-        // duplicate only if the directory in use is open and has not lost its whole log.
         doubtful.extend(recovered.doubtful());
-        let lost = doubtful
-            .iter()
-            .filter(|(_, loss)| *loss == Loss::Everything);
-        let unopened = recovered.unopened.iter().map(|unopened| unopened.partition);
-        let unsound: BTreeSet<_> = lost.map(|(id, _)| *id).chain(unopened).collect();
-        for copy in started.surplus {
-            let log_dir = log_dirs.get(copy.log_dir);
-            // Do not remove the path if this startup has assigned the replica to the duplicate's log directory. The duplicate was then already
-            // renamed, and the path belongs to the live replica.
-            let is_replica = log_dirs.index_of(copy.id) == Some(copy.log_dir);
-            if !is_replica && !unsound.contains(&copy.id) && log_dir.failure().is_none() {
-                match copy.remove() {
-                    Ok(renamed) => {
-                        log_stray_directories(renamed.as_slice());
-                        strays.found.extend(renamed);
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot rename an outdated copy of a replica")
-                    }
-                }
+        log_dirs.add_extra_copies(started.surplus);
+        for (id, loss) in &doubtful {
+            if *loss == Loss::Everything {
+                log_dirs.keep_extra_copies(*id);
             }
         }
+        let renamed = open_batch::remove_extra_copies(&log_dirs, recovered.partitions.iter());
+        log_stray_directories(&renamed);
+        strays.found.extend(renamed);
         Reached::StartedWithOfflineDisk.count_if(log_dirs.in_use().count() < log_dirs.all().len());
         Ok(OpenedLogs {
             log_dirs,

@@ -87,6 +87,10 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
         "a scan waited for the download budget once for each small segment",
     ),
     (2_649_075_452, "the same as 2649075398"),
+    (
+        3_360_951_883,
+        "retention deleted segments above the checkpointed log start offset",
+    ),
 ];
 
 /// The same of `--disks`.
@@ -135,6 +139,14 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
     (
         2_842_220_688,
         "the last of all disks to recover from a hang had its broker fenced",
+    ),
+    (
+        3_360_951_889,
+        "an extra copy stayed because its replica opened after the startup",
+    ),
+    (
+        771_200_416,
+        "an interrupted creation left an empty directory on another disk",
     ),
 ];
 

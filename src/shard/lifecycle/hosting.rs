@@ -283,6 +283,7 @@ impl Hosting {
         // Metadata updates have continued meanwhile, and may have deleted or reconfigured the partition.
         let _no_update = self.lock().await;
         if !self.long_recoveries.has(id) {
+            self.remove_displaced(opened.displaced);
             return;
         }
         if let [(_, found)] = &mut opened.hosted[..]

@@ -15,7 +15,7 @@ mod long_recoveries;
 mod losses;
 pub mod missing;
 pub(super) mod moving;
-mod open_batch;
+pub mod open_batch;
 pub mod opening;
 mod queue;
 #[doc(hidden)]

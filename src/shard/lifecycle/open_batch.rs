@@ -1,6 +1,6 @@
 //! Opens several partitions of a running shard in one blocking call, so that they share the syncs of their log directories.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -77,10 +77,34 @@ pub(super) fn open_all(
             }
         }
     }
+    opened.settle_extra_copies(log_dirs);
     opened
 }
 
+/// Renames the extra copies of the `opened` replicas, and returns the new paths. Does blocking I/O.
+pub fn remove_extra_copies<'a>(
+    log_dirs: &LogDirs,
+    opened: impl Iterator<Item = &'a RecoveredPartition>,
+) -> Vec<PathBuf> {
+    let mut ids = BTreeSet::new();
+    for replica in opened {
+        if replica.recovered().may_have_lost() || replica.damaged_from().is_some() {
+            log_dirs.spare_extra_copies(replica.partition());
+        }
+        ids.insert(replica.partition());
+    }
+    log_dirs.remove_extra_copies(|id| ids.contains(&id))
+}
+
 impl Opened {
+    fn settle_extra_copies(&mut self, log_dirs: &LogDirs) {
+        for (lost, _) in &self.lost {
+            log_dirs.keep_extra_copies(lost.partition);
+        }
+        let hosted = self.hosted.iter().map(|(_, found)| found);
+        self.displaced.extend(remove_extra_copies(log_dirs, hosted));
+    }
+
     /// Opens the partitions of one log directory. Returns whether it has changed and synced that directory. Once a partition has failed for
     /// lack of a resource, such as disk space or file descriptors, the remaining ones are not tried.
     fn open_in(&mut self, log_dir: &LogDir, wanted: Vec<Wanted>, now_ns: u64) -> bool {

@@ -29,7 +29,8 @@ pub(super) struct Listing {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
     pub directory: LogDirIndex,
-    /// How new this copy is among the partition's copies on this broker. `None` if the directory belongs to another topic with the same name.
+    /// How new this copy is among the partition's copies on this broker. `None` if the directory belongs to another topic with the same name,
+    /// or if an interrupted creation has left it empty.
     pub rank: Option<Rank>,
 }
 
@@ -76,7 +77,7 @@ fn is_committed(future: &Path, location: &Location) -> Result<bool, FileError> {
 }
 
 impl Candidate {
-    /// Inspects the partition's directory in `log_dir`. `None` if it holds no partition's files. Does blocking I/O.
+    /// Inspects the partition's directory in `log_dir`. `None` if it is absent or holds unrelated files. Does blocking I/O.
     pub fn read(
         (directory, log_dir): (LogDirIndex, &Path),
         topic: &TopicName,
@@ -84,10 +85,10 @@ impl Candidate {
     ) -> Result<Option<Self>, FileError> {
         let replica = PartitionDirectory::new(log_dir, topic, id);
         let is_own = match Identity::of(replica.path(), id.partition)? {
-            Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
+            Identity::Absent | Identity::Foreign => return Ok(None),
             Identity::Topic(found) | Identity::WithoutId(Some(found)) => found == id.topic,
             Identity::WithoutId(None) => true,
-            Identity::Contradictory => false,
+            Identity::Empty | Identity::Contradictory => false,
         };
         let metadata = PartitionMetadata::read(replica.path())?;
         let rank = Rank {

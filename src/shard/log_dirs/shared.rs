@@ -22,9 +22,11 @@ use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
 
 mod absences;
+mod extra_copies;
 mod moves;
 
 use absences::Absences;
+use extra_copies::ExtraCopy;
 pub use moves::{MoveProgress, MoveRefusal, ReplicaMove};
 
 /// The most directory preferences (from AlterReplicaLogDirs) to remember for replicas that are not on this broker yet. Further ones are ignored.
@@ -46,6 +48,8 @@ struct Shared {
     /// Held while the table's file is written.
     saves: Pool,
     absences: Mutex<Absences>,
+    /// Only the startup adds entries.
+    extra_copies: Mutex<Vec<ExtraCopy>>,
 }
 
 #[derive(Default)]
@@ -116,6 +120,7 @@ impl LogDirs {
             sharer_counts: vec![1],
             saves: Pool::default(),
             absences: Mutex::default(),
+            extra_copies: Mutex::default(),
         }))
     }
 
@@ -141,6 +146,7 @@ impl LogDirs {
             sharer_counts: devices.iter().map(sharer_count).collect(),
             saves: Pool::default(),
             absences: Mutex::default(),
+            extra_copies: Mutex::default(),
         }))
     }
 
@@ -401,6 +407,7 @@ impl LogDirs {
     /// Removes a replica that has left this broker from the table.
     pub fn forget(&self, id: TopicPartition) {
         self.release_missing(id);
+        self.keep_extra_copies(id);
         self.mark_created(&[id]);
         if let Some(mut state) = self.lock() {
             state.table.remove(id);

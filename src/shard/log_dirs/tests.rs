@@ -15,6 +15,8 @@ use corelog_storage::directory::future_directory::FutureDirectory;
 use corelog_storage::directory::move_count;
 use corelog_storage::directory::partition_directory::{Expected, PartitionDirectory};
 
+mod extra_copies;
+
 const NODE: NodeId = NodeId(1);
 
 /// A node with the topic `t`, whose two partitions are in the directories `a` and `b`.

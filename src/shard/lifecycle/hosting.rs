@@ -317,7 +317,8 @@ impl Hosting {
             })
     }
 
-    /// Logs stray directories and schedules their removal. They were renamed because a partition that was opened or moved needed their name.
+    /// Logs stray directories and schedules their removal. They were extra copies of a replica, or
+    /// had a name that an opened or moved partition needed.
     pub fn remove_displaced(&self, displaced: Vec<PathBuf>) {
         log_stray_directories(&displaced);
         self.strays.remove_later(displaced);

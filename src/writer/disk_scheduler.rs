@@ -49,8 +49,11 @@ const EARNED_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The shortest sleep for rate limiting. A shorter delay is carried over to the next one.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 
-/// The longest rate-limit delay that one background operation can cause, so that a raised rate or a shutdown takes effect soon.
+/// The longest rate-limit delay that one background operation can cause.
 const COST_SECONDS_MAX: f64 = 60.0;
+
+/// How often waiting background work checks whether its rate was raised.
+const PACE_RECHECK: Duration = Duration::from_secs(1);
 
 /// How often a task that waits for a throttle reads the configured rate again.
 const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
@@ -130,11 +133,27 @@ impl DiskScheduler {
     }
 
     pub(crate) fn set_rates(&self, rates: DiskRates) {
-        self.rates.set(rates);
+        let old = self.rates.replace(rates);
+        let compacts_faster = rates.compaction_max > old.compaction_max
+            || rates.compaction_busy > old.compaction_busy;
+        self.end_waits_if(Background::Compaction, compacts_faster);
+        self.end_waits_if(Background::CatchUp, rates.catch_up_busy > old.catch_up_busy);
+        self.end_waits_if(Background::Deletion, rates.deletion > old.deletion);
+        // 0 and -1 are no rates, so a lower value can also lift the limit.
+        self.end_waits_if(Background::Scrubbing, rates.scrubbing != old.scrubbing);
     }
 
     pub(crate) fn set_remote_rates(&self, rates: RemoteRates) {
-        self.remote_rates.set(rates);
+        let old = self.remote_rates.replace(rates);
+        self.end_waits_if(Background::Upload, rates.upload > old.upload);
+        self.end_waits_if(Background::RemoteFetch, rates.fetch > old.fetch);
+    }
+
+    /// Charges at a low rate can add up to many minutes, which must not outlast that rate.
+    fn end_waits_if(&self, work: Background, is_rate_raised: bool) {
+        if is_rate_raised {
+            self.log_dir.paid_until().reset(work);
+        }
     }
 
     /// The number of client requests since startup. Batches replicated from a leader count as requests too, except during catch-up.
@@ -313,13 +332,18 @@ impl DiskScheduler {
     }
 
     /// Charges `size_bytes` to the rate limit of `work`, and sleeps as long as that limit requires.
+    /// A raised rate ends the sleep.
     pub async fn pace(&self, work: Background, size_bytes: u64) {
-        let wait = self.charge(work, size_bytes);
-        if wait >= WAIT_MIN {
-            Reached::BackgroundWorkWaited.count();
-            executor::sleep(wait).await;
-        } else {
-            executor::yield_if_needed().await;
+        let limiters = self.log_dir.paid_until();
+        let reset_count = limiters.reset_count(work);
+        let mut wait = self.charge(work, size_bytes);
+        if wait < WAIT_MIN {
+            return executor::yield_if_needed().await;
+        }
+        Reached::BackgroundWorkWaited.count();
+        while !wait.is_zero() && limiters.reset_count(work) == reset_count {
+            executor::sleep(wait.min(PACE_RECHECK)).await;
+            wait = wait.saturating_sub(PACE_RECHECK);
         }
     }
 
@@ -428,6 +452,22 @@ mod tests {
             other.charge(Background::CatchUp, MB);
         };
         assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, beside), 2_000);
+    }
+
+    #[test]
+    fn only_a_raised_rate_ends_a_wait_and_cancels_its_charge() {
+        corelog_io::simulation::run_alone(async |_| {
+            let rates = |upload| RemoteRates { upload, fetch: 1.0 };
+            let log_dir = LogDir::new("unused".into());
+            let disk = DiskScheduler::new(Clock::system(), log_dir, RATES, rates(1e3), 1);
+            let mut upload = std::pin::pin!(disk.pace(Background::Upload, MB));
+            for (rate, ends) in [(1e3, false), (1e2, false), (1e6, true)] {
+                disk.set_remote_rates(rates(rate));
+                let waited = executor::timeout(2 * PACE_RECHECK, &mut upload).await;
+                assert_eq!(waited.is_ok(), ends);
+            }
+            assert!(disk.charge(Background::Upload, MB) <= Duration::from_secs(1));
+        });
     }
 
     /// Lets simulated time pass until `debt` is paid, and returns that time, rounded to 10 ms.

@@ -29,25 +29,49 @@ pub enum Background {
     RemoteFetch,
 }
 
-/// The rate limiters, one for each kind of background work. Each is the time at which the work done so far would end if it ran at exactly
-/// its configured rate. Further work waits until then.
+/// The rate limiters, one for each kind of background work.
 #[derive(Debug, Default)]
-pub struct PaidUntil(Mutex<[Monotonic; 6]>);
+pub struct PaidUntil(Mutex<[Limiter; 6]>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Limiter {
+    /// When the work done so far would end at exactly its rate. Further work waits until then.
+    until: Monotonic,
+    reset_count: u64,
+}
 
 impl PaidUntil {
     /// Charges work that takes `cost` at its configured rate. Returns how long the caller must wait from `now` to stay within that rate.
     pub fn add(&self, work: Background, cost: Duration, now: Monotonic) -> Duration {
-        let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let until = &mut times[match work {
+        self.with(work, |Limiter { until, .. }| {
+            *until = *until + now.since(*until).saturating_sub(UNUSED_MAX) + cost;
+            until.since(now)
+        })
+    }
+
+    /// Cancels all charges for `work`. Waiting work notices that by [`Self::reset_count`].
+    pub fn reset(&self, work: Background) {
+        self.with(work, |limiter| {
+            limiter.until = Monotonic::ZERO;
+            limiter.reset_count += 1;
+        });
+    }
+
+    pub fn reset_count(&self, work: Background) -> u64 {
+        self.with(work, |limiter| limiter.reset_count)
+    }
+
+    fn with<T>(&self, work: Background, access: impl FnOnce(&mut Limiter) -> T) -> T {
+        let mut limiters = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let index = match work {
             Background::CatchUp => 0,
             Background::Compaction | Background::OverdueCompaction => 1,
             Background::Scrubbing => 2,
             Background::Deletion => 3,
             Background::Upload => 4,
             Background::RemoteFetch => 5,
-        }];
-        *until = *until + now.since(*until).saturating_sub(UNUSED_MAX) + cost;
-        until.since(now)
+        };
+        access(&mut limiters[index])
     }
 }
 

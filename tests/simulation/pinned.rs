@@ -59,6 +59,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
 
 /// Like `ONCE_FAILED`, for `--cluster`.
 pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
+    (167, "the scenario asked a stalled shard for a new topic"),
     (2, "a disk that was swapped registered as merely killed"),
     (5, "the same as 2"),
     (
@@ -183,7 +184,7 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     ),
     (
         83_021_039,
-        "the disk check gave cached catch-up no time to be written",
+        "the disk check waited neither for cached catch-up nor for a repair",
     ),
     (
         241_413_191,

@@ -16,6 +16,7 @@ use rand::RngExt;
 
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::admin::topic_name;
+use crate::disk_set;
 use crate::wire::Client;
 
 /// Two brokers die while they create a topic whose third replica is down. The topic must get leaders without the third.
@@ -120,7 +121,19 @@ fn create_small(stage: &mut Stage, replicas: [usize; 3]) -> Option<String> {
         },
     )?;
     stage.run_for(1_000)?;
+    // Stalls outlast their fault, and a shard that they block receives no new topic.
+    let is_on_disk = |stage: &mut Stage| replicas.iter().all(|&at| has_replica(stage, at, &name));
+    if !is_on_disk(stage) {
+        stage.expect("every replica is created", RECOVERS_WITHIN_MS, is_on_disk)?;
+        stage.run_for(1_000)?;
+    }
     Some(name)
+}
+
+fn has_replica(stage: &Stage, at: usize, topic: &str) -> bool {
+    stage.world.with_files(stage.machines[at].host, |files| {
+        !disk_set::copies(&files, &format!("{topic}-0")).is_empty()
+    })
 }
 
 /// Sends the request to the first replica. The answer may be lost.
@@ -160,7 +173,6 @@ fn named_leader(stage: &mut Stage, at: usize, name: &str) -> Option<NodeId> {
             partition.map(|partition| NodeId(partition.leader_id.0))
         });
     stage.expect("Metadata is answered", 1_000, |_| answer.is_finished())?;
-    // A shard may still be creating older topics, but it has received this one.
     let leader = answer.join();
     if leader.is_none() {
         let violation = format!("node {at} names a replaced leader or none: {name} is unknown");

@@ -15,6 +15,7 @@ use corelog_io::simulation::{Files, NodeId as Host, World};
 use corelog_metadata::Partition;
 use corelog_storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
 use corelog_storage::local_start::{LOCAL_START_FILE, LocalStart};
+use corelog_storage::scrub_files::DAMAGE_FILE;
 
 use super::history::BatchId;
 use super::journal::Journaled;
@@ -159,6 +160,13 @@ fn note_own_start(world: &World, load: &Load, topic: Topic, state: &Partition) {
 fn checkpoint(files: &Files<'_>, topic: Topic) -> Option<PartitionCheckpoint> {
     let file = files.read_all(&directory(files, topic).join(CHECKPOINT_FILE))?;
     PartitionCheckpoint::decode(&file).ok()
+}
+
+pub fn awaits_repair(world: &World, topic: Topic, node: NodeId) -> bool {
+    world.with_files(Host(node.0 as u16), |files| {
+        let path = directory(&files, topic).join(DAMAGE_FILE);
+        files.size_bytes(&path).is_some()
+    })
 }
 
 /// 0 unless the replica has evicted records.

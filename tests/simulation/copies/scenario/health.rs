@@ -17,8 +17,8 @@ use crate::copies::load::{Load, Topic};
 const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
 
 impl Scenario {
-    /// Ends all faults. Completes when every partition has a leader, every replica is in sync and has all known batches, and no reassignment is in
-    /// progress.
+    /// Ends all faults. Completes when every partition has a leader, every replica is in sync and has all known batches, and no repair or
+    /// reassignment is in progress.
     pub(super) fn heal(&mut self) -> Option<()> {
         self.without_moves(Self::await_health)
     }
@@ -100,7 +100,11 @@ fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
         && load.moves.in_flight_count.get() == 0
         && stage.is_healthy()
         && WHOLE_TOPICS.into_iter().all(|topic| {
-            let has_all = |node: &NodeId| disks::compare(&stage.world, load, topic, *node).is_ok();
+            let has_all = |node: &NodeId| {
+                // The history may lack the damaged batch, so `compare` alone can miss the damage.
+                !disks::awaits_repair(&stage.world, topic, *node)
+                    && disks::compare(&stage.world, load, topic, *node).is_ok()
+            };
             load.state(topic).replicas.iter().all(has_all)
         })
 }

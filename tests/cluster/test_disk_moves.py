@@ -68,6 +68,7 @@ def test_a_replica_that_is_moved_by_hand_after_a_kill_loses_no_journaled_record(
 
 
 @pytest.mark.long
+@pytest.mark.timeout(3600)  # It may have to compile the release.
 def test_release_0_2_0_refuses_each_directory_of_a_broker_with_several_and_changes_nothing(start_cluster, folder):
     cluster, old = start(start_cluster, folder, 1), releases.build("9d6cf59b")
     Replicated(cluster, "orders", replicas=(1,), partitions=3).confirm(1, VALUES)

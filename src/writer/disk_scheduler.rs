@@ -139,8 +139,6 @@ impl DiskScheduler {
         self.end_waits_if(Background::Compaction, compacts_faster);
         self.end_waits_if(Background::CatchUp, rates.catch_up_busy > old.catch_up_busy);
         self.end_waits_if(Background::Deletion, rates.deletion > old.deletion);
-        // 0 and -1 are no rates, so a lower value can also lift the limit.
-        self.end_waits_if(Background::Scrubbing, rates.scrubbing != old.scrubbing);
     }
 
     pub(crate) fn set_remote_rates(&self, rates: RemoteRates) {

@@ -84,6 +84,24 @@ def test_release_0_2_0_refuses_each_directory_of_a_broker_with_several_and_chang
     assert files() == before
 
 
+def test_the_source_of_a_move_is_kept_if_the_moved_replica_is_salvaged(start_cluster, folder):
+    cluster, segment = start(start_cluster, folder, 1), f"{0:020}.log"
+    topic = Replicated(cluster, "orders", replicas=(1,))
+    topic.confirm(1, VALUES)
+    cluster.script("stop", 1)
+    shutil.copytree(folder / "a1/orders-0", folder / "source")
+    cluster.script("restart", 1)
+    request_move(cluster, folder, 1, "orders", "b")
+    until("the replica has moved", lambda: disks_with(folder, 1, "orders-0*") == ["b"])
+    cluster.script("stop", 1)
+    shutil.copytree(folder / "source", folder / "a1/orders-0")
+    (folder / "b1/orders-0" / segment).write_bytes(b"damaged")
+    cluster.script("restart", 1)
+    until("the source is renamed", lambda: disks_with(folder, 1, "orders-0") == ["b"])
+    kept = [path.read_bytes() for path in folder.glob(f"a1/orders-0.*-stray/{segment}")]
+    assert kept == [(folder / "source" / segment).read_bytes()]
+
+
 def test_an_only_replica_is_offline_while_its_disk_is_missing_and_whole_when_it_returns(start_cluster, folder):
     cluster = start(start_cluster, folder, 1)
     topic = Replicated(cluster, "orders", replicas=(1,))

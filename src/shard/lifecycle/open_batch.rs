@@ -88,7 +88,7 @@ pub fn remove_extra_copies<'a>(
 ) -> Vec<PathBuf> {
     let mut ids = BTreeSet::new();
     for replica in opened {
-        if replica.recovered().may_have_lost() || replica.damaged_from().is_some() {
+        if replica.has_had_damage() {
             log_dirs.spare_extra_copies(replica.partition());
         }
         ids.insert(replica.partition());

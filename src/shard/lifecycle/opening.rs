@@ -494,6 +494,16 @@ impl RecoveredPartition {
         self.damaged_from
     }
 
+    /// Whether this recovery or an earlier one has found damage. A salvage leaves only its mark,
+    /// which other replicas inherit. So an intact replica can count too.
+    pub(super) fn has_had_damage(&self) -> bool {
+        let mut marks = self.loss_marks.iter();
+        self.recovered.may_have_lost()
+            || self.damaged_from.is_some()
+            || !self.known_damage.is_empty()
+            || marks.any(|mark| matches!(mark, LossMark::Damage(_)))
+    }
+
     /// Whether the previous process exited while it was acknowledging this partition's records from memory (`write.caching`).
     pub fn had_cached_writes(&self) -> bool {
         self.had_cached_writes

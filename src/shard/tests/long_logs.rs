@@ -166,6 +166,33 @@ fn a_start_notices_a_missing_segment_of_an_only_replica() {
 }
 
 #[test]
+fn a_start_notices_a_missing_segment_without_a_segment_table() {
+    for is_replicated in [false, true] {
+        TestShard::run(async move |mut shard| {
+            let partition = shard.create("t", &[]).await;
+            append(&shard, 0..5, 10).await;
+            if is_replicated {
+                shard
+                    .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
+                    .await;
+            }
+            for kind in ["log", "index", "timeindex"] {
+                fs::remove_file(path(&format!("00000000000000000002.{kind}"))).unwrap();
+            }
+            for _ in 0..2 {
+                shard = shard.restart().await;
+                if is_replicated {
+                    assert_eq!(current(&shard).damaged_ranges()[0].offsets.start, Offset(2));
+                } else {
+                    assert_eq!(file_count(&current(&shard), ".loss"), 1);
+                    assert_eq!(offsets(&shard).await, [0, 1, 3, 4]);
+                }
+            }
+        });
+    }
+}
+
+#[test]
 fn a_shortened_segment_is_salvaged_by_the_start_after_its_first_read() {
     TestShard::run(async |shard| {
         create_long(&shard, 20).await;

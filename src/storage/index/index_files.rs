@@ -142,17 +142,55 @@ pub fn check_ends(
     Ok(last)
 }
 
+/// The end of a sealed segment's last batch if that is before `end.offset`, as when the next
+/// segment is missing. `latest` comes from [`check_ends`], and usually saves reading the segment.
+/// `None` also if the last batch cannot be found: other checks find damage in the segment itself.
+pub(crate) fn early_end(
+    dir: &Path,
+    base_offset: Offset,
+    end: SegmentEnd,
+    latest: Option<TimeIndexEntry>,
+) -> Result<Option<Offset>, FileError> {
+    /// The most batches after the last index entry that are read. The default interval has 68.
+    const UNINDEXED_BATCHES_MAX: usize = 1024;
+
+    if latest.is_some_and(|latest| latest.offset.0 + 1 == end.offset.0) {
+        return Ok(None);
+    }
+    let index_path = path(dir, base_offset, SegmentFileKind::OffsetIndex);
+    let indexed = last_entry::<OFFSET_INDEX_ENTRY_BYTES>(&index_path)?
+        .and_then(|entry| OffsetIndex::decode(base_offset, &entry, end));
+    let indexed = indexed.ok().and_then(|index| index.last());
+    let mut position = indexed.map_or(FilePosition::ZERO, |entry| entry.position);
+    let path = path(dir, base_offset, SegmentFileKind::Log);
+    let log = File::open(&path).map_err(FileError::of("open", &path))?;
+    for _ in 0..UNINDEXED_BATCHES_MAX {
+        let Some(header) = header_at(&log, position).map_err(FileError::of("read", &path))? else {
+            break;
+        };
+        position = position.plus(header.size_bytes() as u64);
+        if position == end.position {
+            return Ok(Some(header.next_offset()).filter(|next| *next < end.offset));
+        }
+    }
+    Ok(None)
+}
+
+/// `None` if the file has no valid batch header there.
+fn header_at(log: &File, position: FilePosition) -> std::io::Result<Option<RecordBatchHeader>> {
+    let mut header = [0; RECORD_BATCH_HEADER_BYTES];
+    match log.read_exact_at(&mut header, position.0) {
+        Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Ok(None),
+        read => read.map(|()| RecordBatchHeader::from_array(&header).ok()),
+    }
+}
+
 /// Whether the segment's first batch has a timestamp. Also false if no batch can be read: other checks find damage in the segment itself.
 fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = path(dir, base_offset, SegmentFileKind::Log);
     let log = File::open(&path).map_err(FileError::of("open", &path))?;
-    let mut header = [0; RECORD_BATCH_HEADER_BYTES];
-    match log.read_exact_at(&mut header, 0) {
-        Ok(()) => Ok(RecordBatchHeader::from_array(&header)
-            .is_ok_and(|header| header.newest_record() > TimestampMs::NONE)),
-        Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Ok(false),
-        Err(error) => Err(FileError::of("read", &path)(error)),
-    }
+    let first = header_at(&log, FilePosition::ZERO).map_err(FileError::of("read", &path))?;
+    Ok(first.is_some_and(|header| header.newest_record() > TimestampMs::NONE))
 }
 
 /// Loads both indexes of a sealed segment in full, and checks their order. Also detects an index file that has lost its end: the last entry

@@ -6,11 +6,13 @@ use super::{CheckedSegments, DamagedSegment, Recovery, Repair, SealedSegmentInfo
 use crate::directory::partition_files::written_at;
 use crate::index::index_files;
 use crate::index::offset_index::{IndexDamage, SegmentEnd};
+use crate::index::time_index::TimeIndexEntry;
+use crate::recovery::scan::ScanStop;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
 
 impl Recovery<'_> {
-    /// Checks the segments before `first_read`, the first scanned segment. Reads only the ends of their index files, and
+    /// Checks the segments before `first_read`, the first scanned segment. Reads only the ends of their files, and
     /// nothing of a segment in the segment table.
     pub(super) fn check_below(&self, first_read: Offset) -> Result<CheckedSegments, FileError> {
         let mut below = CheckedSegments::default();
@@ -48,7 +50,12 @@ impl Recovery<'_> {
             };
             let mut before = None;
             let latest = match checked {
-                Ok(latest) => latest,
+                Ok(latest) => {
+                    below
+                        .damaged
+                        .extend(self.missing_after(base_offset, end, latest)?);
+                    latest
+                }
                 Err(damage) => {
                     let path = self.path_of(base_offset);
                     debug!(path = %path.display(), %damage, "rebuilding the indexes of a sealed segment");
@@ -101,5 +108,25 @@ impl Recovery<'_> {
             });
         }
         Ok(below)
+    }
+
+    /// Finds records that are missing between an intact segment and the next one.
+    fn missing_after(
+        &self,
+        base_offset: Offset,
+        end: SegmentEnd,
+        latest: Option<TimeIndexEntry>,
+    ) -> Result<Option<DamagedSegment>, FileError> {
+        let Some(offset) = index_files::early_end(self.dir, base_offset, end, latest)? else {
+            return Ok(None);
+        };
+        let path = self.path_of(base_offset);
+        error!(path = %path.display(), from = %offset, to = %end.offset, "records are missing after a segment");
+        Ok(Some(DamagedSegment {
+            path,
+            position: end.position,
+            offset,
+            stop: ScanStop::EndOfFile,
+        }))
     }
 }

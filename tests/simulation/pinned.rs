@@ -119,7 +119,10 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
     (209, "the scenario harmed the only copy in sync"),
     (525, "the same as 209"),
     (1135, "a coordinator that had withdrawn told old offsets"),
-    (1300, "the checker held a stalling follower to a time"),
+    (
+        1300,
+        "a stalling follower had a deadline; a new replica took the synced end of a removed one",
+    ),
     (1394, "the same as 1135"),
     (1504, "the same as 1135"),
     (3992, "the same as 1300"),

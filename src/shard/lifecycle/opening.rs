@@ -304,7 +304,7 @@ impl PartitionToOpen {
     }
 
     /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker. Returns
-    /// whether that included a directory. Does blocking I/O.
+    /// whether the replica is such a new one. Does blocking I/O.
     fn clear_earlier_replica(
         &self,
         directory: &PartitionDirectory,
@@ -322,11 +322,10 @@ impl PartitionToOpen {
             return Err(OpenError::StaleJournal);
         }
         let stale = directory.set_aside_reassigned()?;
-        let is_replaced = stale.is_some();
-        Reached::StaleDirectoryReplaced.count_if(is_replaced);
+        Reached::StaleDirectoryReplaced.count_if(stale.is_some());
         displaced.extend(stale);
         log_dir.high_watermarks().forget(self.partition);
-        Ok(is_replaced)
+        Ok(true)
     }
 
     /// Creates or verifies the partition's directory, and recovers its log. Directories that were renamed to free the name are added to
@@ -343,7 +342,7 @@ impl PartitionToOpen {
         } = self;
 
         let directory = self.directory(log_dir);
-        let replaces_earlier = self.clear_earlier_replica(&directory, log_dir, displaced)?;
+        let is_added = self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.open_reason {
             OpenReason::Creation => Expected::Nothing,
             OpenReason::UnfinishedCreation | OpenReason::GivenUp => Expected::Anything,
@@ -379,8 +378,8 @@ impl PartitionToOpen {
             )?;
         }
         let crash = match self.crash(journal) {
-            // The stored synced end belongs to the earlier replica.
-            Crash::PowerLoss { .. } if replaces_earlier => Crash::PowerLoss {
+            // A stored synced end belongs to an earlier replica, even if its directory is gone.
+            Crash::PowerLoss { .. } if is_added => Crash::PowerLoss {
                 synced_end: Offset::default(),
             },
             crash => crash,

@@ -370,7 +370,12 @@ impl Retention {
         if remote.is_some_and(|pointer| pointer.end > replica.log().start()) {
             (rules.bytes, rules.ms) = (None, None);
         }
-        DueSegments::of(replica.log(), rules, below, self.context.judging_time())
+        let now = self.context.judging_time();
+        let due = DueSegments::of(replica.log(), rules, below, now);
+        match last_of_unknown_age(partition, &due) {
+            Some(base_offset) => DueSegments::of(replica.log(), rules, base_offset, now),
+            None => due,
+        }
     }
 
     /// Runs one round of deletion. Returns false if it deleted nothing; the next retention check then tries again.
@@ -439,6 +444,16 @@ impl Retention {
     }
 }
 
+/// The last due segment, if it is due by age and may be damaged. Its missing records may be newer
+/// than its intact ones, so it expires only together with the next segment.
+fn last_of_unknown_age(partition: &HostedPartition, due: &DueSegments) -> Option<Offset> {
+    let (&base_offset, &reason) = due.bases().last().zip(due.reasons().last())?;
+    let to_copy_again = partition.health().damage();
+    let may_be_damaged = partition.repair_state(base_offset).is_some()
+        || to_copy_again.is_some_and(|damage| damage.from < due.start());
+    (reason == Due::Age && may_be_damaged && !due.is_active_due()).then_some(base_offset)
+}
+
 /// The topic's retention limits. As in Kafka, they apply only if `cleanup.policy` includes `delete`.
 pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
     let config = partition.config();
@@ -451,8 +466,13 @@ pub(crate) fn topic_rules(partition: &HostedPartition) -> RetentionRules {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::hosted::damaged_segments::RepairState;
     use crate::test_shard::{TestShard, file_count, stored_checkpoint};
+    use corelog_base::model::NodeId;
+    use corelog_io::fs;
 
     fn start(partition: &HostedPartition) -> Offset {
         partition.replica().log().start()
@@ -509,6 +529,35 @@ mod tests {
                 assert_eq!(start(&partition), Offset(expected));
             }
             assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
+        });
+    }
+
+    #[test]
+    fn records_that_await_their_repair_expire_only_with_the_next_segment() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("retention.ms", "50000")]).await;
+            shard.fill_segments(&partition, 2).await;
+            shard.pass(100).await;
+            shard.fill_segments(&partition, 3).await;
+            shard
+                .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
+                .await;
+            fs::remove_file(Path::new("/data/t-0/00000000000000000002.log")).unwrap();
+            let shard = shard.restart().await;
+            let partition = shard.parts.table.get(partition.id()).unwrap();
+            let due_start = || {
+                let retention = &shard.parts.retention;
+                retention.due_below(&partition, Offset(5)).start()
+            };
+            assert_eq!(due_start(), Offset(1));
+            partition.set_repair_state(Offset(2), Some(RepairState::Lost));
+            assert_eq!(due_start(), Offset(1));
+            partition.set_repair_state(Offset(2), None);
+            assert_eq!(due_start(), Offset(3));
+            partition.report_damage(Offset(2), &shard.parts.context);
+            assert_eq!(due_start(), Offset(1));
+            shard.pass(100).await;
+            assert_eq!(due_start(), Offset(4));
         });
     }
 

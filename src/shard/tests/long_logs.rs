@@ -193,6 +193,27 @@ fn a_start_notices_a_missing_segment_without_a_segment_table() {
 }
 
 #[test]
+fn a_later_segment_table_does_not_hide_a_missing_segment() {
+    TestShard::run(async |mut shard| {
+        let partition = shard.create("t", &[]).await;
+        append(&shard, 0..5, 10).await;
+        shard
+            .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
+            .await;
+        fs::remove_file(path("00000000000000000002.log")).unwrap();
+        shard = shard.restart().await;
+        assert!(shard.offsets(&current(&shard), 1).await.is_err());
+        append(&shard, 5..20, 10).await;
+        segment_tables::renew(&current(&shard)).await;
+        assert_eq!(file_count(&current(&shard), SEGMENT_TABLE_FILE), 1);
+        for _ in 0..2 {
+            shard = shard.restart().await;
+            assert_eq!(current(&shard).damaged_ranges()[0].offsets.start, Offset(2));
+        }
+    });
+}
+
+#[test]
 fn a_shortened_segment_is_salvaged_by_the_start_after_its_first_read() {
     TestShard::run(async |shard| {
         create_long(&shard, 20).await;

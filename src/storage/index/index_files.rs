@@ -142,20 +142,20 @@ pub fn check_ends(
     Ok(last)
 }
 
-/// The end of a sealed segment's last batch if that is before `end.offset`, as when the next
-/// segment is missing. `latest` comes from [`check_ends`], and usually saves reading the segment.
-/// `None` also if the last batch cannot be found: other checks find damage in the segment itself.
-pub(crate) fn early_end(
+/// Whether a sealed segment's last batch ends before `end.offset`, as when the next segment is
+/// missing. `latest` comes from [`check_ends`], and usually saves reading the segment.
+/// False if the last batch cannot be found: other checks find damage in the segment itself.
+pub(crate) fn ends_early(
     dir: &Path,
     base_offset: Offset,
     end: SegmentEnd,
     latest: Option<TimeIndexEntry>,
-) -> Result<Option<Offset>, FileError> {
+) -> Result<bool, FileError> {
     /// The most batches after the last index entry that are read. The default interval has 68.
     const UNINDEXED_BATCHES_MAX: usize = 1024;
 
     if latest.is_some_and(|latest| latest.offset.0 + 1 == end.offset.0) {
-        return Ok(None);
+        return Ok(false);
     }
     let index_path = path(dir, base_offset, SegmentFileKind::OffsetIndex);
     let indexed = last_entry::<OFFSET_INDEX_ENTRY_BYTES>(&index_path)?
@@ -170,10 +170,10 @@ pub(crate) fn early_end(
         };
         position = position.plus(header.size_bytes() as u64);
         if position == end.position {
-            return Ok(Some(header.next_offset()).filter(|next| *next < end.offset));
+            return Ok(header.next_offset() < end.offset);
         }
     }
-    Ok(None)
+    Ok(false)
 }
 
 /// `None` if the file has no valid batch header there.

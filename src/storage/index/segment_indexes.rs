@@ -35,29 +35,26 @@ impl SegmentIndexes {
         let size_bytes = fs::metadata(&segment)
             .map_err(FileError::of("look up", &segment))?
             .size_bytes();
-        if size_bytes != end.position.0 {
+        let is_resized = size_bytes != end.position.0;
+        if is_resized {
             tracing::error!(path = %segment.display(), size_bytes, expected_bytes = end.position.0, "a segment's file has changed its size; the next start checks it");
-            let rebuilt = index_files::rebuild_sealed_with(
-                directory,
-                base_offset,
-                end,
-                interval_bytes,
-                false,
-            )?;
-            // A start trusts the segment table only for segments that have indexes. These count as stored, so that nothing stores them.
-            partition_files::remove_indexes(directory, base_offset)?;
-            return Ok((Self::from(rebuilt.indexes), true));
-        }
-        match index_files::load_sealed(directory, base_offset, end, interval_bytes)? {
-            Ok((offsets, times)) => Ok((Self { offsets, times }, true)),
-            Err(damage) => {
-                let path: PathBuf = directory.join(format!("{:020}.index", base_offset.0));
-                tracing::warn!(path = %path.display(), reason = %damage, "rebuilding an index");
-                let rebuilt =
-                    index_files::rebuild_sealed(directory, base_offset, end, interval_bytes)?;
-                Ok((Self::from(rebuilt.indexes), rebuilt.is_stored))
+        } else {
+            match index_files::load_sealed(directory, base_offset, end, interval_bytes)? {
+                Ok((offsets, times)) => return Ok((Self { offsets, times }, true)),
+                Err(damage) => {
+                    let path: PathBuf = directory.join(format!("{:020}.index", base_offset.0));
+                    tracing::warn!(path = %path.display(), reason = %damage, "rebuilding an index");
+                }
             }
         }
+        let rebuilt =
+            index_files::rebuild_sealed_with(directory, base_offset, end, interval_bytes, false)?;
+        let is_damaged = is_resized || rebuilt.scanned.next_offset < end.offset;
+        if is_damaged {
+            // A start trusts the segment table only for segments that have indexes. These count as stored, so that nothing stores them.
+            partition_files::remove_indexes(directory, base_offset)?;
+        }
+        Ok((Self::from(rebuilt.indexes), is_damaged || rebuilt.is_stored))
     }
 
     /// All entries, encoded for the index files.

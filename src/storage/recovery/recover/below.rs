@@ -2,12 +2,10 @@
 
 use tracing::{debug, error};
 
-use super::{CheckedSegments, DamagedSegment, Recovery, Repair, SealedSegmentInfo};
-use crate::directory::partition_files::written_at;
+use super::{CheckedSegments, DamagedSegment, Recovery, SealedSegmentInfo};
+use crate::directory::partition_files::{remove_indexes, written_at};
 use crate::index::index_files;
 use crate::index::offset_index::{IndexDamage, SegmentEnd};
-use crate::index::time_index::TimeIndexEntry;
-use crate::recovery::scan::ScanStop;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::file_error::FileError;
 
@@ -48,14 +46,15 @@ impl Recovery<'_> {
                 0 => Err(IndexDamage::EndLost),
                 _ => index_files::check_ends(self.dir, base_offset, end)?,
             };
+            let checked = match checked {
+                Ok(latest) if index_files::ends_early(self.dir, base_offset, end, latest)? => {
+                    Err(IndexDamage::EndLost)
+                }
+                checked => checked,
+            };
             let mut before = None;
             let latest = match checked {
-                Ok(latest) => {
-                    below
-                        .damaged
-                        .extend(self.missing_after(base_offset, end, latest)?);
-                    latest
-                }
+                Ok(latest) => latest,
                 Err(damage) => {
                     let path = self.path_of(base_offset);
                     debug!(path = %path.display(), %damage, "rebuilding the indexes of a sealed segment");
@@ -69,14 +68,17 @@ impl Recovery<'_> {
                         base_offset,
                         end,
                         self.rules.index_interval_bytes,
-                        // When salvaging, store no indexes for a damaged segment, so that the next start finds the damage again after a crash.
-                        size_bytes > 0 && !matches!(self.repair, Repair::Salvage { .. }),
+                        false,
                     )?;
                     below.bytes_read += scanned.bytes_read;
                     self.scans.advance(self.dir, scanned.bytes_read)?;
-                    if scanned.next_offset < end_offset {
+                    let is_damaged = scanned.next_offset < end_offset;
+                    if is_damaged {
+                        // No start trusts the table's row of a segment without indexes, so each
+                        // start finds the damage again.
+                        remove_indexes(self.dir, base_offset)?;
                         let (position, offset) = (scanned.position, scanned.next_offset);
-                        error!(path = %path.display(), %position, %offset, stop = ?scanned.stop, "a sealed segment is damaged");
+                        error!(path = %path.display(), %position, %offset, %end_offset, stop = ?scanned.stop, "a sealed segment is damaged, or the next one is missing");
                         before = self
                             .table
                             .as_ref()
@@ -89,7 +91,7 @@ impl Recovery<'_> {
                         });
                     }
                     let latest = indexes.latest();
-                    unstored_indexes = (!is_stored).then_some(indexes);
+                    unstored_indexes = (!is_stored && !is_damaged).then_some(indexes);
                     latest
                 }
             };
@@ -108,25 +110,5 @@ impl Recovery<'_> {
             });
         }
         Ok(below)
-    }
-
-    /// Finds records that are missing between an intact segment and the next one.
-    fn missing_after(
-        &self,
-        base_offset: Offset,
-        end: SegmentEnd,
-        latest: Option<TimeIndexEntry>,
-    ) -> Result<Option<DamagedSegment>, FileError> {
-        let Some(offset) = index_files::early_end(self.dir, base_offset, end, latest)? else {
-            return Ok(None);
-        };
-        let path = self.path_of(base_offset);
-        error!(path = %path.display(), from = %offset, to = %end.offset, "records are missing after a segment");
-        Ok(Some(DamagedSegment {
-            path,
-            position: end.position,
-            offset,
-            stop: ScanStop::EndOfFile,
-        }))
     }
 }

@@ -178,8 +178,7 @@ impl Recovery<'_> {
         let aborted = log.producers.transactions().aborted();
         // The rebuilt indexes of a segment would make the next start trust its old row.
         self.table.is_some() && log.indexes_rebuilt > 0
-            // A new row would hide a segment's damage from the next start.
-            || log.damaged.is_empty() && segment_table::is_due(
+            || segment_table::is_due(
                 log.sealed.len(),
                 aborted,
                 unlisted.map(|segment| segment.size_bytes),

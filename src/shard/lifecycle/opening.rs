@@ -122,7 +122,8 @@ pub enum OpenError {
     #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
     /// The new replica's directory is created only once the removed replica's journal (write-ahead log) entries are excluded from replay.
-    /// Otherwise crash recovery would replay them into the new replica.
+    /// Otherwise crash recovery would replay them into the new replica. The same holds for the
+    /// removed replica's synced end.
     #[error("the journal may hold entries of a removed replica of the partition")]
     StaleJournal,
 }
@@ -303,21 +304,22 @@ impl PartitionToOpen {
             .then_some(start)
     }
 
-    /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker. Returns
-    /// whether the replica is such a new one. Does blocking I/O.
+    /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker.
+    /// Does blocking I/O.
     fn clear_earlier_replica(
         &self,
         directory: &PartitionDirectory,
         log_dir: &LogDir,
         displaced: &mut Vec<PathBuf>,
-    ) -> Result<bool, OpenError> {
+    ) -> Result<(), OpenError> {
         // Only a new replica may lack its directory. If a replica that has been in sync has none, it has lost its log.
         let may_be_new = matches!(self.open_reason, OpenReason::Creation)
             || !self.state().counts_on(self.node, Loss::Everything);
         if !may_be_new || !directory.awaits_creation()? {
-            return Ok(false);
+            return Ok(());
         }
-        if log_dir.stored_journal().has_entries(self.partition) || log_dir.failure().is_some() {
+        let journal = log_dir.stored_journal();
+        if journal.outlives_restart(self.partition) || log_dir.failure().is_some() {
             Reached::StaleEntriesVoided.count();
             return Err(OpenError::StaleJournal);
         }
@@ -325,7 +327,8 @@ impl PartitionToOpen {
         Reached::StaleDirectoryReplaced.count_if(stale.is_some());
         displaced.extend(stale);
         log_dir.high_watermarks().forget(self.partition);
-        Ok(true)
+        journal.forget_synced_end(self.partition);
+        Ok(())
     }
 
     /// Creates or verifies the partition's directory, and recovers its log. Directories that were renamed to free the name are added to
@@ -342,7 +345,7 @@ impl PartitionToOpen {
         } = self;
 
         let directory = self.directory(log_dir);
-        let is_added = self.clear_earlier_replica(&directory, log_dir, displaced)?;
+        self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.open_reason {
             OpenReason::Creation => Expected::Nothing,
             OpenReason::UnfinishedCreation | OpenReason::GivenUp => Expected::Anything,
@@ -377,13 +380,7 @@ impl PartitionToOpen {
                 !self.state().is_replicated(),
             )?;
         }
-        let crash = match self.crash(journal) {
-            // A stored synced end belongs to an earlier replica, even if its directory is gone.
-            Crash::PowerLoss { .. } if is_added => Crash::PowerLoss {
-                synced_end: Offset::default(),
-            },
-            crash => crash,
-        };
+        let crash = self.crash(journal);
         let lost_entries = self.lost_entries(journal);
         let repair = if self.can_fetch_again() {
             Repair::FromLeader

@@ -36,7 +36,7 @@
 //! | 14 | Entries of a partition that cannot be opened yet | The manifest and the guard keep them, and the broker runs without a journal. |
 //! | 15 | A crash during replay | The next start replays the same entries again. |
 //! | 16 | A newer format version | The broker does not start. |
-//! | 17 | Entries of a replica that was removed, whose broker has the partition again | They are invalidated before the new directory is created. |
+//! | 17 | Entries or the synced end of a replica that was removed, whose broker has the partition again | They are invalidated before the new directory is created. |
 //! | 18 | A block with one flipped bit | The bit is corrected. If the block was acknowledged, the ring still counts as damaged. |
 //! | 19 | An unverified entry | It is replayed only into a partition without other replicas. Like a corrected entry, it never replaces bytes of a segment. |
 //! | 20 | An entry that overlaps an earlier one, after a missing block | A revoke entry is lost. The earlier entries are ignored. |

@@ -73,7 +73,9 @@ pub struct StoredJournal {
     manifest: Mutex<Option<Manifest>>,
     is_free_space_released: AtomicBool,
     /// Set if the directory may have lost its unsynced writes, through a reboot or a remount.
-    synced_ends: Option<SyncedEnds>,
+    synced_ends: Option<Mutex<SyncedEnds>>,
+    /// Set once the manifest makes later starts ignore the synced ends, except for held partitions.
+    are_synced_ends_void: AtomicBool,
     is_power_loss_noted: AtomicBool,
 }
 
@@ -234,7 +236,7 @@ impl StoredJournal {
                 .retain(|partition, _| held.contains(partition));
         }
         self.journaled = journaled;
-        self.synced_ends = has_lost_unsynced.then_some(synced_ends);
+        self.synced_ends = has_lost_unsynced.then_some(Mutex::new(synced_ends));
         self.held_before.clone_from(&manifest.held);
         self.manifest = Mutex::new(Some(manifest));
         Ok(true)
@@ -533,6 +535,7 @@ impl StoredJournal {
             }
         }
         self.waiting().retain(|partition, _| is_held(partition));
+        self.are_synced_ends_void.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -544,7 +547,7 @@ impl StoredJournal {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.waiting)
     }
 }
 
@@ -558,6 +561,13 @@ pub trait CrashEvidence {
 
     /// What the end of the previous process may have done to the log that `partition` had in this directory.
     fn crash_of(&self, partition: TopicPartition) -> Crash;
+
+    /// Whether the next start could still apply entries or a synced end to `partition`. The synced
+    /// ends count also after a kill, when this start has not read them: a power loss may follow.
+    fn outlives_restart(&self, partition: TopicPartition) -> bool;
+
+    /// Drops the synced end that this start has read, because it belongs to a removed replica.
+    fn forget_synced_end(&self, partition: TopicPartition);
 }
 
 impl CrashEvidence for StoredJournal {
@@ -577,10 +587,27 @@ impl CrashEvidence for StoredJournal {
         match &self.synced_ends {
             _ if !self.may_cover(partition) => Crash::Unknown,
             Some(ends) => Crash::PowerLoss {
-                synced_end: ends.get(&partition).copied().unwrap_or_default(),
+                synced_end: locked(ends).get(&partition).copied().unwrap_or_default(),
             },
             None if self.ring_count == 0 => Crash::Unknown,
             None => Crash::Kill,
         }
     }
+
+    fn outlives_restart(&self, partition: TopicPartition) -> bool {
+        self.has_entries(partition)
+            || self.ring_count > 0
+                && self.may_cover(partition)
+                && !self.are_synced_ends_void.load(Ordering::Relaxed)
+    }
+
+    fn forget_synced_end(&self, partition: TopicPartition) {
+        if let Some(ends) = &self.synced_ends {
+            locked(ends).remove(&partition);
+        }
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

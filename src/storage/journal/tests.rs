@@ -18,7 +18,8 @@ use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
 use super::ring::{BlockSequence, HEADER_BYTES, RING_BYTES_MIN, Ring, RingPlace};
 use super::rings::{self, PreparedRing, ring_path};
 use super::slots::ACK_BUFFER_VERSION;
-use super::stored::{JournalError, StoredJournal};
+use super::stored::{CrashEvidence, JournalError, StoredJournal};
+use super::synced_ends::SyncedEndsFile;
 use super::{RingDamage, guard};
 use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::cleaner;
@@ -490,5 +491,27 @@ fn replay_extends_a_segment_to_whole_sectors_so_that_it_does_not_look_sealed() {
         data.replay();
         assert_eq!(data.text(A, 0), "abcd");
         assert_eq!(fs::metadata(data.segment(A, 0)).unwrap().len(), size_bytes);
+    }
+}
+
+#[test]
+fn case_17_a_synced_end_reaches_the_next_start_until_the_journal_is_invalidated() {
+    for held in [vec![], vec![B]] {
+        let mut data = Data::new();
+        data.write(appending(B, 0, 0, "x"));
+        let ends = [(A, Offset(5))].into();
+        let file = SyncedEndsFile::of(&data.rings[0]);
+        file.write(&ends, true).unwrap();
+        let start = || StoredJournal::read(data.path()).unwrap();
+        assert!(start().outlives_restart(A), "after a kill");
+        data.reboot();
+        let journal = start();
+        assert_eq!(journal.crash_of(A).synced_end(), Offset(5));
+        journal.forget_synced_end(A);
+        assert_eq!(journal.crash_of(A).synced_end(), Offset::ZERO);
+        assert!(journal.outlives_restart(A));
+        journal.hold_only(&BTreeSet::from_iter(held)).unwrap();
+        assert!(!journal.outlives_restart(A));
+        assert_eq!(start().crash_of(A).synced_end(), Offset::ZERO);
     }
 }

@@ -166,6 +166,19 @@ fn a_start_notices_a_missing_segment_of_an_only_replica() {
 }
 
 #[test]
+fn a_salvage_without_a_checkpoint_keeps_the_segments_after_a_missing_one() {
+    TestShard::run(async |shard| {
+        create_long(&shard, 20).await;
+        shard.pass(1).await;
+        for name in ["00000000000000000009.log", CHECKPOINT_FILE] {
+            fs::remove_file(path(name)).unwrap();
+        }
+        let shard = shard.restart_after_kill().await;
+        assert_eq!(offsets(&shard).await, Vec::from_iter((0..9).chain(10..20)));
+    });
+}
+
+#[test]
 fn a_start_notices_a_missing_segment_without_a_segment_table() {
     for is_replicated in [false, true] {
         TestShard::run(async move |mut shard| {

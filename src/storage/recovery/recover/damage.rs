@@ -12,7 +12,7 @@ use crate::recovery::salvage::{DamagedLog, LostEntries, Salvage};
 use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
 use crate::segment::abandoned_segments::holds_nothing;
-use crate::segment::segment_table;
+use crate::segment::segment_table::{self, SegmentTable};
 use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
 use corelog_io::clock::Clock;
@@ -68,12 +68,6 @@ impl Recovery<'_> {
         if !ends_early && below.damaged.is_empty() {
             return Ok(None);
         }
-        if self.table.is_some() {
-            self.scans.begin(self.dir, self.files.segments.values())?;
-            // A salvage needs the real size of each file, and replaces segments.
-            segment_table::remove(self.dir)?;
-            return Ok(Some(self.repair));
-        }
         if self.files.segments.is_empty() && lost_entries.is_some() {
             // The log has no segment, so create one to hold the empty batch that skips the lost offsets.
             partition_files::create_if_missing(self.dir, end.segment)?;
@@ -92,7 +86,11 @@ impl Recovery<'_> {
             warn!(path = %self.dir.display(), "the log is damaged; evicting the segments that the remote store has");
             return Ok(Some(self.repair));
         }
-        match log.rewrite(self.rules.now_ns, self.scans) {
+        // A salvage needs the real size of each file, not the size in the segment table.
+        let measured = self.table.as_ref().map(|_| PartitionFiles::list(self.dir));
+        let measured = measured.transpose()?;
+        let files = measured.as_ref().unwrap_or(&self.files);
+        match (DamagedLog { files, ..log }).rewrite(self.rules.now_ns, self.scans) {
             // Postpone the salvage on a full disk if the damage is only below the recovery point: recovery truncates nothing for such damage.
             Err(error) if error.is_disk_full() && !ends_early => {
                 warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");
@@ -100,7 +98,10 @@ impl Recovery<'_> {
             }
             Err(error) => Err(error),
             Ok(None) => Ok(None),
-            Ok(Some(salvage)) => salvage.commit().map(|()| Some(Repair::FromLeader)),
+            Ok(Some(salvage)) => {
+                segment_table::remove(self.dir)?;
+                salvage.commit().map(|()| Some(Repair::FromLeader))
+            }
         }
     }
 
@@ -121,6 +122,7 @@ impl Recovery<'_> {
             partition: self.partition,
             files: &self.files,
             checkpoint,
+            table_end: self.table.as_ref().map_or(Offset::ZERO, SegmentTable::end),
             log_start: self
                 .stored_start(checkpoint, first_segment)
                 .unwrap_or(first_segment),

@@ -74,6 +74,8 @@ pub(super) struct DamagedLog<'a> {
     pub partition: TopicPartition,
     pub files: &'a PartitionFiles,
     pub checkpoint: Option<&'a PartitionCheckpoint>,
+    /// The segment table proves a sync below this offset, even if the checkpoint is lost.
+    pub table_end: Offset,
     pub log_start: Offset,
     pub crash: Crash,
     /// Set if the journal may have lost acknowledged bytes of this log. Every bad or missing batch then counts as damage, and not as a torn write.
@@ -99,7 +101,7 @@ impl<'a> DamagedLog<'a> {
     /// The offset up to which the log is known to have been synced.
     pub fn synced_end(self) -> Offset {
         let point = self.checkpoint.map(|stored| stored.recovery_point.offset);
-        point.unwrap_or_default().max(self.crash.synced_end())
+        point.unwrap_or(self.table_end).max(self.crash.synced_end())
     }
 
     /// Whether the log is damaged at or after `from`, and not just torn. Reads little if a torn write is at `from`.

@@ -1,0 +1,64 @@
+//! What the stored journal tells about the end of the previous process.
+
+use std::sync::atomic::Ordering;
+
+use super::{StoredJournal, locked};
+use crate::recovery::recover::Crash;
+use corelog_base::model::TopicPartition;
+
+/// Extends the released `StoredJournal` with what it tells about the end of the previous process.
+pub trait CrashEvidence {
+    /// Reports that the broker has lost its power, which a directory without a journal cannot tell by itself.
+    fn note_power_loss(&self);
+
+    /// Whether the log that `partition` had in this directory may have lost its unsynced writes.
+    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool;
+
+    /// What the end of the previous process may have done to the log that `partition` had in this directory.
+    fn crash_of(&self, partition: TopicPartition) -> Crash;
+
+    /// Whether the next start could still apply entries or a synced end to `partition`. The synced
+    /// ends count also after a kill, when this start has not read them: a power loss may follow.
+    fn outlives_restart(&self, partition: TopicPartition) -> bool;
+
+    /// Drops the synced end that this start has read, because it belongs to a removed replica.
+    fn forget_synced_end(&self, partition: TopicPartition);
+}
+
+impl CrashEvidence for StoredJournal {
+    fn note_power_loss(&self) {
+        self.is_power_loss_noted.store(true, Ordering::Relaxed);
+    }
+
+    fn may_lack_unsynced(&self, partition: TopicPartition) -> bool {
+        match self.crash_of(partition) {
+            Crash::PowerLoss { .. } => true,
+            Crash::Kill => false,
+            Crash::Unknown => self.is_power_loss_noted.load(Ordering::Relaxed),
+        }
+    }
+
+    fn crash_of(&self, partition: TopicPartition) -> Crash {
+        match &self.synced_ends {
+            _ if !self.may_cover(partition) => Crash::Unknown,
+            Some(ends) => Crash::PowerLoss {
+                synced_end: locked(ends).get(&partition).copied().unwrap_or_default(),
+            },
+            None if self.ring_count == 0 => Crash::Unknown,
+            None => Crash::Kill,
+        }
+    }
+
+    fn outlives_restart(&self, partition: TopicPartition) -> bool {
+        self.has_entries(partition)
+            || self.ring_count > 0
+                && self.may_cover(partition)
+                && !self.are_synced_ends_void.load(Ordering::Relaxed)
+    }
+
+    fn forget_synced_end(&self, partition: TopicPartition) {
+        if let Some(ends) = &self.synced_ends {
+            locked(ends).remove(&partition);
+        }
+    }
+}

@@ -202,6 +202,16 @@ fn a_broker_starts_though_the_disk_has_no_room_for_a_topics_directories() {
 
 #[test]
 fn groups_wait_for_the_offsets_topic_on_a_full_disk_and_continue_when_space_returns() {
+    let was_full = (0..5).any(|_| commit_without_offsets_topic());
+    assert!(was_full, "the group's partition always finds room");
+}
+
+/// False if the group's partition was created, because the broker or the file system had released
+/// space after the disk was filled.
+fn commit_without_offsets_topic() -> bool {
+    /// The partition of the group `group`, out of four.
+    const GROUP_PARTITION: &str = "__consumer_offsets-3";
+
     let disk = SmallDisk::new(DISK_BYTES);
     let (data, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
     let broker = start_and_fill(&data, &ballast, &["offsets.topic.num.partitions=4"]);
@@ -218,6 +228,12 @@ fn groups_wait_for_the_offsets_topic_on_a_full_disk_and_continue_when_space_retu
         CoordinatorLoadInProgress.code(),
     ];
     let code = commit(&mut client, "group", "first", 0, 1);
+    let is_created = fs::metadata(data.join(GROUP_PARTITION).join("partition.metadata"))
+        .is_ok_and(|file| file.len() > 0);
+    if code == 0 && is_created {
+        broker.stop();
+        return false;
+    }
     assert!(waits.contains(&code), "{code}\n{}", broker.log());
 
     empty(&ballast);
@@ -228,4 +244,5 @@ fn groups_wait_for_the_offsets_topic_on_a_full_disk_and_continue_when_space_retu
     });
     assert_eq!(client.ask(2, &find).error_code, 0);
     broker.stop();
+    true
 }

@@ -28,6 +28,7 @@ def killed_under_load(scene, clients, seed):
     committers = [Committer(scene, f"{scene.name}-commits-{n}", topic.name) for n in range(COMMITTING_GROUPS)]
     for committer in committers:
         committer.start()
+    eventually(lambda: all(committer.confirmed or committer.failure for committer in committers), "every committer's first commit")
     time.sleep(rng.uniform(0.3, 1.2))
     before = {member: (len(member.handled), list(member.committed)) for members in groups.values() for member in members}
     scene.broker.kill9()
@@ -66,14 +67,14 @@ def commit_all_sorts(scene, topic):
 def check_kept(scene, kept):
     connection = scene.wire()
     for group, want in kept.items():
-        got = eventually(lambda: loaded(connection, group), f"the coordinator of {group}")
+        got, _ = eventually(lambda: loaded(connection, group), f"the coordinator of {group}")
         expect(got, want, f"what {group} had committed")
         expect(wire.describe(connection, group)[:2], (wire.NONE, "Empty"), f"{group} described")
 
 
 def loaded(connection, group):
     answer, error = wire.fetch_offsets(connection, group)
-    return answer if error == wire.NONE else None
+    return (answer, error) if error == wire.NONE else None
 
 
 class Committer(threading.Thread):
@@ -105,7 +106,8 @@ class Committer(threading.Thread):
     def check(self):
         expect(self.failure, None, "a commit's failure")
         connection = self.scene.wire()
-        got = eventually(lambda: loaded(connection, self.group), f"the coordinator of {self.group}")
+        got, _ = eventually(lambda: loaded(connection, self.group), f"the coordinator of {self.group}")
+        expect(list(got), [(self.topic, 0)], f"the partitions of {self.group} after {self.confirmed} acknowledged commits")
         offset, epoch, text, _ = got[self.topic, 0]
         expect(self.confirmed <= offset <= self.sent, True, f"{offset} is within {self.confirmed} confirmed, {self.sent} sent")
         expect((epoch, text), (2, f"number {offset}"), "epoch and metadata")

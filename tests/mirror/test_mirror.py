@@ -62,7 +62,10 @@ class Rules:
         send(idempotent, "ids", ["running"])
         transact(transactional, "ids", ["running"])
         start_producers(target, "ids", "new")
-        assert target.values("ids") == [*source.values("ids"), "running", "running", "new", "new"]
+        expected = [*source.values("ids"), "running", "running", "new", "new"]
+        assert [record["value"] for record in target.records("ids")] == expected
+        # A commit is acknowledged before its marker is written.
+        until("the last transaction is committed", lambda: target.values("ids") == expected)
         old, new = ({struct.unpack_from(">q", batch, 39) for batch in part} for part in (copied, target.batches("ids")[len(copied) :]))
         assert len(new & old) >= 2, "the running producers' ids did not collide"
         fresh.stop()

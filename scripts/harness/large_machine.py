@@ -59,7 +59,10 @@ def write_everywhere(cluster: LocalCluster, topic: str, partition_count: int, tr
     for partition in range(partition_count):
         producer.produce(topic, b"record", partition=partition, on_delivery=lambda error, _: errors.append(error))
     producer.flush(TIMEOUT_S)
-    assert errors.count(None) == partition_count, f"{errors.count(None)} of {partition_count} partitions acknowledged their record"
+    # A KafkaError cannot be compared with None, as `errors.count` would do.
+    acknowledged = sum(error is None for error in errors)
+    reasons = {str(error) for error in errors if error is not None}
+    assert acknowledged == partition_count, f"{acknowledged} of {partition_count} partitions acknowledged their record: {reasons}"
     if transactional_id:
         producer.commit_transaction(TIMEOUT_S)
 

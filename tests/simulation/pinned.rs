@@ -112,6 +112,7 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
 /// Like `ONCE_FAILED`, for `--copies`.
 pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
     (56, "the checker judged by an old image"),
+    (65, "an unverified leader's earliest offset was too high"),
     (
         79,
         "the checker held a copy that had just rejoined to acks=1",

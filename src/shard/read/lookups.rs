@@ -177,6 +177,14 @@ impl Lookups {
             .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
+            // Only an unverified leader's log can end below the log start offset. If no replica has the deleted records either, the election
+            // lowers that offset, and a consumer that started there would skip new records.
+            OffsetAt::Earliest | OffsetAt::EarliestLocal
+                if !is_debugging
+                    && self.log_start(partition) > partition.replica().log().end().offset =>
+            {
+                return Err(PartitionError::OffsetNotAvailable.into());
+            }
             // The first records may exist only on a replica that is down. Skip them, so that a new consumer does not wait for that replica.
             OffsetAt::Earliest if partition.is_prefix_unavailable(&self.context) => {
                 Some(without_time(partition.evicted_end()))

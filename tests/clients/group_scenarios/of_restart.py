@@ -73,6 +73,7 @@ def check_kept(scene, kept):
 
 
 def loaded(connection, group):
+    """None while the coordinator loads. A pair, because `eventually` would also wait on a group without offsets."""
     answer, error = wire.fetch_offsets(connection, group)
     return (answer, error) if error == wire.NONE else None
 

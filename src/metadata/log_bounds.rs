@@ -43,6 +43,17 @@ impl LogBounds {
     }
 }
 
+/// Whether a leader whose log ends at `end` must give up leadership, because the log start offset
+/// or the compacted end lies above `end`. Such a leader has lost committed records, and its new
+/// records would count as deleted or compacted. An election that knows `end` lowers both offsets.
+///
+/// An unverified leader may stay, because it accepts no writes. An only replica ignores both offsets.
+pub fn is_too_short_to_lead(state: &Partition, end: Offset) -> bool {
+    state.is_replicated()
+        && !state.has_unverified_leader()
+        && end < state.log_start.max(state.bounds.compacted_end)
+}
+
 impl Partition {
     /// The partition after its leader has reported the log start offset `start`. `None` if nothing changes.
     pub(super) fn with_log_start(&self, start: Offset, level: ClusterLevel) -> Option<Self> {

@@ -1,6 +1,7 @@
 //! The partition changes that a replica requests from the controller (like Kafka's AlterPartition), and the rules for granting them. The
 //! replica learns the result from the next metadata image.
 
+use super::log_bounds::is_too_short_to_lead;
 use super::nodes::Nodes;
 use super::partition::{Candidate, LogEnd, Loss, Partition};
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
@@ -35,6 +36,7 @@ pub enum RequestedChange {
         min_in_sync_count: usize,
     },
     /// From any replica, while the partition has no leader or one that may have lost records in a crash: the replica's log end, for the election.
+    /// From a leader whose log ends below the log start offset or the compacted end: start that election.
     Stand(LogEnd),
     /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From a leader that is
     /// read-only because it may have lost records in a crash: stop waiting for a second replica to compare logs with.
@@ -120,6 +122,9 @@ impl PartitionRequest {
                 it.candidates.push(Candidate { node: from, end });
                 it.elect(nodes, |_| 0);
             }),
+            RequestedChange::Stand(end) if leads && is_too_short_to_lead(before, end.offset) => {
+                before.after_withdrawal(from, Loss::Something, nodes)
+            }
             RequestedChange::ElectUnclean if is_vacant => {
                 // Electing a newly added replica that has copied nothing would discard all records of the partition. Only an operator may do that.
                 let is_new_and_empty = |node| {

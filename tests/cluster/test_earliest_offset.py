@@ -93,3 +93,24 @@ def test_an_unverified_leader_withholds_an_earliest_offset_above_its_log_end_so_
         until("the consumer has the last record", lambda: (6, "z") in reader.poll().records)
         assert reader.records == list(enumerate("vwxyz", start=2))
     assert list_offset(topic, leader, EARLIEST) == (0, 2)
+
+
+def test_a_leader_without_a_second_log_keeps_new_records_below_the_former_log_start_offset(start_cluster, folder):
+    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2"])
+    lose_deleted_records(cluster, topic)
+    for directory in (cluster.path(2, "data"), folder / "metadata-2"):
+        shutil.rmtree(directory)
+    for node in (CONTROLLER, 1):
+        cluster.script("restart", node)
+    until("broker 1 is the unverified leader", lambda: cluster.of_shards(1, "unverified_partitions") == 1)
+    cluster.script("restart", 2)
+    topic.confirm(topic.await_isr(*BROKERS), "vwxyz")
+    # Each new leader applies the log start offset of the metadata.
+    for node in BROKERS:
+        cluster.script("restart", node)
+        leader = topic.await_isr(*BROKERS)
+        assert list_offset(topic, leader, EARLIEST) == (0, 2)
+    with contextlib.closing(Reader(cluster.bootstrap, topic.topic)) as reader:
+        until("the consumer has the last record", lambda: (6, "z") in reader.poll().records)
+        assert reader.records == list(enumerate("vwxyz", start=2))

@@ -278,3 +278,43 @@ fn ending_the_wait_elects_the_longest_running_log_and_is_remembered_until_all_ar
     assert!(cluster.change_isr(&[3], 2));
     assert_eq!(cluster.state().verification, Default::default());
 }
+
+#[test]
+fn a_leader_below_the_log_start_or_the_compacted_end_is_elected_again_with_lower_bounds() {
+    for raise in [
+        RequestedChange::RaiseStart,
+        RequestedChange::RaiseCompactedEnd,
+    ] {
+        let mut cluster = Cluster::new(&[1, 2]);
+        assert!(cluster.ask(1, raise(Offset(5))));
+        cluster.set_fenced(&[1, 2], true);
+        cluster.restart(1, Ending::Killed);
+        cluster.restart(2, Ending::NewDirectory);
+        cluster.expect(1, &[]);
+        cluster.report(1, 2);
+        assert_eq!(cluster.state().leader, None);
+        cluster.report(1, 2);
+        cluster.expect(1, &[]);
+        let state = cluster.state();
+        assert_eq!(state.log_start.max(state.bounds.compacted_end()), Offset(2));
+    }
+}
+
+#[test]
+fn only_a_leader_below_the_log_start_yields_and_an_eligible_replica_keeps_that_offset() {
+    for level in ClusterLevel::all() {
+        let mut cluster = Cluster::at_level(level, &[1, 2]);
+        assert!(cluster.ask(1, RequestedChange::RaiseStart(Offset(5))));
+        for (node, offset) in [(1, Offset(5)), (2, Offset(2))] {
+            let epoch = LeaderEpoch::FIRST;
+            assert!(!cluster.ask(node, RequestedChange::Stand(LogEnd { epoch, offset })));
+        }
+        cluster.set_fenced(&[2], true);
+        cluster.report(1, 2);
+        cluster.report(1, 2);
+        assert_eq!(cluster.state().leader, None);
+        cluster.set_fenced(&[2], false);
+        cluster.expect(2, &[]);
+        assert_eq!(cluster.state().log_start, Offset(5));
+    }
+}

@@ -19,7 +19,7 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_metadata::Partition;
+use corelog_metadata::{Partition, is_too_short_to_lead};
 use corelog_partition::follower::Follower;
 use corelog_partition::leader::Leadership;
 
@@ -91,7 +91,15 @@ impl Roles {
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
         {
             Some(leader) if leader == self.context.me() => {
+                let end = partition.replica().log().end().offset;
                 if self.must_reset(partition, state) {
+                    self.resign(partition, &PartitionError::NotLeader);
+                } else if is_too_short_to_lead(state, end) {
+                    tracing::warn!(
+                        topic = %partition.topic(), partition = %partition.id().partition, %end,
+                        log_start = %state.log_start, compacted_end = %state.bounds.compacted_end(),
+                        "the elected replica has lost committed records; asking for a new election"
+                    );
                     self.resign(partition, &PartitionError::NotLeader);
                 } else {
                     self.lead(partition, state);

@@ -21,7 +21,9 @@ use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, Loss, Nodes, Partition, RequestedChange};
+use corelog_metadata::{
+    ClusterLevel, Loss, Nodes, Partition, RequestedChange, is_too_short_to_lead,
+};
 use corelog_partition::leader::Acks;
 
 const ROUND: Duration = Duration::from_millis(250);
@@ -133,7 +135,9 @@ impl IsrReview {
                         self.unverified
                             .requested_change(&partition, state, &self.context)
                     }
-                    Some(leader) if leader == me => self.lead(&partition, state, nodes),
+                    Some(leader) if leader == me => self
+                        .report_of_short_log(&partition, state)
+                        .or_else(|| self.lead(&partition, state, nodes)),
                     Some(_) => None,
                 };
                 if matches!(requested_change, Some(RequestedChange::Stand(_)))
@@ -163,6 +167,22 @@ impl IsrReview {
         let withdrawal = loss.map(RequestedChange::Withdraw);
         self.alter_partition
             .set(id, state, nodes, withdrawal.or(requested_change));
+    }
+
+    /// The request for a new election, if this elected replica's log is too short to lead. A reset
+    /// from the remote store comes first, because it may extend the log.
+    fn report_of_short_log(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+    ) -> Option<RequestedChange> {
+        let end = partition.replica().log_end();
+        let is_due = is_too_short_to_lead(state, end.offset)
+            && partition.check_usable().is_ok()
+            && partition
+                .wanted_reset(&self.context.newest_image(), self.context.me())
+                .is_none();
+        is_due.then_some(RequestedChange::Stand(end))
     }
 
     /// How much data a replica that is not open may have lost. A missing log counts as lost only once another replica has the records.

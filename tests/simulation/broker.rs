@@ -116,7 +116,7 @@ impl Setup {
         ];
         let journal = journal.map(|(name, bytes)| (name.to_owned(), bytes.to_string()));
         Self {
-            settings: [settings, &journal].concat(),
+            settings: [&journal, settings].concat(),
             shard_count: rng.random_range(1..=shard_count_max),
             write_back_bytes,
             tail_cache_bytes,

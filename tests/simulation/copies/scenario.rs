@@ -15,14 +15,10 @@ use corelog_io::planted::Planted;
 use corelog_io::simulation::{DiskFaults, NetworkFaults, Running};
 use rand::RngExt;
 
-use super::admin;
-use super::consumer::Consumer;
 use super::disk_rules;
-use super::disks::{Disks, WHOLE_TOPICS};
-use super::group::Member;
+use super::disks::Disks;
 use super::load::{Load, Topic};
-use super::producer::Producer;
-use super::{move_rules, mover, offsets};
+use super::{move_rules, mover};
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::counts::Counts;
 use crate::killed_steps;
@@ -39,6 +35,7 @@ mod health;
 mod journal_faults;
 mod lasting_faults;
 mod losses;
+mod lost_deletion;
 mod lost_manifests;
 mod lost_records;
 mod majority_loss;
@@ -46,6 +43,7 @@ mod moves;
 mod numbered_log;
 mod only_replica;
 mod operators;
+mod plain;
 mod resets;
 mod self_healing;
 mod several_disks;
@@ -221,87 +219,6 @@ pub fn run(
 
 /// A step returns `None` if the simulation has failed.
 impl Scenario {
-    fn play(&mut self, seed: u64, planted: Option<Planted>) -> Option<()> {
-        self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
-        self.watch()?;
-        if tombstones::is_used(seed, planted) {
-            self.compact_with_lagging_cleaner(tombstones::Removal::Tombstones)?;
-        }
-        if tombstones::restores_replica(seed, planted) {
-            self.restore_compacted_replica()?;
-        }
-        if only_replica::is_used(seed, planted) {
-            self.damage_only_replica()?;
-        }
-        self.damage_aged_log(seed, planted)?;
-        let mut clients = vec![
-            self.spawn(admin::run),
-            self.spawn(|it| Member::new(it).run()),
-            self.spawn(offsets::change_and_reread),
-            self.spawn(offsets::commit_for_recreated_topic),
-        ];
-        for topic in Topic::ALL {
-            clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));
-            clients.push(self.spawn(move |it| Consumer::new(it, topic).run()));
-            clients.push(self.spawn(move |load| Consumer::new(load, topic).run_on_followers()));
-            clients.push(self.spawn(move |load| Consumer::new(load, topic).list_latest()));
-        }
-        clients.extend(
-            WHOLE_TOPICS.map(|topic| self.spawn(move |it| Producer::new(it, topic).run_plain())),
-        );
-        if self.load.moves.are_used.get() {
-            clients.push(self.spawn(mover::run));
-        }
-        self.stage.run_for(300)?;
-        self.provoke(planted)?;
-        self.vary_moves(3)?;
-        if self.stage.rng.random_bool(0.3) {
-            self.outlast_group_writes()?;
-        }
-        for _ in 0..self.stage.rng.random_range(3..10) {
-            if self.stage.rng.random_bool(0.06) {
-                self.lose_cleaner_checkpoints()?;
-            }
-            if self.stage.rng.random_bool(0.06) {
-                self.without_moves(Self::cache_writes)?;
-            }
-            self.vary_moves(20)?;
-            self.inject_fault_and_restart()?;
-        }
-        if self.stage.rng.random_bool(0.25) {
-            self.without_moves(Self::check_disk_rules)?;
-        }
-        self.load.moves.pause_count.set(1);
-        if lasting_faults::are_used(seed, planted) {
-            self.endure_lasting_fault()?;
-        }
-        if self_healing::is_used(seed, planted) {
-            self.lose_broker_with_self_healing()?;
-        }
-        self.heal()?;
-        self.load.is_over.set(true);
-        clients.append(&mut self.move_steps);
-        self.finish("every request is answered", clients)?;
-        if self.stage.rng.random_bool(0.15) {
-            self.without_moves(Self::resume_expired_producer)?;
-        }
-        // Each round reads from different replicas.
-        for _ in 0..3 {
-            self.finish(
-                "every log is read",
-                Topic::ALL
-                    .map(|topic| self.spawn(move |it| Consumer::new(it, topic).inspect()))
-                    .into(),
-            )?;
-            self.move_leaders();
-        }
-        if stored_retries::are_used(seed, planted) {
-            self.without_moves(Self::retry_stored_batch)?;
-        }
-        self.heal()?;
-        self.expect_removed_replicas_deleted()
-    }
-
     /// From now on the disks are checked after every step.
     fn watch(&mut self) -> Option<()> {
         let (load, disks, harmed) = (self.load.clone(), self.disks.clone(), self.harmed.clone());

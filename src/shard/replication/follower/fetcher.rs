@@ -380,13 +380,18 @@ impl ReplicaFetcher {
         if let Some(partition) = self.with(ticket, |subscription| subscription.partition().clone())
         {
             let ended = self.members.borrow_mut().insert(ticket.partition, None);
-            ended
-                .flatten()
-                .expect("the subscription was just found")
-                .end(&self.parts.replies);
-            self.parts
-                .truncations
-                .on_leader_request(&partition, truncation);
+            let ended = ended.flatten().expect("the subscription was just found");
+            let must_withdraw = ended.must_withdraw(&self.context);
+            ended.end(&self.parts.replies);
+            // Withdraw only after this reply, which shows that the leader's log is not too short.
+            if must_withdraw {
+                let from = partition.replica().log().local_start();
+                partition.report_damage(from, &self.context);
+            } else {
+                self.parts
+                    .truncations
+                    .on_leader_request(&partition, truncation);
+            }
         }
     }
 

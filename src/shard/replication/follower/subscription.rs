@@ -105,10 +105,9 @@ fn may_miss_tombstone_or_marker(
         && replica.log().base() < replica.log().end().offset
         && !Planted::RestoredReplicaContinues.is_here();
     (has_earlier_records || has_open_transaction && last_subscribed_epoch != Some(epoch))
-        && image.partition(partition.id()).is_some_and(|state| {
-            replica.log().end().offset < state.bounds.compacted_end()
-                && !state.counts_on(context.me(), Loss::Everything)
-        })
+        && image
+            .partition(partition.id())
+            .is_some_and(|state| replica.log().end().offset < state.bounds.compacted_end())
 }
 
 impl Subscription {
@@ -158,6 +157,15 @@ impl Subscription {
             && health.failure_count() == self.failure_count
             && health.damage().map(|damage| damage.from) == self.damaged_at
             && self.partition.check_usable().is_ok()
+    }
+
+    /// Whether this follower must replicate its whole log again, but could still be elected. It must
+    /// withdraw before it deletes anything.
+    pub fn must_withdraw(&self, context: &ShardContext) -> bool {
+        let image = context.newest_image();
+        let state = image.partition(self.partition.id());
+        self.starts_over
+            && state.is_some_and(|state| state.counts_on(context.me(), Loss::Everything))
     }
 
     /// Builds the subscribe request for the leader. A damaged replica asks for a repair instead of batches. So does a replica that must

@@ -347,6 +347,7 @@ impl ReplicaFetcher {
                         {
                             // Look the subscription up again, because this replica may have stopped following while the bytes were arriving.
                             self.with(ticket, |subscription| match run {
+                                Ok(_) if subscription.must_withdraw() => {}
                                 Ok(run) => self.append(
                                     subscription,
                                     run,
@@ -357,6 +358,9 @@ impl ReplicaFetcher {
                             });
                         }
                         self.with(ticket, |subscription| {
+                            if subscription.must_withdraw() {
+                                return subscription.withdraw(&self.context);
+                            }
                             if size_bytes > 0 && subscription.has_uncommitted(high_watermark) {
                                 self.context.disk().on_served();
                             }
@@ -380,18 +384,13 @@ impl ReplicaFetcher {
         if let Some(partition) = self.with(ticket, |subscription| subscription.partition().clone())
         {
             let ended = self.members.borrow_mut().insert(ticket.partition, None);
-            let ended = ended.flatten().expect("the subscription was just found");
-            let must_withdraw = ended.must_withdraw(&self.context);
-            ended.end(&self.parts.replies);
-            // Withdraw only after this reply, which shows that the leader's log is not too short.
-            if must_withdraw {
-                let from = partition.replica().log().local_start();
-                partition.report_damage(from, &self.context);
-            } else {
-                self.parts
-                    .truncations
-                    .on_leader_request(&partition, truncation);
-            }
+            ended
+                .flatten()
+                .expect("the subscription was just found")
+                .end(&self.parts.replies);
+            self.parts
+                .truncations
+                .on_leader_request(&partition, truncation);
         }
     }
 

@@ -12,7 +12,7 @@ use crate::replication::throttle::{ThrottledRun, Throttles};
 use corelog_base::config::ThrottleSide;
 use corelog_base::model::{FilePosition, LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
-use corelog_metadata::{ClusterLevel, LogEnd, Loss};
+use corelog_metadata::{ClusterLevel, LogEnd, Loss, Partition};
 use corelog_partition::replication::receive_state::ReceiveState;
 use corelog_partition::replication::run_check::RunCheck;
 use corelog_peer::replication_message::{FromFollower, Position, Span, Ticket};
@@ -25,7 +25,7 @@ pub struct Subscription {
     /// The partition's failure count and damaged offset when it subscribed. A change of either ends the subscription.
     failure_count: u64,
     damaged_at: Option<Offset>,
-    starts_over: bool,
+    start: Start,
     /// The compacted and evicted offsets last reported to the leader. `None` until the leader has accepted the subscription, because it ignores
     /// earlier reports.
     reported: Option<Upkeep>,
@@ -110,6 +110,34 @@ fn may_miss_tombstone_or_marker(
             .is_some_and(|state| replica.log().end().offset < state.bounds.compacted_end())
 }
 
+/// What an undamaged follower does with its log when it subscribes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Start {
+    Continue,
+    /// See `may_miss_tombstone_or_marker`.
+    CopyAgain,
+    /// The log must be copied again, but the replica could still be elected, so it withdraws first.
+    /// Before that it sends its position, because a leader with an even shorter log must yield.
+    Withdraw,
+}
+
+impl Start {
+    fn of(partition: &HostedPartition, epoch: LeaderEpoch, context: &ShardContext) -> Self {
+        let is_counted_on = |state: &Partition| state.counts_on(context.me(), Loss::Everything);
+        if !may_miss_tombstone_or_marker(partition, epoch, context) {
+            Self::Continue
+        } else if context
+            .newest_image()
+            .partition(partition.id())
+            .is_some_and(is_counted_on)
+        {
+            Self::Withdraw
+        } else {
+            Self::CopyAgain
+        }
+    }
+}
+
 impl Subscription {
     /// Panics unless the replica is a follower.
     pub fn new(context: &ShardContext, partition: Rc<HostedPartition>, number: u64) -> Self {
@@ -122,8 +150,8 @@ impl Subscription {
         partition.reset().on_subscribing();
         let end = partition.replica().log_end();
         let damaged_at = partition.health().damage().map(|damage| damage.from);
-        let starts_over = may_miss_tombstone_or_marker(&partition, role.epoch(), context);
-        if damaged_at.is_none() && !starts_over {
+        let start = Start::of(&partition, role.epoch(), context);
+        if damaged_at.is_none() && start == Start::Continue {
             partition
                 .replication()
                 .set_last_subscribed_epoch(role.epoch());
@@ -133,7 +161,7 @@ impl Subscription {
             leader: process_of(role.leader(), context),
             failure_count: partition.health().failure_count(),
             damaged_at,
-            starts_over,
+            start,
             reported: None,
             throttles: Throttles::new(ticket.partition, role.leader(), context.me()),
             partition,
@@ -159,20 +187,27 @@ impl Subscription {
             && self.partition.check_usable().is_ok()
     }
 
-    /// Whether this follower must replicate its whole log again, but could still be elected. It must
-    /// withdraw before it deletes anything.
-    pub fn must_withdraw(&self, context: &ShardContext) -> bool {
-        let image = context.newest_image();
-        let state = image.partition(self.partition.id());
-        self.starts_over
-            && state.is_some_and(|state| state.counts_on(context.me(), Loss::Everything))
+    /// Whether the follower must append nothing, and call [`Self::withdraw`] once its leader accepts it.
+    pub fn must_withdraw(&self) -> bool {
+        self.start == Start::Withdraw
+    }
+
+    /// Marks the whole log as damaged, which ends this subscription.
+    pub fn withdraw(&self, context: &ShardContext) {
+        let partition = &self.partition;
+        let from = partition.replica().log().local_start();
+        tracing::warn!(
+            topic = %partition.topic(), partition = %partition.id().partition, end = %self.state.received().offset,
+            "the log ends below the offset that all replicas have compacted; it may be an older copy"
+        );
+        partition.report_damage(from, context);
     }
 
     /// Builds the subscribe request for the leader. A damaged replica asks for a repair instead of batches. So does a replica that must
     /// replicate its whole log again, so that it deletes only records that the leader has verified it can resend.
     pub fn request(&self) -> FromFollower {
         match self.damaged_at {
-            None if self.starts_over => FromFollower::AskRefill(Span {
+            None if self.start == Start::CopyAgain => FromFollower::AskRefill(Span {
                 from: self.partition.replica().log().base(),
                 end: self.state.received().offset,
             }),

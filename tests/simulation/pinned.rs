@@ -158,6 +158,10 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
 /// Like `ONCE_FAILED`, for `--transactions`.
 pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     (
+        265_256_199,
+        "a replica that joined the ISR and led in one image kept its loss mark",
+    ),
+    (
         8_701_024,
         "a new replica was compared with the synced end of the one that it replaced",
     ),

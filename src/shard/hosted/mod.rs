@@ -13,6 +13,7 @@ pub(super) mod local_starts;
 pub(super) mod parked;
 pub(super) mod partition;
 pub(super) mod remote_end;
+mod repaired_losses;
 pub(super) mod replication;
 pub(super) mod replies;
 mod sealed_files;

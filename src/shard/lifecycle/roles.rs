@@ -81,6 +81,7 @@ impl Roles {
         {
             return self.resign(partition, &PartitionError::NotLeader);
         }
+        partition.drop_repaired_losses(state, self.context.me());
         let was_replicated = partition.replication().is_replicated();
         partition.replication().follow_metadata(state);
         partition

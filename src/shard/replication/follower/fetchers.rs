@@ -9,7 +9,6 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::partition_queue::PartitionQueue;
 use crate::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
-use crate::replication::follower::inherited_losses;
 use crate::replication::leader::connections::FollowerConnections;
 use corelog_io::executor;
 
@@ -51,7 +50,6 @@ impl ReplicaFetchers {
                 // The replica may have left the ISR, and then its idle consumers must return to the leader.
                 partition.report_to_sessions();
                 self.add(&partition, leader);
-                inherited_losses::drop_repaired_damage(partition, &self.context);
             }
             executor::yield_if_needed().await;
         }

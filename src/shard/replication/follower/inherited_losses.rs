@@ -1,7 +1,6 @@
 //! Makes a follower's loss marks follow its leader's log, because the follower must report that log's losses if it becomes leader.
 //!
-//! A follower outside the ISR copies the leader's marks before it subscribes. Once it is in sync, it has the records that it had lost itself,
-//! unless the leader has lost them too. So it then keeps only the leader's marks about transactions.
+//! A follower outside the ISR copies the leader's marks before it subscribes. It drops its own once it is in sync.
 
 use std::iter;
 use std::rc::Rc;
@@ -66,7 +65,7 @@ impl InheritedLosses {
                     unsynced_before,
                 });
                 if partition.replica_mut().inherit_losses(losses) {
-                    store_marks(partition);
+                    partition.begin_storing_loss_marks();
                 }
                 done.enqueue(id);
             }
@@ -85,19 +84,7 @@ pub(super) fn lacks_marks(partition: &HostedPartition, context: &ShardContext) -
         && (partition.follower()).is_some_and(|role| has_marks || role.epoch() > LeaderEpoch::FIRST)
         && !is_in_sync(partition, context)
         && partition.health().damage().is_none()
-        && leader_damage(partition).is_none()
-}
-
-/// Call this when the metadata of a followed partition has changed.
-pub(super) fn drop_repaired_damage(partition: Rc<HostedPartition>, context: &ShardContext) {
-    if let Some(damage) = leader_damage(&partition)
-        && is_in_sync(&partition, context)
-        && partition
-            .replica_mut()
-            .replace_damage(damage.found_at, damage.unsynced_before)
-    {
-        store_marks(partition);
-    }
+        && partition.damage_of_current_leader().is_none()
 }
 
 /// Call this before a replica that the high watermark has not waited for stands for election. Its log can be the longest that a power loss
@@ -111,21 +98,11 @@ pub fn note_missed_batches(partition: &Rc<HostedPartition>, image: &MetadataImag
         && image.topic(TRANSACTION_STATE_TOPIC).is_some()
         && partition.replica_mut().inherit_losses(&losses)
     {
-        store_marks(partition.clone());
+        partition.begin_storing_loss_marks();
     }
-}
-
-fn leader_damage(partition: &HostedPartition) -> Option<LeaderDamage> {
-    let epoch = partition.follower()?.epoch();
-    (partition.replication().leader_damage()).filter(|damage| damage.epoch == epoch)
 }
 
 fn is_in_sync(partition: &HostedPartition, context: &ShardContext) -> bool {
     let image = context.newest_image();
     (image.partition(partition.id())).is_some_and(|state| state.isr.contains(&context.me()))
-}
-
-/// Runs in a task of its own, so that a hung disk delays no other partition.
-fn store_marks(partition: Rc<HostedPartition>) {
-    executor::spawn_local(async move { partition.store_loss_marks().await }).detach();
 }

@@ -66,7 +66,7 @@ def rdkafka_performance():
         run(["make", f"-j{os.cpu_count()}", "libs"], cwd=source)
         run(["make", "-C", "examples", "rdkafka_performance"], cwd=source)
         # It is linked statically, so the one file is all that is kept.
-        shutil.copy2(source / "examples/rdkafka_performance", binary)
+        (source / "examples/rdkafka_performance").replace(binary)
     return binary
 
 

@@ -158,6 +158,10 @@ pub const ONCE_FAILED_WITH_REPLICATION: &[(u64, &str)] = &[
 /// Like `ONCE_FAILED`, for `--transactions`.
 pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     (
+        265_256_536,
+        "the scenario did not wait until scrubbing found a damaged marker",
+    ),
+    (
         265_256_199,
         "a replica that joined the ISR and led in one image kept its loss mark",
     ),

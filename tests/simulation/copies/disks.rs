@@ -169,6 +169,18 @@ pub fn awaits_repair(world: &World, topic: Topic, node: NodeId) -> bool {
     })
 }
 
+/// Whether the batches from `from` up to the recovery point are intact. Recovery does not read them.
+pub fn is_intact_from(world: &World, topic: Topic, node: NodeId, from: Stored) -> bool {
+    world.with_files(Host(node.0 as u16), |files| {
+        let point = checkpoint(&files, topic).map(|checkpoint| checkpoint.recovery_point.offset);
+        let reaches_point = |batch: &Stored| Some(batch.header.next_offset()) >= point;
+        reaches_point(&from)
+            || batches(&files, &[], topic, 0, Some(from))
+                .iter()
+                .any(reaches_point)
+    })
+}
+
 /// 0 unless the replica has evicted records.
 pub fn local_start(files: &Files<'_>, topic: Topic) -> Offset {
     let file = files.read_all(&directory(files, topic).join(LOCAL_START_FILE));

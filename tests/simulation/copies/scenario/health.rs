@@ -103,7 +103,11 @@ fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
             let has_all = |node: &NodeId| {
                 // The history may lack the damaged batch, so `compare` alone can miss the damage.
                 !disks::awaits_repair(&stage.world, topic, *node)
-                    && disks::compare(&stage.world, load, topic, *node).is_ok()
+                    && disks::compare(&stage.world, load, topic, *node).is_ok_and(|last| {
+                        last.is_none_or(|last| {
+                            disks::is_intact_from(&stage.world, topic, *node, last)
+                        })
+                    })
             };
             load.state(topic).replicas.iter().all(has_all)
         })

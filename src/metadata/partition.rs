@@ -284,7 +284,24 @@ impl Partition {
     /// The replica with the longest reported log among those for which `counts` returns true. The first in the replica list wins a tie.
     fn longest_log(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let replicas = self.replicas.iter().copied().filter(|it| counts(*it));
-        replicas.rev().max_by_key(|it| self.reported_log_end(*it))
+        let greatest = replicas.rev().max_by_key(|it| self.reported_log_end(*it))?;
+        Some(self.longer_empty_log(greatest, counts).unwrap_or(greatest))
+    }
+
+    /// An empty log may have no leader epoch, so it sorts below all others. If it starts at the log
+    /// start offset, it is still longer than the log on `node` if that one ends below this offset.
+    pub(super) fn longer_empty_log(
+        &self,
+        node: NodeId,
+        counts: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        let is_short = self.reported_log_end(node)?.offset < self.log_start;
+        let empty = Some(LogEnd {
+            epoch: LeaderEpoch::UNKNOWN,
+            offset: self.log_start,
+        });
+        let mut replicas = self.replicas.iter().copied();
+        replicas.find(|it| is_short && counts(*it) && self.reported_log_end(*it) == empty)
     }
 
     fn elect_with_remaining_log(&mut self, leader: NodeId) {

@@ -166,6 +166,7 @@ impl Partition {
         let Some(winner) = compared.iter().copied().rev().max_by_key(rank) else {
             return;
         };
+        let winner = self.longer_empty_log(winner, counts).unwrap_or(winner);
         let end = self.reported_log_end(winner);
         compared.retain(|node| self.reported_log_end(*node) == end);
         for node in compared {

@@ -318,3 +318,21 @@ fn only_a_leader_below_the_log_start_yields_and_an_eligible_replica_keeps_that_o
         assert_eq!(cluster.state().log_start, Offset(5));
     }
 }
+
+#[test]
+fn an_empty_log_without_an_epoch_beats_only_a_log_that_ends_below_the_log_start() {
+    for ending in [Ending::Killed, Ending::PowerLost] {
+        for (other_end, winner) in [(2, 2), (5, 1), (7, 1)] {
+            let mut cluster = Cluster::new(&[1, 2]);
+            assert!(cluster.ask(1, RequestedChange::RaiseStart(Offset(5))));
+            cluster.set_fenced(&[1, 2], true);
+            cluster.restart(1, ending);
+            cluster.restart(2, ending);
+            cluster.report(1, other_end);
+            let (epoch, offset) = (LeaderEpoch::UNKNOWN, Offset(5));
+            assert!(cluster.ask(2, RequestedChange::Stand(LogEnd { epoch, offset })));
+            cluster.expect(winner, &[]);
+            assert_eq!(cluster.state().log_start, Offset(5));
+        }
+    }
+}

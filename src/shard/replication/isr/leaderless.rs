@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
+use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{MetadataImage, Nodes, Partition, RequestedChange};
+use corelog_metadata::{MetadataImage, Nodes, Partition, RequestedChange, is_too_short_to_lead};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.
@@ -17,15 +18,20 @@ pub(super) const REPLICA_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct LeaderlessPartitions {
     me: NodeId,
-    /// When each partition was first seen without a leader. The value becomes `None` after `REPLICA_REPORT_TIMEOUT`.
-    since: RefCell<FxHashMap<TopicPartition, Option<Monotonic>>>,
+    waits: RefCell<FxHashMap<TopicPartition, Wait>>,
+}
+
+struct Wait {
+    /// When the partition was first seen without a leader.
+    since: Monotonic,
+    is_logged: bool,
 }
 
 impl LeaderlessPartitions {
     pub fn new(me: NodeId) -> Self {
         Self {
             me,
-            since: RefCell::default(),
+            waits: RefCell::default(),
         }
     }
 
@@ -34,9 +40,9 @@ impl LeaderlessPartitions {
         partition: &HostedPartition,
         state: &Partition,
         nodes: &Nodes,
-        now: Monotonic,
+        context: &ShardContext,
     ) -> Option<RequestedChange> {
-        let has_waited = self.has_waited(partition, state, now);
+        let waited = self.waited(partition, state, context.clock().monotonic());
         let (replica, damage) = (partition.replica(), partition.health().damage());
         // Report no log end while writes are in flight. On a failed disk they never complete, and the log end is known only after a restart.
         if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
@@ -51,23 +57,38 @@ impl LeaderlessPartitions {
             .replicas
             .iter()
             .all(|it| !nodes.serves(*it) || state.reported_log_end(*it).is_some());
-        let may = partition.config().unclean_leader_election && damage.is_none();
-        (may && (all_have_told || has_waited)).then_some(RequestedChange::ElectUnclean)
+        let timeout_ms = context.config().replication.unclean_recovery_timeout_ms;
+        let may = partition.config().unclean_leader_election
+            && damage.is_none()
+            && (waited >= Duration::from_millis(timeout_ms)
+                || !self.awaits_eligible_replica(partition, state));
+        (may && (all_have_told || waited >= REPLICA_REPORT_TIMEOUT))
+            .then_some(RequestedChange::ElectUnclean)
+    }
+
+    /// Whether this replica has lost committed records that an eligible replica still has, and
+    /// could not serve `acks=all` alone. Its election would then lose much and gain little.
+    fn awaits_eligible_replica(&self, partition: &HostedPartition, state: &Partition) -> bool {
+        state.last_known.contains(&self.me)
+            && is_too_short_to_lead(state, partition.replica().log().end().offset)
+            && !state.elr.is_empty()
+            && partition.config().min_in_sync_count(state.replicas.len()) > 1
     }
 
     pub fn forget_filled(&self, image: &MetadataImage) {
-        self.since
+        self.waits
             .borrow_mut()
             .retain(|id, _| image.partition(*id).is_some_and(|it| it.leader.is_none()));
     }
 
-    fn has_waited(&self, partition: &HostedPartition, state: &Partition, now: Monotonic) -> bool {
-        let mut all = self.since.borrow_mut();
-        let since = all.entry(partition.id()).or_insert(Some(now));
-        if since
-            .take_if(|it| now.since(*it) >= REPLICA_REPORT_TIMEOUT)
-            .is_some()
-        {
+    fn waited(&self, partition: &HostedPartition, state: &Partition, now: Monotonic) -> Duration {
+        let mut waits = self.waits.borrow_mut();
+        let wait = waits.entry(partition.id()).or_insert(Wait {
+            since: now,
+            is_logged: false,
+        });
+        let waited = now.since(wait.since);
+        if waited >= REPLICA_REPORT_TIMEOUT && !std::mem::replace(&mut wait.is_logged, true) {
             let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();
             tracing::warn!(
                 topic = %partition.topic(), partition = %partition.id().partition, eligible = ?ids(&state.elr), last_known = ?ids(&state.last_known),
@@ -75,6 +96,6 @@ impl LeaderlessPartitions {
                  last-known replicas or run an unclean election"
             );
         }
-        since.is_none()
+        waited
     }
 }

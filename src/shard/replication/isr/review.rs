@@ -125,18 +125,16 @@ impl IsrReview {
                     partition.health().forget_damage_below(local_start);
                 }
                 let requested_change = match state.leader {
-                    None => self.leaderless.requested_change(
-                        &partition,
-                        state,
-                        nodes,
-                        self.context.clock().monotonic(),
-                    ),
+                    None => {
+                        self.leaderless
+                            .requested_change(&partition, state, nodes, &self.context)
+                    }
                     Some(_) if state.has_unverified_leader() => {
                         self.unverified
                             .requested_change(&partition, state, &self.context)
                     }
                     Some(leader) if leader == me => self
-                        .report_of_short_log(&partition, state)
+                        .report_of_short_log(&partition, state, is_dispensable)
                         .or_else(|| self.lead(&partition, state, nodes)),
                     Some(_) => None,
                 };
@@ -175,6 +173,7 @@ impl IsrReview {
         &self,
         partition: &HostedPartition,
         state: &Partition,
+        is_dispensable: bool,
     ) -> Option<RequestedChange> {
         let end = partition.replica().log_end();
         let is_due = is_too_short_to_lead(state, end.offset)
@@ -182,7 +181,12 @@ impl IsrReview {
             && partition
                 .wanted_reset(&self.context.newest_image(), self.context.me())
                 .is_none();
-        is_due.then_some(RequestedChange::Stand(end))
+        // Both have the same effect, but a controller of 0.3.0 or earlier grants only the withdrawal.
+        is_due.then_some(if is_dispensable {
+            RequestedChange::Withdraw(Loss::Something)
+        } else {
+            RequestedChange::Stand(end)
+        })
     }
 
     /// How much data a replica that is not open may have lost. A missing log counts as lost only once another replica has the records.

@@ -25,7 +25,7 @@ use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::fifo_lock::FifoLockGuard;
-use corelog_metadata::LogEnd;
+use corelog_metadata::{LogEnd, Partition};
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
@@ -81,20 +81,17 @@ impl Truncator {
         to: Offset,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
-        self.truncate_within(partition, to, None, lock).await
+        self.truncate(partition, to, None, Removed::Discard, lock)
+            .await
     }
 
-    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
-    /// resend the records from that offset on.
-    pub async fn truncate_within(
-        &self,
-        partition: &Rc<HostedPartition>,
-        to: Offset,
-        verified_from: Option<Offset>,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        self.truncate(partition, to, verified_from, Removed::Discard, lock)
-            .await
+    /// Whether the log ends before the last unclean election. All its records then count as
+    /// committed, because the high watermark lags after a crash, and the leader may lack them.
+    pub fn predates_unclean_election(&self, partition: &HostedPartition) -> bool {
+        let image = self.context.newest_image();
+        let state = image.partition(partition.id());
+        state.and_then(Partition::unclean_election_epoch)
+            > Some(partition.replica().log_end().epoch)
     }
 
     /// Like `truncate_to`, but keeps the removed records in `__set_aside/`. If `to` is `None`, all records are removed and the log restarts at 0.
@@ -122,7 +119,9 @@ impl Truncator {
         .await
     }
 
-    async fn truncate(
+    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
+    /// resend the records from that offset on.
+    pub async fn truncate(
         &self,
         partition: &Rc<HostedPartition>,
         to: Offset,
@@ -174,6 +173,7 @@ impl Truncator {
     pub async fn remove_local_records(
         &self,
         partition: &Rc<HostedPartition>,
+        removed: Removed,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         let (id, start) = (partition.id(), partition.replica().log().start());
@@ -181,7 +181,12 @@ impl Truncator {
             partition,
             Kept::Nothing(Offset::ZERO),
             lock,
-            move |dir, _| truncation::remove_local_records(dir, id, start),
+            move |dir, _| {
+                if removed == Removed::SetAside {
+                    truncation::set_segments_aside(dir, Offset::ZERO)?;
+                }
+                truncation::remove_local_records(dir, id, start)
+            },
         )
         .await
     }
@@ -198,7 +203,8 @@ impl Truncator {
         // The repair of a damaged follower keeps no old segments, because the leader has verified that it can resend the records after `start`.
         let is_repair = partition.follower().is_some()
             && partition.health().damage().is_some()
-            && start.offset < partition.replica().log().end().offset;
+            && start.offset < partition.replica().log().end().offset
+            && !self.predates_unclean_election(partition);
         let set_aside_from = match evicted {
             Removed::SetAside => Some(Offset::ZERO),
             Removed::Discard if is_repair => None,
@@ -230,7 +236,7 @@ impl Truncator {
         partition: &HostedPartition,
         remote: &LocalStart,
     ) -> Option<Offset> {
-        let (replica, image) = (partition.replica(), self.context.newest_image());
+        let replica = partition.replica();
         let (log, end) = (replica.log(), replica.log_end());
         let is_stored_up_to = |offset: Offset| {
             let epoch = log
@@ -240,9 +246,7 @@ impl Truncator {
             let stored = remote.log_start..remote.offset;
             divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
         };
-        // After an unclean election any record counts as committed, because the high watermark lags after a crash and may not cover them all.
-        let unclean_epoch = image.partition(partition.id())?.unclean_election_epoch();
-        let committed_end = if unclean_epoch > Some(end.epoch) {
+        let committed_end = if self.predates_unclean_election(partition) {
             end.offset
         } else {
             replica.high_watermark()

@@ -16,7 +16,6 @@ use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLockGuard;
-use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
 use corelog_storage::local_start::LocalStart;
@@ -50,12 +49,13 @@ enum Left {
     BelowDamage {
         to: Offset,
         verified_from: Offset,
+        removed: Removed,
     },
     NothingAt(Offset),
     /// Like `Below`, or no records with `None`. The removed records may be committed, so they are kept in `__set_aside/`.
     BelowSetAside(Option<Offset>),
     /// No local records. The log keeps only its state about the earlier records, which tiered storage has moved to the remote store.
-    Evicted,
+    Evicted(Removed),
     /// No records. The log continues with this state from the remote store.
     Reset(Box<LocalStart>, Removed),
     /// No records, but the log start offset is kept. The log continues at this offset, as if local retention had deleted the earlier records.
@@ -84,6 +84,11 @@ impl Truncations {
     pub fn on_leader_request(&self, partition: &Rc<HostedPartition>, truncation: Cut) {
         let replica = partition.replica();
         let log = replica.log();
+        let removed = if self.truncator.predates_unclean_election(partition) {
+            Removed::SetAside
+        } else {
+            Removed::Discard
+        };
         self.order(
             partition,
             match truncation {
@@ -94,13 +99,8 @@ impl Truncations {
                         log.local_start()..end.offset,
                         common,
                     );
-                    // After an unclean election, save all removed records in `__set_aside/`: the high watermark lags after a crash, so records
-                    // above it may be committed too.
-                    let image = self.context.newest_image();
-                    let state = image.partition(partition.id());
-                    let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
                     if to.unwrap_or(log.start()) < replica.high_watermark()
-                        || unclean_epoch > Some(end.epoch)
+                        || removed == Removed::SetAside
                     {
                         Left::BelowSetAside(to)
                     } else {
@@ -111,10 +111,15 @@ impl Truncations {
                     let damage = partition.health().damage();
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
-                        to if to > log.local_start() => Left::BelowDamage { to, verified_from },
+                        to if to > log.local_start() => Left::BelowDamage {
+                            to,
+                            verified_from,
+                            removed,
+                        },
                         _ if partition.has_evicted() && !partition.reset().wants_recopy() => {
-                            Left::Evicted
+                            Left::Evicted(removed)
                         }
+                        _ if removed == Removed::SetAside => Left::BelowSetAside(None),
                         _ => Left::NothingAt(Offset::ZERO),
                     }
                 }
@@ -269,16 +274,24 @@ impl Truncations {
         if is_wanted() {
             let result = match left {
                 Left::Below(to) => self.truncator.truncate_to(&partition, to, &lock).await,
-                Left::BelowDamage { to, verified_from } => {
+                Left::BelowDamage {
+                    to,
+                    verified_from,
+                    removed,
+                } => {
                     self.truncator
-                        .truncate_within(&partition, to, Some(verified_from), &lock)
+                        .truncate(&partition, to, Some(verified_from), removed, &lock)
                         .await
                 }
                 Left::BelowSetAside(to) => {
                     self.truncator.set_aside_from(&partition, to, &lock).await
                 }
                 Left::NothingAt(at) => self.truncator.start_over(&partition, at, &lock).await,
-                Left::Evicted => self.truncator.remove_local_records(&partition, &lock).await,
+                Left::Evicted(removed) => {
+                    self.truncator
+                        .remove_local_records(&partition, removed, &lock)
+                        .await
+                }
                 Left::Reset(start, evicted) => {
                     self.truncator
                         .reset(&partition, *start, evicted, &lock)

@@ -1,11 +1,14 @@
 //! The only in-sync replica loses records below its log start offset, and has no replica to compare
 //! logs with. New records reuse those offsets, and the earlier deletion must not remove them.
+//!
+//! Then an unclean election lowers the log start offset, and the former leader must set its records aside.
 
 use std::rc::Rc;
 
 use corelog_base::model::{NodeId, ProducerId};
 use corelog_io::planted::Planted;
 use corelog_io::simulation::PowerLoss;
+use corelog_storage::set_aside::SET_ASIDE_DIRECTORY;
 use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
@@ -18,6 +21,7 @@ use crate::admin::topic_name;
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
 use crate::committed::SYNCED_AFTER;
 use crate::copies::load::{Load, think};
+use crate::disk_set;
 
 const TOPIC: &str = "lost-deletion";
 const OLD_PRODUCER: ProducerId = ProducerId(1 << 44);
@@ -67,7 +71,7 @@ impl Scenario {
             for offset in 2..RECORD_COUNT {
                 assert_eq!(produce(&load, TOPIC, OLD_PRODUCER, offset).await, offset);
             }
-            delete_all(&load).await;
+            delete_before(&load, RECORD_COUNT).await;
         })?;
         self.stage.kill(at);
         self.harmed.borrow_mut().insert(at);
@@ -87,7 +91,43 @@ impl Scenario {
             }
         })?;
         self.heal()?;
+        self.elect_below_log_start(NodeId(at as _), down)?;
         self.delete_side_topic(TOPIC)
+    }
+
+    fn elect_below_log_start(&mut self, former: NodeId, lagging: NodeId) -> Option<()> {
+        let saved_count = self.set_aside_count(former);
+        self.stage.kill(lagging.0 as usize);
+        self.serve_without(lagging, |load| async move {
+            produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT).await;
+            let kept = produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT + 1).await;
+            delete_before(&load, kept).await;
+        })?;
+        self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
+        self.stage.kill(former.0 as usize);
+        self.serve_without(former, |load| async move {
+            read(&load, TOPIC, &[]).await;
+        })?;
+        self.heal()?;
+        if self.set_aside_count(former) == saved_count {
+            let reason = "an unclean election removes records without setting them aside";
+            self.stage.world.fail(reason.to_owned());
+            return None;
+        }
+        Some(())
+    }
+
+    fn set_aside_count(&self, node: NodeId) -> usize {
+        let (host, name) = (
+            self.stage.machines[node.0 as usize].host,
+            format!("{TOPIC}-0"),
+        );
+        self.stage.world.with_files(host, |files| {
+            let replica = disk_set::replica_path(&files, &name);
+            files
+                .list(&replica.with_file_name(SET_ASIDE_DIRECTORY).join(&name))
+                .len()
+        })
     }
 
     fn serve_without<F: Future<Output = ()> + 'static>(
@@ -104,8 +144,8 @@ impl Scenario {
     }
 }
 
-async fn delete_all(load: &Load) {
-    let partition = DeleteRecordsPartition::default().with_offset(RECORD_COUNT);
+async fn delete_before(load: &Load, offset: i64) {
+    let partition = DeleteRecordsPartition::default().with_offset(offset);
     let topic = DeleteRecordsTopic::default()
         .with_name(topic_name(TOPIC))
         .with_partitions(vec![partition]);

@@ -1,0 +1,96 @@
+"""Elections among replicas of which one has a log that ends below the log start offset."""
+
+import shutil
+
+import pytest
+from harness import releases
+from harness.local_cluster import until
+from harness.replicated import Replicated
+
+BROKERS, CONTROLLER = (1, 2), 3
+UNCLEAN = "unclean.leader.election.enable=true"
+
+
+def set_aside(topic: Replicated, node: int) -> bytes:
+    return b"".join(path.read_bytes() for path in topic.cluster.path(node, "data/__set_aside").glob(f"{topic.topic}-0/*"))
+
+
+def start_with_restored_log(topic: Replicated) -> None:
+    """Broker 1 returns with a log that ends at offset 2. Broker 2 is eligible and down, and has the offsets 4 to 7."""
+    cluster, snapshot = topic.cluster, topic.cluster.folder / "snapshot"
+    topic.confirm(1, "ab")
+    cluster.script("stop", 1)
+    shutil.copytree(topic.directory(1), snapshot)
+    cluster.script("restart", 1)
+    leader = topic.await_isr(*BROKERS)
+    topic.confirm(leader, "cdefgh")
+    assert topic.delete_before(leader, 4) == 0
+    for node in (2, 1):
+        cluster.script("stop", node)
+    shutil.rmtree(topic.directory(1))
+    snapshot.rename(topic.directory(1))
+    cluster.script("restart", 1)
+    await_log_line(topic, "the elected replica has lost committed records")
+
+
+def await_log_line(topic: Replicated, line: str) -> None:
+    until(f"broker 1 logs '{line}'", lambda: line in topic.cluster.path(1, "broker.log").read_text())
+
+
+def expect_intact_replica_takes_over(topic: Replicated) -> None:
+    topic.cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    assert [topic.stored(node)[-4:] for node in BROKERS] == [list("efgh")] * 2
+
+
+def test_a_short_replica_delays_an_unclean_election_for_the_eligible_replica(start_cluster):
+    topic = Replicated(start_cluster(2, controllers=1), "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
+    start_with_restored_log(topic)
+    until("broker 1 leads, or has waited as long as any unclean election does", lambda: has_led_or_waited(topic))
+    expect_intact_replica_takes_over(topic)
+
+
+def has_led_or_waited(topic: Replicated) -> bool:
+    log = topic.cluster.path(1, "broker.log").read_text()
+    return "leading after an unclean election" in log or "partition has no leader" in log
+
+
+def test_the_delay_of_the_unclean_election_ends_and_the_lost_records_are_set_aside(start_cluster):
+    cluster = start_cluster(2, ["unclean.recovery.timeout.ms=3000"], controllers=1)
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
+    start_with_restored_log(topic)
+    await_log_line(topic, "leading after an unclean election")
+    cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    assert topic.stored(2) == list("ab")
+    assert set_aside(topic, 2)
+
+
+@pytest.mark.long
+def test_a_short_leader_yields_to_an_eligible_replica_under_a_controller_of_42f3c76b(start_cluster):
+    cluster = start_cluster(2, ["cluster.level.pin=6"], controllers=1)
+    cluster.script("restart", CONTROLLER, "--binary", releases.build("42f3c76b"))
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2"])
+    start_with_restored_log(topic)
+    expect_intact_replica_takes_over(topic)
+
+
+@pytest.mark.parametrize("is_damaged", [False, True], ids=["starts above the new log start", "damaged segment"])
+def test_a_replica_that_is_copied_again_after_an_unclean_election_sets_its_records_aside(start_cluster, is_damaged):
+    # From level 7 on, this damage would be repaired in place.
+    cluster = start_cluster(2, ["cluster.level.pin=6"] * is_damaged, controllers=1)
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", "segment.ms=1", UNCLEAN])
+    topic.confirm(1, "ab")
+    cluster.script("stop", 1)
+    topic.confirm(topic.await_isr(2), ["c", "d", "e", "only on broker 2"])
+    if not is_damaged:
+        assert topic.delete_before(2, 4) == 0
+    cluster.script("stop", 2)
+    if is_damaged:
+        topic.segments(2)[-2].unlink()
+    cluster.script("restart", 1)
+    topic.await_isr(1)
+    cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    assert "only on broker 2" not in topic.stored(2)
+    assert b"only on broker 2" in set_aside(topic, 2)

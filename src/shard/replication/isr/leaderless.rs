@@ -72,7 +72,10 @@ impl LeaderlessPartitions {
         state.last_known.contains(&self.me)
             && is_too_short_to_lead(state, partition.replica().log().end().offset)
             && !state.elr.is_empty()
-            && partition.config().min_in_sync_count(state.replicas.len()) > 1
+            && partition
+                .config()
+                .min_in_sync_count(state.replication_factor())
+                > 1
     }
 
     pub fn forget_filled(&self, image: &MetadataImage) {

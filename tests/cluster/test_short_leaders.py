@@ -75,22 +75,24 @@ def test_a_short_leader_yields_to_an_eligible_replica_under_a_controller_of_42f3
     expect_intact_replica_takes_over(topic)
 
 
-@pytest.mark.parametrize("is_damaged", [False, True], ids=["starts above the new log start", "damaged segment"])
-def test_a_replica_that_is_copied_again_after_an_unclean_election_sets_its_records_aside(start_cluster, is_damaged):
-    # From level 7 on, this damage would be repaired in place.
-    cluster = start_cluster(2, ["cluster.level.pin=6"] * is_damaged, controllers=1)
+@pytest.mark.parametrize("is_deleted", [True, False], ids=["deleted", "lost"])
+def test_a_log_without_its_first_records_is_set_aside_only_if_the_unclean_leader_has_none_of_the_rest(start_cluster, is_deleted):
+    cluster = start_cluster(2, controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", "segment.ms=1", UNCLEAN])
-    topic.confirm(1, "ab")
+    topic.confirm(1, "abc")
     cluster.script("stop", 1)
-    topic.confirm(topic.await_isr(2), ["c", "d", "e", "only on broker 2"])
-    if not is_damaged:
+    topic.await_isr(2)
+    if is_deleted:
+        topic.confirm(2, ["d", "only on broker 2"])
         assert topic.delete_before(2, 4) == 0
     cluster.script("stop", 2)
-    if is_damaged:
-        topic.segments(2)[-2].unlink()
+    if not is_deleted:
+        topic.segments(2)[0].unlink()
     cluster.script("restart", 1)
-    topic.await_isr(1)
+    await_log_line(topic, "leading after an unclean election")
     cluster.script("restart", 2)
     topic.await_isr(*BROKERS)
-    assert "only on broker 2" not in topic.stored(2)
-    assert b"only on broker 2" in set_aside(topic, 2)
+    if is_deleted:
+        assert b"only on broker 2" in set_aside(topic, 2)
+    else:
+        assert (topic.stored(2), set_aside(topic, 2)) == (list("abc"), b"")

@@ -25,7 +25,7 @@ use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::fifo_lock::FifoLockGuard;
-use corelog_metadata::{LogEnd, Partition};
+use corelog_metadata::LogEnd;
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
@@ -81,17 +81,20 @@ impl Truncator {
         to: Offset,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
-        self.truncate(partition, to, None, Removed::Discard, lock)
-            .await
+        self.truncate_within(partition, to, None, lock).await
     }
 
-    /// Whether the log ends before the last unclean election. All its records then count as
-    /// committed, because the high watermark lags after a crash, and the leader may lack them.
-    pub fn predates_unclean_election(&self, partition: &HostedPartition) -> bool {
-        let image = self.context.newest_image();
-        let state = image.partition(partition.id());
-        state.and_then(Partition::unclean_election_epoch)
-            > Some(partition.replica().log_end().epoch)
+    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
+    /// resend the records from that offset on.
+    pub async fn truncate_within(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        verified_from: Option<Offset>,
+        lock: &FifoLockGuard,
+    ) -> Result<Offset, NotTruncated> {
+        self.truncate(partition, to, verified_from, Removed::Discard, lock)
+            .await
     }
 
     /// Like `truncate_to`, but keeps the removed records in `__set_aside/`. If `to` is `None`, all records are removed and the log restarts at 0.
@@ -119,9 +122,7 @@ impl Truncator {
         .await
     }
 
-    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
-    /// resend the records from that offset on.
-    pub async fn truncate(
+    async fn truncate(
         &self,
         partition: &Rc<HostedPartition>,
         to: Offset,
@@ -153,6 +154,18 @@ impl Truncator {
             truncation::truncate_known(dir, known, to, producers, rules, removed)
         })
         .await
+    }
+
+    /// Whether an unclean election has lowered the log start offset below this log, to the end of
+    /// the winner's log. This log then counts as damaged, but the leader has none of its records.
+    pub fn starts_above_elected_log(&self, partition: &HostedPartition) -> bool {
+        let (replica, image) = (partition.replica(), self.context.newest_image());
+        image.partition(partition.id()).is_some_and(|state| {
+            let deleted_end = state.bounds.deleted_end().map(|end| end.offset);
+            state.unclean_election_epoch() > Some(replica.log_end().epoch)
+                && deleted_end > Some(state.log_start)
+                && replica.log().start() > state.log_start
+        })
     }
 
     /// Like `truncate_to`, but removes all records and restarts the log at offset `at`.
@@ -204,7 +217,7 @@ impl Truncator {
         let is_repair = partition.follower().is_some()
             && partition.health().damage().is_some()
             && start.offset < partition.replica().log().end().offset
-            && !self.predates_unclean_election(partition);
+            && !self.starts_above_elected_log(partition);
         let set_aside_from = match evicted {
             Removed::SetAside => Some(Offset::ZERO),
             Removed::Discard if is_repair => None,
@@ -236,7 +249,7 @@ impl Truncator {
         partition: &HostedPartition,
         remote: &LocalStart,
     ) -> Option<Offset> {
-        let replica = partition.replica();
+        let (replica, image) = (partition.replica(), self.context.newest_image());
         let (log, end) = (replica.log(), replica.log_end());
         let is_stored_up_to = |offset: Offset| {
             let epoch = log
@@ -246,7 +259,9 @@ impl Truncator {
             let stored = remote.log_start..remote.offset;
             divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
         };
-        let committed_end = if self.predates_unclean_election(partition) {
+        // After an unclean election any record counts as committed, because the high watermark lags after a crash and may not cover them all.
+        let unclean_epoch = image.partition(partition.id())?.unclean_election_epoch();
+        let committed_end = if unclean_epoch > Some(end.epoch) {
             end.offset
         } else {
             replica.high_watermark()

@@ -228,13 +228,7 @@ pub fn truncate_known(
     let end_offset = end.mark.offset;
     if removed == Removed::SetAside {
         let path = log_path(dir, segment);
-        match SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON) {
-            // A repair must not depend on reading the damaged segment.
-            Err(error) if rules.verified_from.is_some() => {
-                tracing::warn!(%error, "cannot set the end of a segment aside before its repair");
-            }
-            copied => drop(copied?),
-        }
+        SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON)?;
         link_aside(dir, &files, segment.plus(1))?;
     }
     if known.table_point.is_none_or(|point| point > end_offset) {

@@ -16,6 +16,7 @@ use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_io::fifo_lock::FifoLockGuard;
+use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
 use corelog_storage::local_start::LocalStart;
@@ -49,7 +50,6 @@ enum Left {
     BelowDamage {
         to: Offset,
         verified_from: Offset,
-        removed: Removed,
     },
     NothingAt(Offset),
     /// Like `Below`, or no records with `None`. The removed records may be committed, so they are kept in `__set_aside/`.
@@ -84,11 +84,6 @@ impl Truncations {
     pub fn on_leader_request(&self, partition: &Rc<HostedPartition>, truncation: Cut) {
         let replica = partition.replica();
         let log = replica.log();
-        let removed = if self.truncator.predates_unclean_election(partition) {
-            Removed::SetAside
-        } else {
-            Removed::Discard
-        };
         self.order(
             partition,
             match truncation {
@@ -99,8 +94,13 @@ impl Truncations {
                         log.local_start()..end.offset,
                         common,
                     );
+                    // After an unclean election, save all removed records in `__set_aside/`: the high watermark lags after a crash, so records
+                    // above it may be committed too.
+                    let image = self.context.newest_image();
+                    let state = image.partition(partition.id());
+                    let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
                     if to.unwrap_or(log.start()) < replica.high_watermark()
-                        || removed == Removed::SetAside
+                        || unclean_epoch > Some(end.epoch)
                     {
                         Left::BelowSetAside(to)
                     } else {
@@ -110,12 +110,13 @@ impl Truncations {
                 Cut::Refill(verified_from) => {
                     let damage = partition.health().damage();
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
+                    let removed = if self.truncator.starts_above_elected_log(partition) {
+                        Removed::SetAside
+                    } else {
+                        Removed::Discard
+                    };
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
-                        to if to > log.local_start() => Left::BelowDamage {
-                            to,
-                            verified_from,
-                            removed,
-                        },
+                        to if to > log.local_start() => Left::BelowDamage { to, verified_from },
                         _ if partition.has_evicted() && !partition.reset().wants_recopy() => {
                             Left::Evicted(removed)
                         }
@@ -274,13 +275,9 @@ impl Truncations {
         if is_wanted() {
             let result = match left {
                 Left::Below(to) => self.truncator.truncate_to(&partition, to, &lock).await,
-                Left::BelowDamage {
-                    to,
-                    verified_from,
-                    removed,
-                } => {
+                Left::BelowDamage { to, verified_from } => {
                     self.truncator
-                        .truncate(&partition, to, Some(verified_from), removed, &lock)
+                        .truncate_within(&partition, to, Some(verified_from), &lock)
                         .await
                 }
                 Left::BelowSetAside(to) => {

@@ -21,7 +21,11 @@ const DAMAGE_PHRASES: [&str; 8] = [
 ];
 
 /// These lines are about the remote store, or about bytes that are set aside although a crash explains them.
-const OTHER_PHRASES: [&str; 2] = ["remote store", "the crash may have interrupted a write"];
+const OTHER_PHRASES: [&str; 3] = [
+    "remote store",
+    "the object is damaged",
+    "the crash may have interrupted a write",
+];
 
 /// A replica reports a segment that it cannot read with this phrase too.
 const UNREADABLE_PHRASE: &str = "replica is damaged";

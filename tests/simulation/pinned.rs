@@ -76,6 +76,10 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
 /// The same of `--tiered`.
 pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
     (
+        10,
+        "the check took a damaged remote object for damage on a disk",
+    ),
+    (
         1_614_497_376,
         "the checker's consumer started over at each slow download",
     ),

@@ -388,7 +388,7 @@ impl MetadataImage {
                 index,
                 bounds,
             } => {
-                self.partition_mut(*topic_id, *index)?.bounds = **bounds;
+                self.partition_mut(*topic_id, *index)?.bounds.apply(bounds);
                 Ok(())
             }
             MetadataRecord::Node(record) => self.apply_to_nodes(record),

@@ -4,6 +4,9 @@ use super::level::ClusterLevel;
 use super::partition::{LogEnd, Partition};
 use corelog_base::model::{LeaderEpoch, Offset};
 
+/// How many earlier deleted ends a partition keeps. Each takes an election that lowers the log start offset. At the limit the oldest is dropped.
+const EARLIER_DELETED_ENDS_MAX: usize = 3;
+
 /// The offsets up to which a partition's log is compacted and deleted. They are tracked only from [`ClusterLevel::DiskFaults`] on.
 /// The rkyv layout is part of the file format.
 #[derive(
@@ -12,6 +15,10 @@ use corelog_base::model::{LeaderEpoch, Offset};
 pub struct LogBounds {
     compacted_end: Offset,
     deleted_end: Option<LogEnd>,
+    /// The deleted ends of earlier epochs that lie above `deleted_end`, newest first. A replica that was down may still have those records.
+    /// Each is stored as a record of its own.
+    #[rkyv(with = rkyv::with::Skip)]
+    earlier_deleted_ends: [Option<LogEnd>; EARLIER_DELETED_ENDS_MAX],
 }
 
 impl LogBounds {
@@ -26,6 +33,53 @@ impl LogBounds {
     /// reuses their offsets only in later epochs.
     pub fn deleted_end(&self) -> Option<LogEnd> {
         self.deleted_end
+    }
+
+    /// [`Self::deleted_end`], and those of earlier epochs that lie above it. Oldest first.
+    #[doc(hidden)]
+    pub fn deleted_ends(&self) -> impl DoubleEndedIterator<Item = LogEnd> + use<> {
+        let earlier = self.earlier_deleted_ends.into_iter().rev().flatten();
+        earlier.chain(self.deleted_end)
+    }
+
+    /// The highest offset below which any leader has deleted its records.
+    #[doc(hidden)]
+    pub fn highest_deleted_end(&self) -> Offset {
+        self.deleted_ends()
+            .next()
+            .map_or(Offset::ZERO, |end| end.offset)
+    }
+
+    /// The contents of the `BoundsSet` records that build these bounds from the default.
+    pub(super) fn parts(self) -> impl Iterator<Item = Self> {
+        let earlier = self
+            .earlier_deleted_ends
+            .into_iter()
+            .rev()
+            .filter(Option::is_some);
+        let parts = earlier
+            .chain([self.deleted_end])
+            .map(move |deleted_end| Self {
+                compacted_end: self.compacted_end,
+                deleted_end,
+                ..Self::default()
+            });
+        parts.filter(|part| *part != Self::default())
+    }
+
+    /// Applies the content of a `BoundsSet` record.
+    pub(super) fn apply(&mut self, part: &Self) {
+        self.compacted_end = part.compacted_end;
+        self.set_deleted_end(part.deleted_end);
+    }
+
+    /// Keeps the deleted ends that `end` does not cover.
+    fn set_deleted_end(&mut self, end: Option<LogEnd>) {
+        let mut uncovered = self.deleted_ends().rev().filter(|earlier| {
+            end.is_some_and(|end| earlier.epoch < end.epoch && earlier.offset > end.offset)
+        });
+        self.earlier_deleted_ends = std::array::from_fn(|_| uncovered.next());
+        self.deleted_end = end;
     }
 
     /// Whether `deleted_end` must still be updated for `start`, the log start offset on the leader of `epoch`.
@@ -49,9 +103,12 @@ impl LogBounds {
 ///
 /// An unverified leader may stay, because it accepts no writes. An only replica ignores both offsets.
 pub fn is_too_short_to_lead(state: &Partition, end: Offset) -> bool {
-    state.is_replicated()
-        && !state.has_unverified_leader()
-        && end < state.log_start.max(state.bounds.compacted_end)
+    state.is_replicated() && !state.has_unverified_leader() && ends_below_bounds(state, end)
+}
+
+/// Whether a log that ends at `end` lacks records that were committed and then deleted or compacted.
+pub fn ends_below_bounds(state: &Partition, end: Offset) -> bool {
+    end < state.log_start.max(state.bounds.compacted_end)
 }
 
 impl Partition {
@@ -60,7 +117,7 @@ impl Partition {
         let epoch = self.leader_epoch;
         let is_recorded = level >= ClusterLevel::DiskFaults
             && (start >= self.log_start || !self.is_replicated())
-            && self.bounds.lacks_start(start, epoch);
+            && (self.bounds.lacks_start(start, epoch) || start > self.log_start.max(Offset::ZERO));
         (is_recorded || start > self.log_start).then(|| {
             self.changed(|next| {
                 next.log_start = next.log_start.max(start);
@@ -69,7 +126,12 @@ impl Partition {
                         epoch,
                         offset: start,
                     });
-                    next.bounds.deleted_end = next.bounds.deleted_end.max(deleted);
+                    next.bounds
+                        .set_deleted_end(next.bounds.deleted_end.max(deleted));
+                    // A node of 0.3.0 would keep only the last `BoundsSet` record.
+                    if level < ClusterLevel::Mirroring {
+                        next.bounds.earlier_deleted_ends = Default::default();
+                    }
                 }
             })
         })
@@ -85,6 +147,7 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::{RECORD_LAYOUT_VERSION, decode_records, encode_records};
     use crate::{Candidate, ClusterId, MetadataImage, MetadataRecord, Nodes};
     use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicPartition};
 
@@ -136,8 +199,32 @@ mod tests {
         assert_eq!(elected.bounds.compacted_end, Offset(60));
     }
 
+    /// After each of the `starts`, an election lowers the log start offset to 0.
+    fn after_deletions(starts: &[i64], level: ClusterLevel) -> Partition {
+        starts.iter().fold(bounded(), |mut state, start| {
+            state.log_start = Offset::ZERO;
+            state.leader_epoch.0 += 1;
+            state.with_log_start(Offset(*start), level).unwrap()
+        })
+    }
+
+    #[test]
+    fn a_deleted_end_stays_until_a_later_one_covers_it() {
+        let ends = |starts, level| {
+            let ends = after_deletions(starts, level).bounds.deleted_ends();
+            Vec::from_iter(ends.map(|end| (end.epoch.0, end.offset.0)))
+        };
+        let level = ClusterLevel::Mirroring;
+        assert_eq!(ends(&[30, 20], level), [(0, 40), (1, 30), (2, 20)]);
+        assert_eq!(ends(&[30, 20, 35], level), [(0, 40), (3, 35)]);
+        assert_eq!(ends(&[40], level), [(1, 40)]);
+        assert_eq!(ends(&[4, 3, 2, 1], level), [(1, 4), (2, 3), (3, 2), (4, 1)]);
+        assert_eq!(ends(&[30], ClusterLevel::StoreIdentity), [(1, 30)]);
+    }
+
     #[test]
     fn the_bounds_survive_a_snapshot() {
+        let state = after_deletions(&[30, 20, 10], ClusterLevel::Mirroring);
         let id = TopicPartition {
             topic: TopicId(uuid::Uuid::from_u128(7)),
             partition: PartitionIndex(0),
@@ -145,13 +232,14 @@ mod tests {
         let mut records = vec![MetadataRecord::TopicCreated {
             topic_id: 7,
             name: "t".into(),
-            partitions: vec![(&bounded()).into()],
+            partitions: vec![(&state).into()],
             settings: Vec::new(),
         }];
-        records.extend(MetadataRecord::setting(id, &bounded()));
+        records.extend(MetadataRecord::setting(id, &state));
         let image = MetadataImage::new(ClusterId::from_bits(1));
         let snapshot = image.apply(&records).unwrap().to_records();
+        let snapshot = decode_records(RECORD_LAYOUT_VERSION, &encode_records(&snapshot)).unwrap();
         let restored = MetadataImage::from_records(&snapshot).unwrap();
-        assert_eq!(restored.partition(id), Some(&bounded()));
+        assert_eq!(restored.partition(id), Some(&state));
     }
 }

@@ -84,6 +84,7 @@ pub enum MetadataRecord {
         verification: Box<Verification>,
     },
     /// Sets [`Partition::bounds`], how far the log is compacted and deleted. `PartitionChanged` resets that field. Since layout version 6.
+    /// From cluster level 8 several may follow each other, one for each deleted end.
     BoundsSet {
         topic_id: u128,
         index: i32,
@@ -186,17 +187,13 @@ impl MetadataRecord {
             Self::of_replication(id, partition),
             Self::of_assignment(id, partition),
             Self::of_verification(id, partition),
-            Self::of_bounds(id, partition),
         ];
-        records.into_iter().flatten()
-    }
-
-    fn of_bounds(id: TopicPartition, partition: &Partition) -> Option<Self> {
-        (partition.bounds != LogBounds::default()).then(|| Self::BoundsSet {
+        let bounds = partition.bounds.parts().map(move |part| Self::BoundsSet {
             topic_id: id.topic.0.as_u128(),
             index: id.partition.0,
-            bounds: Box::new(partition.bounds),
-        })
+            bounds: Box::new(part),
+        });
+        records.into_iter().flatten().chain(bounds)
     }
 
     fn of_assignment(id: TopicPartition, partition: &Partition) -> Option<Self> {

@@ -161,9 +161,8 @@ impl Truncator {
     pub fn starts_above_elected_log(&self, partition: &HostedPartition) -> bool {
         let (replica, image) = (partition.replica(), self.context.newest_image());
         image.partition(partition.id()).is_some_and(|state| {
-            let deleted_end = state.bounds.deleted_end().map(|end| end.offset);
             state.unclean_election_epoch() > Some(replica.log_end().epoch)
-                && deleted_end > Some(state.log_start)
+                && state.bounds.highest_deleted_end() > state.log_start
                 && replica.log().start() > state.log_start
         })
     }

@@ -313,7 +313,7 @@ impl Retention {
                 epoch,
                 offset: state.log_start,
             });
-        for deleted in at_shrink.into_iter().chain(state.bounds.deleted_end()) {
+        for deleted in at_shrink.into_iter().chain(state.bounds.deleted_ends()) {
             let replica = partition.replica();
             let end = replica.end_of_epoch(deleted.epoch, state.leader_epoch);
             drop(replica);

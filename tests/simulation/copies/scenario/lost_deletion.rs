@@ -1,7 +1,8 @@
 //! The only in-sync replica loses records below its log start offset, and has no replica to compare
 //! logs with. New records reuse those offsets, and the earlier deletion must not remove them.
 //!
-//! Then an unclean election lowers the log start offset, and the former leader must set its records aside.
+//! Then an unclean election lowers the log start offset, and the new leader deletes records too. The former leader must
+//! set its records aside.
 
 use std::rc::Rc;
 
@@ -100,13 +101,15 @@ impl Scenario {
         self.stage.kill(lagging.0 as usize);
         self.serve_without(lagging, |load| async move {
             produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT).await;
-            let kept = produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT + 1).await;
+            produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT + 1).await;
+            let kept = produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT + 2).await;
             delete_before(&load, kept).await;
         })?;
         self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
         self.stage.kill(former.0 as usize);
         self.serve_without(former, |load| async move {
-            read(&load, TOPIC, &[]).await;
+            let reused = produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT).await;
+            delete_before(&load, reused + 1).await;
         })?;
         self.heal()?;
         if self.set_aside_count(former) == saved_count {

@@ -9,13 +9,14 @@ from harness.replicated import Replicated
 
 BROKERS, CONTROLLER = (1, 2), 3
 UNCLEAN = "unclean.leader.election.enable=true"
+OFFSET_OUT_OF_RANGE = 1
 
 
 def set_aside(topic: Replicated, node: int) -> bytes:
     return b"".join(path.read_bytes() for path in topic.cluster.path(node, "data/__set_aside").glob(f"{topic.topic}-0/*"))
 
 
-def start_with_restored_log(topic: Replicated) -> None:
+def start_with_restored_log(topic: Replicated, is_killed: bool = False) -> None:
     """Broker 1 returns with a log that ends at offset 2. Broker 2 is eligible and down, and has the offsets 4 to 7."""
     cluster, snapshot = topic.cluster, topic.cluster.folder / "snapshot"
     topic.confirm(1, "ab")
@@ -27,10 +28,14 @@ def start_with_restored_log(topic: Replicated) -> None:
     assert topic.delete_before(leader, 4) == 0
     for node in (2, 1):
         cluster.script("stop", node)
+    if is_killed:
+        cluster.script("restart", 1)
+        topic.await_isr(1)
+        cluster.script("kill", 1)
     shutil.rmtree(topic.directory(1))
     snapshot.rename(topic.directory(1))
     cluster.script("restart", 1)
-    await_log_line(topic, "the elected replica has lost committed records")
+    await_log_line(topic, "partition is read-only" if is_killed else "the elected replica has lost committed records")
 
 
 def await_log_line(topic: Replicated, line: str) -> None:
@@ -47,6 +52,12 @@ def test_a_short_replica_delays_an_unclean_election_for_the_eligible_replica(sta
     topic = Replicated(start_cluster(2, controllers=1), "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
     start_with_restored_log(topic)
     until("broker 1 leads, or has waited as long as any unclean election does", lambda: has_led_or_waited(topic))
+    expect_intact_replica_takes_over(topic)
+
+
+def test_a_short_leader_that_was_killed_waits_for_the_eligible_replica_too(start_cluster):
+    topic = Replicated(start_cluster(2, controllers=1), "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
+    start_with_restored_log(topic, is_killed=True)
     expect_intact_replica_takes_over(topic)
 
 
@@ -96,3 +107,59 @@ def test_a_log_without_its_first_records_is_set_aside_only_if_the_unclean_leader
         assert b"only on broker 2" in set_aside(topic, 2)
     else:
         assert (topic.stored(2), set_aside(topic, 2)) == (list("abc"), b"")
+
+
+def lower_the_log_start(start_cluster) -> Replicated:
+    """Broker 1 has won an unclean election with the offsets 0 to 2. Broker 2 is down, and its log starts at offset 6."""
+    cluster = start_cluster(2, controllers=1)
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", UNCLEAN])
+    topic.confirm(1, "abc")
+    cluster.script("stop", 1)
+    topic.await_isr(2)
+    topic.confirm(2, [*"def", "only on broker 2"])
+    assert topic.delete_before(2, 6) == 0
+    cluster.script("stop", 2)
+    cluster.script("restart", 1)
+    topic.await_isr(1)
+    return topic
+
+
+def test_a_log_above_the_lowered_start_is_set_aside_also_after_the_new_leader_has_deleted_records(start_cluster):
+    topic = lower_the_log_start(start_cluster)
+    topic.confirm(1, "XY")
+    assert topic.delete_before(1, 4) == 0
+    topic.cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    assert b"only on broker 2" in set_aside(topic, 2)
+
+
+def test_a_log_above_the_lowered_start_can_win_the_next_unclean_election(start_cluster):
+    topic = lower_the_log_start(start_cluster)
+    topic.cluster.script("stop", 1)
+    topic.cluster.script("restart", 2)
+    topic.await_isr(2)
+    topic.confirm(2, "Z")
+    topic.cluster.script("restart", 1)
+    topic.await_isr(*BROKERS)
+    assert [topic.stored(node)[-2:] for node in BROKERS] == [["only on broker 2", "Z"]] * 2
+
+
+def test_deleted_records_do_not_return_after_two_unclean_elections(start_cluster):
+    cluster = start_cluster(3, controllers=1)
+    topic = Replicated(cluster, "t", (2, 1, 3), ["min.insync.replicas=1", UNCLEAN])
+    for values, stopped, remaining in (("ab", 1, (2, 3)), ("cde", 3, (2,))):
+        topic.confirm(2, values)
+        cluster.script("stop", stopped)
+        topic.await_isr(*remaining)
+    topic.confirm(2, "fgh")
+    assert topic.delete_before(2, 6) == 0
+    cluster.script("stop", 2)
+    cluster.script("restart", 1)
+    topic.await_isr(1)
+    topic.confirm(1, "XY")
+    assert topic.delete_before(1, 3) == 0
+    cluster.script("stop", 1)
+    cluster.script("restart", 3)
+    topic.await_isr(3)
+    topic.confirm(3, "Z")
+    assert [topic.fetch(3, offset)[0] for offset in (3, 4, 5)] == [OFFSET_OUT_OF_RANGE, OFFSET_OUT_OF_RANGE, 0]

@@ -572,5 +572,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("How long a leader that restarted after an unclean stop waits for a second replica to \
-             compare logs with. The partition is read-only meanwhile. An unclean election follows."),
+             compare logs with. The partition is read-only meanwhile. An unclean election follows. \
+             With `unclean.leader.election.enable` it waits at most 2 s, unless its log ends below \
+             the log start offset and another replica is eligible."),
 ];

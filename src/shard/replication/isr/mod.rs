@@ -7,6 +7,7 @@
 //!   short_replicas     handles replicas that lack the first records of a log
 //!   leaderless         handles partitions without a leader
 //!   unverified         handles a leader that may have lost records in a crash, and waits to compare logs with a second replica
+//!   waits              times the waits of these two
 //!   alter_partition    sends the requests to the controller
 //! ```
 //!
@@ -22,3 +23,4 @@ pub mod review;
 mod short_replicas;
 pub mod transfers;
 mod unverified;
+mod waits;

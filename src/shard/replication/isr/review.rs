@@ -53,7 +53,7 @@ impl IsrReview {
             table: table.clone(),
             replies: replies.clone(),
             retention: retention.clone(),
-            leaderless: LeaderlessPartitions::new(context.me()),
+            leaderless: LeaderlessPartitions::default(),
             unverified: UnverifiedLeaders::default(),
             follower_connections: follower_connections.clone(),
             alter_partition: AlterPartitionQueue::new(context),

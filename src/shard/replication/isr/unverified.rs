@@ -2,29 +2,19 @@
 //! replica reports its log end, so that the controller can compare two logs. The leader asks for an unclean election if no awaited replica
 //! reports within `unclean.recovery.timeout.ms`.
 
-use std::cell::RefCell;
 use std::time::Duration;
-
-use rustc_hash::FxHashMap;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::replication::isr::leaderless::REPLICA_REPORT_TIMEOUT;
+use crate::replication::isr::waits::{REPLICA_REPORT_TIMEOUT, Waits, awaits_eligible_replica};
 use corelog_base::metrics::Gauge;
-use corelog_base::model::TopicPartition;
-use corelog_io::clock::Monotonic;
 use corelog_metadata::{Partition, RequestedChange};
 use corelog_partition::replication::divergence;
 
 /// Tracks how long each leader that may have lost records in a crash (unverified) has waited for a second replica to report its log end.
 #[derive(Default)]
 pub struct UnverifiedLeaders {
-    waits: RefCell<FxHashMap<TopicPartition, Wait>>,
-}
-
-struct Wait {
-    since: Monotonic,
-    is_logged: bool,
+    waits: Waits,
 }
 
 impl UnverifiedLeaders {
@@ -56,14 +46,14 @@ impl UnverifiedLeaders {
 
     /// Forgets the partitions that this shard no longer leads as an unverified leader, and publishes the number of remaining ones as a gauge.
     pub fn forget_ended(&self, context: &ShardContext) {
-        let (image, mut waits) = (context.newest_image(), self.waits.borrow_mut());
-        waits.retain(|id, _| {
-            image.partition(*id).is_some_and(|state| {
+        let image = context.newest_image();
+        self.waits.retain(|id| {
+            image.partition(id).is_some_and(|state| {
                 state.leader == Some(context.me()) && state.has_unverified_leader()
             })
         });
         let metrics = context.metrics();
-        metrics.set_gauge(Gauge::UnverifiedPartitions, waits.len() as u64);
+        metrics.set_gauge(Gauge::UnverifiedPartitions, self.waits.count() as u64);
     }
 
     fn has_timed_out(
@@ -74,25 +64,22 @@ impl UnverifiedLeaders {
     ) -> bool {
         let mut timeout =
             Duration::from_millis(context.config().replication.unclean_recovery_timeout_ms);
-        if partition.config().unclean_leader_election {
+        if partition.config().unclean_leader_election && !awaits_eligible_replica(partition, state)
+        {
             timeout = timeout.min(REPLICA_REPORT_TIMEOUT);
         }
-        let (now, mut waits) = (context.clock().monotonic(), self.waits.borrow_mut());
-        let wait = waits.entry(partition.id()).or_insert(Wait {
-            since: now,
-            is_logged: false,
-        });
-        let waited = now.since(wait.since);
-        if waited >= timeout.min(REPLICA_REPORT_TIMEOUT)
-            && !std::mem::replace(&mut wait.is_logged, true)
-        {
+        let (now, warn_after) = (
+            context.clock().monotonic(),
+            timeout.min(REPLICA_REPORT_TIMEOUT),
+        );
+        let waited = self.waits.waited(partition.id(), now, warn_after, || {
             let awaited = Vec::from_iter(state.awaited_replicas().iter().map(|node| node.0));
             tracing::warn!(
                 topic = %partition.topic(), partition = %partition.id().partition, ?awaited, timeout_ms = timeout.as_millis() as u64,
                 "partition is read-only because its leader restarted after an unclean stop: start one of the awaited brokers; \
                  an unclean election follows after the timeout"
             );
-        }
+        });
         waited >= timeout
     }
 }

@@ -42,12 +42,13 @@ impl LogBounds {
         earlier.chain(self.deleted_end)
     }
 
-    /// The highest offset below which any leader has deleted its records.
+    /// Whether all records are deleted that precede a record of `epoch` at `offset`.
     #[doc(hidden)]
-    pub fn highest_deleted_end(&self) -> Offset {
-        self.deleted_ends()
-            .next()
-            .map_or(Offset::ZERO, |end| end.offset)
+    pub fn has_deleted_all_before(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
+        epoch.is_known()
+            && self
+                .deleted_ends()
+                .any(|end| offset <= end.offset && epoch <= end.epoch)
     }
 
     /// The contents of the `BoundsSet` records that build these bounds from the default.

@@ -61,8 +61,8 @@ def test_a_short_leader_that_was_killed_waits_for_the_eligible_replica_too(start
     expect_intact_replica_takes_over(topic)
 
 
-def has_led_or_waited(topic: Replicated) -> bool:
-    log = topic.cluster.path(1, "broker.log").read_text()
+def has_led_or_waited(topic: Replicated, node: int = 1) -> bool:
+    log = topic.cluster.path(node, "broker.log").read_text()
     return "leading after an unclean election" in log or "partition has no leader" in log
 
 
@@ -109,23 +109,28 @@ def test_a_log_without_its_first_records_is_set_aside_only_if_the_unclean_leader
         assert (topic.stored(2), set_aside(topic, 2)) == (list("abc"), b"")
 
 
-def lower_the_log_start(start_cluster) -> Replicated:
+def lower_the_log_start(start_cluster, *configs: str, has_new_epoch: bool = False) -> Replicated:
     """Broker 1 has won an unclean election with the offsets 0 to 2. Broker 2 is down, and its log starts at offset 6."""
     cluster = start_cluster(2, controllers=1)
-    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", UNCLEAN])
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", UNCLEAN, *configs])
     topic.confirm(1, "abc")
     cluster.script("stop", 1)
     topic.await_isr(2)
-    topic.confirm(2, [*"def", "only on broker 2"])
+    topic.confirm(2, "def")
     assert topic.delete_before(2, 6) == 0
+    if has_new_epoch:
+        cluster.script("stop", 2)
+        cluster.script("restart", 2)
+    topic.confirm(2, ["only on broker 2"])
     cluster.script("stop", 2)
     cluster.script("restart", 1)
     topic.await_isr(1)
     return topic
 
 
-def test_a_log_above_the_lowered_start_is_set_aside_also_after_the_new_leader_has_deleted_records(start_cluster):
-    topic = lower_the_log_start(start_cluster)
+@pytest.mark.parametrize("has_new_epoch", [False, True], ids=["intact", "counts as damaged"])
+def test_a_log_above_the_lowered_start_is_set_aside_also_after_the_new_leader_has_deleted_records(start_cluster, has_new_epoch):
+    topic = lower_the_log_start(start_cluster, has_new_epoch=has_new_epoch)
     topic.confirm(1, "XY")
     assert topic.delete_before(1, 4) == 0
     topic.cluster.script("restart", 2)
@@ -142,6 +147,27 @@ def test_a_log_above_the_lowered_start_can_win_the_next_unclean_election(start_c
     topic.cluster.script("restart", 1)
     topic.await_isr(*BROKERS)
     assert [topic.stored(node)[-2:] for node in BROKERS] == [["only on broker 2", "Z"]] * 2
+    assert not set_aside(topic, 2)
+    assert "replica is damaged" not in topic.cluster.path(2, "broker.log").read_text()
+
+
+def test_a_replica_that_has_lost_records_at_reused_offsets_asks_for_no_unclean_election(start_cluster):
+    topic = lower_the_log_start(start_cluster, "segment.ms=1")
+    cluster = topic.cluster
+    cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    topic.confirm(1, "XYZ")
+    cluster.script("stop", 2)
+    topic.await_isr(1)
+    topic.confirm(1, "W")
+    cluster.script("stop", 1)
+    for segment in topic.segments(2)[:-1]:
+        segment.unlink()
+    cluster.script("restart", 2)
+    until("broker 2 leads, or has waited as long as any unclean election does", lambda: has_led_or_waited(topic, 2))
+    cluster.script("restart", 1)
+    topic.await_isr(*BROKERS)
+    assert [topic.stored(node)[-1] for node in BROKERS] == ["W", "W"]
 
 
 def test_deleted_records_do_not_return_after_two_unclean_elections(start_cluster):

@@ -573,6 +573,6 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .online()
         .doc("How long a leader that restarted after an unclean stop waits for a second replica to \
              compare logs with. The partition is read-only meanwhile. An unclean election follows. \
-             With `unclean.leader.election.enable` it waits at most 2 s, unless its log ends below \
-             the log start offset and another replica is eligible."),
+             With `unclean.leader.election.enable` it waits at most 2 s, unless it lacks deleted or \
+             compacted records, another replica is eligible and `min.insync.replicas` is above 1."),
 ];

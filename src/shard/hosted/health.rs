@@ -47,11 +47,6 @@ impl Health {
         self.damage.get()
     }
 
-    /// Whether all known damage lies below `offset`.
-    pub fn is_intact_from(&self, offset: Offset) -> bool {
-        self.damage().is_none() || self.last_damaged.get() < offset
-    }
-
     /// Records damage in the log. Returns whether no damage was known before.
     pub fn on_damage(&self, found: Damage) -> bool {
         self.last_damaged.update(|last| last.max(found.from));

@@ -300,7 +300,11 @@ impl PartitionToOpen {
             | OpenReason::UnfinishedCreation
             | OpenReason::GivenUp => state.log_start,
         };
-        (state.is_replicated() && state.has_log_start() && start < recovered.log_start_offset)
+        let own = recovered.log_start_offset;
+        // An election may have lowered the log start offset into records that this replica has deleted.
+        let is_deleted = (recovered.leader_epochs.epoch_of(own))
+            .is_some_and(|epoch| state.bounds.has_deleted_all_before(own, epoch));
+        (state.is_replicated() && state.has_log_start() && start < own && !is_deleted)
             .then_some(start)
     }
 

@@ -157,12 +157,12 @@ impl Truncator {
     }
 
     /// Whether an unclean election has lowered the log start offset below this log, to the end of
-    /// the winner's log. This log then counts as damaged, but the leader has none of its records.
+    /// the winner's log. Even if this log counts as damaged, the leader has none of its records.
     pub fn starts_above_elected_log(&self, partition: &HostedPartition) -> bool {
         let (replica, image) = (partition.replica(), self.context.newest_image());
         image.partition(partition.id()).is_some_and(|state| {
             state.unclean_election_epoch() > Some(replica.log_end().epoch)
-                && state.bounds.highest_deleted_end() > state.log_start
+                && (state.bounds.deleted_ends()).any(|end| end.offset > state.log_start)
                 && replica.log().start() > state.log_start
         })
     }

@@ -43,7 +43,7 @@ impl LeaderlessPartitions {
             && awaits_eligible_replica(partition, state)
             && waited < Duration::from_millis(timeout_ms);
         let may = partition.config().unclean_leader_election
-            && has_all_undeleted_records(partition, state)
+            && partition.health().damage().is_none()
             && !is_delayed;
         (may && (all_have_told || waited >= REPLICA_REPORT_TIMEOUT))
             .then_some(RequestedChange::ElectUnclean)
@@ -64,12 +64,4 @@ impl LeaderlessPartitions {
             );
         })
     }
-}
-
-/// Whether the log is intact, or counts as damaged only because an election has lowered the log
-/// start offset into records that this replica has deleted.
-fn has_all_undeleted_records(partition: &HostedPartition, state: &Partition) -> bool {
-    let (health, start) = (partition.health(), partition.replica().log().start());
-    health.damage().is_none()
-        || health.is_intact_from(start) && start <= state.bounds.highest_deleted_end()
 }

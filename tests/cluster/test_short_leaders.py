@@ -151,6 +151,19 @@ def test_a_log_above_the_lowered_start_can_win_the_next_unclean_election(start_c
     assert "replica is damaged" not in topic.cluster.path(2, "broker.log").read_text()
 
 
+def test_a_follower_sets_its_diverged_records_aside_before_it_adopts_the_unclean_leaders_log_start(start_cluster):
+    topic = lower_the_log_start(start_cluster, "segment.ms=1")
+    values = [f"at offset {offset} of broker 1" for offset in range(3, 8)]
+    topic.confirm(1, values)
+    topic.cluster.script("stop", 1)
+    topic.cluster.script("restart", 2)
+    topic.await_isr(2)
+    topic.confirm(2, "Z")
+    topic.cluster.script("restart", 1)
+    topic.await_isr(*BROKERS)
+    assert [value for value in values if value.encode() not in set_aside(topic, 1)] == []
+
+
 def test_a_replica_that_has_lost_records_at_reused_offsets_asks_for_no_unclean_election(start_cluster):
     topic = lower_the_log_start(start_cluster, "segment.ms=1")
     cluster = topic.cluster

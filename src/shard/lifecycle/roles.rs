@@ -118,7 +118,7 @@ impl Roles {
             partition.sync_deferred();
         }
         if state.is_replicated() {
-            self.retention.follow_start(partition, state.log_start);
+            self.retention.follow_metadata_start(partition, state);
             self.new_roles.enqueue(partition.id());
             self.context.reviews().enqueue(partition.id());
         } else if was_replicated {

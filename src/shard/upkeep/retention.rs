@@ -266,6 +266,25 @@ impl Retention {
         self.context.reviews().enqueue(partition.id());
     }
 
+    /// Adopts the log start offset of a replicated partition. After an unclean election, a follower first waits until the leader has checked its
+    /// log: even records below its high watermark may differ from the leader's, and must then be set aside. A damaged replica, or one that is
+    /// short of space, does not wait, because the deletion may be what lets it replicate again.
+    pub(crate) fn follow_metadata_start(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        state: &Partition,
+    ) {
+        let awaits_check = state.unclean_election_epoch()
+            > Some(partition.replica().log_end().epoch)
+            && partition.leader_epoch().is_err()
+            && !partition.follower().is_some_and(|role| role.is_accepted())
+            && partition.health().damage().is_none()
+            && partition.writer().log_dir().room() == Room::Free;
+        if !awaits_check {
+            self.follow_start(partition, state.log_start);
+        }
+    }
+
     /// Raises the log start offset to `start`, which comes from the metadata. A follower raises it at most to its high watermark, because its later
     /// records may differ from the leader's.
     pub fn follow_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {

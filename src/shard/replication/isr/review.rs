@@ -116,7 +116,7 @@ impl IsrReview {
         let is_dispensable = state.can_do_without(me, nodes);
         let (requested_change, loss) = match self.table.get(id) {
             Some(partition) => {
-                self.retention.follow_start(&partition, state.log_start);
+                self.retention.follow_metadata_start(&partition, state);
                 // Forget damage below the local log start offset. The exception is a log that starts above the log start offset in the
                 // metadata: its first segments are missing, and that damage must stay on record.
                 let start = partition.replica().log().start();

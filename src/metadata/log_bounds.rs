@@ -35,22 +35,6 @@ impl LogBounds {
         self.deleted_end
     }
 
-    /// [`Self::deleted_end`], and those of earlier epochs that lie above it. Oldest first.
-    #[doc(hidden)]
-    pub fn deleted_ends(&self) -> impl DoubleEndedIterator<Item = LogEnd> + use<> {
-        let earlier = self.earlier_deleted_ends.into_iter().rev().flatten();
-        earlier.chain(self.deleted_end)
-    }
-
-    /// Whether all records are deleted that precede a record of `epoch` at `offset`.
-    #[doc(hidden)]
-    pub fn has_deleted_all_before(&self, offset: Offset, epoch: LeaderEpoch) -> bool {
-        epoch.is_known()
-            && self
-                .deleted_ends()
-                .any(|end| offset <= end.offset && epoch <= end.epoch)
-    }
-
     /// The contents of the `BoundsSet` records that build these bounds from the default.
     pub(super) fn parts(self) -> impl Iterator<Item = Self> {
         let earlier = self
@@ -76,7 +60,7 @@ impl LogBounds {
 
     /// Keeps the deleted ends that `end` does not cover.
     fn set_deleted_end(&mut self, end: Option<LogEnd>) {
-        let mut uncovered = self.deleted_ends().rev().filter(|earlier| {
+        let mut uncovered = deleted_ends(self).rev().filter(|earlier| {
             end.is_some_and(|end| earlier.epoch < end.epoch && earlier.offset > end.offset)
         });
         self.earlier_deleted_ends = std::array::from_fn(|_| uncovered.next());
@@ -96,6 +80,17 @@ impl LogBounds {
     pub(super) fn limit_compacted_end(&mut self, end: Offset) {
         self.compacted_end = self.compacted_end.min(end);
     }
+}
+
+/// [`LogBounds::deleted_end`], and those of earlier epochs that lie above it. Oldest first.
+pub fn deleted_ends(bounds: &LogBounds) -> impl DoubleEndedIterator<Item = LogEnd> + use<> {
+    let earlier = bounds.earlier_deleted_ends.into_iter().rev().flatten();
+    earlier.chain(bounds.deleted_end)
+}
+
+/// Whether all records are deleted that precede a record of `epoch` at `offset`.
+pub fn has_deleted_all_before(bounds: &LogBounds, offset: Offset, epoch: LeaderEpoch) -> bool {
+    epoch.is_known() && deleted_ends(bounds).any(|end| offset <= end.offset && epoch <= end.epoch)
 }
 
 /// Whether a leader whose log ends at `end` must give up leadership, because the log start offset
@@ -212,7 +207,7 @@ mod tests {
     #[test]
     fn a_deleted_end_stays_until_a_later_one_covers_it() {
         let ends = |starts, level| {
-            let ends = after_deletions(starts, level).bounds.deleted_ends();
+            let ends = deleted_ends(&after_deletions(starts, level).bounds);
             Vec::from_iter(ends.map(|end| (end.epoch.0, end.offset.0)))
         };
         let level = ClusterLevel::Mirroring;

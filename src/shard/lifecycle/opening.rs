@@ -31,7 +31,7 @@ use corelog_io::file_error::FileError;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
 use corelog_io::{dir, fs};
-use corelog_metadata::{Loss, MetadataImage, Partition, Topic};
+use corelog_metadata::{Loss, MetadataImage, Partition, Topic, has_deleted_all_before};
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
 use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
@@ -303,7 +303,7 @@ impl PartitionToOpen {
         let own = recovered.log_start_offset;
         // An election may have lowered the log start offset into records that this replica has deleted.
         let is_deleted = (recovered.leader_epochs.epoch_of(own))
-            .is_some_and(|epoch| state.bounds.has_deleted_all_before(own, epoch));
+            .is_some_and(|epoch| has_deleted_all_before(&state.bounds, own, epoch));
         (state.is_replicated() && state.has_log_start() && start < own && !is_deleted)
             .then_some(start)
     }

@@ -25,7 +25,7 @@ use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::fifo_lock::FifoLockGuard;
-use corelog_metadata::LogEnd;
+use corelog_metadata::{LogEnd, deleted_ends};
 use corelog_partition::replication::divergence;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::recovery::truncation;
@@ -162,7 +162,7 @@ impl Truncator {
         let (replica, image) = (partition.replica(), self.context.newest_image());
         image.partition(partition.id()).is_some_and(|state| {
             state.unclean_election_epoch() > Some(replica.log_end().epoch)
-                && (state.bounds.deleted_ends()).any(|end| end.offset > state.log_start)
+                && deleted_ends(&state.bounds).any(|end| end.offset > state.log_start)
                 && replica.log().start() > state.log_start
         })
     }

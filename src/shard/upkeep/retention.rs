@@ -27,7 +27,7 @@ use crate::upkeep::{deletion_reserve, single_start};
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{LogEnd, Partition};
+use corelog_metadata::{LogEnd, Partition, deleted_ends};
 use corelog_partition::replica::AcceptsCopies;
 
 use corelog_storage::log::LogId;
@@ -332,7 +332,7 @@ impl Retention {
                 epoch,
                 offset: state.log_start,
             });
-        for deleted in at_shrink.into_iter().chain(state.bounds.deleted_ends()) {
+        for deleted in at_shrink.into_iter().chain(deleted_ends(&state.bounds)) {
             let replica = partition.replica();
             let end = replica.end_of_epoch(deleted.epoch, state.leader_epoch);
             drop(replica);

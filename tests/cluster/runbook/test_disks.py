@@ -2,15 +2,13 @@
 
 import contextlib
 import os
-import subprocess
-import sys
 import time
 
 import pytest
-from harness.local_cluster import run, until
+from harness.local_cluster import until
 from harness.replicated import batch
 from harness.tiered_topic import VALUE_BYTES, store_outage
-from scenarios.disks import AS_ROOT, SHUT_DOWN, fill, on_small_disks
+from scenarios.disks import fill, on_small_disks, shut_down
 from scenarios.faulty_brokers import frozen
 
 from .audited import Audited, audited, await_problem, broker_configs
@@ -114,11 +112,9 @@ class TestSmallDisks:
             for node in cluster.pids:
                 cluster.freeze(node)
             for node, disk in disks.items():
-                assert os.path.ismount(disk.path)
-                run(*AS_ROOT, sys.executable, "-c", SHUT_DOWN, disk.path)
+                shut_down(disk.path)
                 cluster.script("kill", node)
-                until("it is unmounted", lambda disk=disk: subprocess.run([*AS_ROOT, "umount", disk.path], check=False).returncode == 0)
-                run(*AS_ROOT, "mount", "-o", "loop", f"{disk.path}.img", disk.path)
+                disk.mount_again()
             cluster.script("kill", 4)
             for node in (4, *disks):
                 cluster.script("restart", node)

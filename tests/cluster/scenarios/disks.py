@@ -3,6 +3,7 @@
 import contextlib
 import os
 import subprocess
+import sys
 import time
 
 from harness.local_cluster import LocalCluster, run, until
@@ -17,18 +18,36 @@ SETTINGS = ["broker.session.timeout.ms=4000", "offsets.topic.num.partitions=2"]
 SHUT_DOWN = "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))"
 
 
+def shut_down(path):
+    assert os.path.ismount(path)
+    run(*AS_ROOT, sys.executable, "-c", SHUT_DOWN, path)
+
+
+def await_detached(image, path):
+    """Call this after unmounting. While another test's mount namespace has a copy of the mount, a new mount gets the old file system."""
+    # The kernel unmounts a removed mount point in all namespaces.
+    path.rmdir()
+    path.mkdir()
+    until("the loop device is detached", lambda: not run(*AS_ROOT, "losetup", "--associated", image))
+
+
 class Disk:
     """A small ext4 file system."""
 
     def __init__(self, folder, number, ends):
-        image, self.path = folder / f"disk-{number}.img", folder / f"disk-{number}"
+        self.image, self.path = folder / f"disk-{number}.img", folder / f"disk-{number}"
         self.path.mkdir()
-        with open(image, "wb") as file:
+        with open(self.image, "wb") as file:
             file.truncate(DISK_BYTES)
-        run("mkfs.ext4", "-q", "-F", "-m", "0", image)
-        run(*AS_ROOT, "mount", "-o", "loop", image, self.path)
+        run("mkfs.ext4", "-q", "-F", "-m", "0", self.image)
+        run(*AS_ROOT, "mount", "-o", "loop", self.image, self.path)
         ends.callback(run, *AS_ROOT, "umount", "--lazy", self.path)
         run(*AS_ROOT, "chmod", "777", self.path)
+
+    def mount_again(self):
+        run(*AS_ROOT, "umount", "--lazy", self.path)
+        await_detached(self.image, self.path)
+        run(*AS_ROOT, "mount", "-o", "loop", self.image, self.path)
 
     def used_and_total_bytes(self):
         stat = os.statvfs(self.path)

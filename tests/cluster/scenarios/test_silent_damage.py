@@ -4,7 +4,6 @@ import json
 import pathlib
 import shutil
 import struct
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -13,7 +12,7 @@ from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_ENOUGH_REPLICAS, OFFSET_NOT_AVAILABLE, Replicated, batch, crc32c
 from testkit.cluster import has
 
-from scenarios.disks import AS_ROOT
+from scenarios.disks import AS_ROOT, await_detached, shut_down
 from scenarios.journal import FIRST_BLOCK_POSITION, RING_CONFIGS, SETTINGS, kill, ring
 
 PAGE_BYTES = 4096
@@ -22,8 +21,6 @@ UNHEALTHY = 3
 DESCRIBE_TOPIC_PARTITIONS = 75
 # Recovery notices damage to the newest block of an ack buffer, because its header names that block.
 JOURNAL_ONLY = [*SETTINGS, *RING_CONFIGS["0.ring"]]
-# EXT4_IOC_SHUTDOWN, without flushing the file system's journal.
-FAIL_VOLUME = "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))"
 
 
 def varint(number: int) -> bytes:
@@ -186,8 +183,9 @@ def test_a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary:
                 assert p0.produce(1, large) == (0, offset)
             cluster.freeze(1)
             cluster.freeze(CONTROLLER)
-            run(*AS_ROOT, sys.executable, "-c", FAIL_VOLUME, volume)
+            shut_down(volume)
             kill(cluster, CONTROLLER, 1, 2, 3)
+        await_detached(image, volume)
         with mounted(image, volume):
             assert end_offset(p0, 1) < 21, "the volume has lost nothing"
             for node in (CONTROLLER, 1):

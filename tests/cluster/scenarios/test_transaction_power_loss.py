@@ -2,26 +2,21 @@
 
 import collections
 import contextlib
-import os
-import subprocess
-import sys
 
 from confluent_kafka import Producer
 from harness.command_line import CommandLine
-from harness.local_cluster import WAIT_S, LocalCluster, run, until
+from harness.local_cluster import WAIT_S, LocalCluster
 
-from .disks import AS_ROOT, SHUT_DOWN, Disk
+from .disks import Disk, shut_down
 
 PARTITION_COUNT = 4
 SETTINGS = ["transaction.state.log.num.partitions=1", "log.journal.bytes=4194304"]
 
 
 def lose_power(cluster, disk):
-    assert os.path.ismount(disk.path)
-    run(*AS_ROOT, sys.executable, "-c", SHUT_DOWN, disk.path)
+    shut_down(disk.path)
     cluster.script("kill", 1)
-    until("the file system is unmounted", lambda: subprocess.run([*AS_ROOT, "umount", disk.path], check=False).returncode == 0)
-    run(*AS_ROOT, "mount", "-o", "loop", f"{disk.path}.img", disk.path)
+    disk.mount_again()
     cluster.script("restart", 1)
 
 

@@ -96,6 +96,10 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
         3_360_951_883,
         "retention deleted segments above the checkpointed log start offset",
     ),
+    (
+        418_220_034,
+        "the checker took the log start offset of a consumer's first broker for the leader's",
+    ),
 ];
 
 /// The same of `--disks`.

@@ -1,11 +1,13 @@
 //! A consumer of one partition. Like real ones it never goes back to an older leader epoch (KIP-320).
 //!
 //! A consumer that reads from followers (KIP-392) gets the same checks, except that a follower's high watermark and log start offset may lag behind
-//! the leader's.
+//! the leader's. Its log start offset may also be ahead, because each replica applies a deletion
+//! when its own metadata has it.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use corelog_base::model::NodeId;
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::random::up_to;
 use kafka_protocol::ResponseError;
@@ -26,6 +28,8 @@ pub struct Consumer {
     load: Rc<Load>,
     topic: Topic,
     connection: Connection,
+    /// False while `connection` is still the random first broker, if that broker is a follower.
+    is_on_leader: bool,
     /// The replica from which it fetches instead of the leader, until the first error.
     follower: Option<Connection>,
     /// Empty if it reads only from the leader.
@@ -43,8 +47,10 @@ pub struct Consumer {
 
 impl Consumer {
     pub fn new(load: Rc<Load>, topic: Topic) -> Self {
+        let connection = load.any_broker();
         Self {
-            connection: load.any_broker(),
+            is_on_leader: load.state(topic).leader == Some(NodeId(connection.broker as _)),
+            connection,
             follower: None,
             rack: String::new(),
             era: load.era.get(),
@@ -208,11 +214,12 @@ impl Consumer {
     }
 
     async fn find_connection(&mut self) -> Option<()> {
-        (self.connection, self.epoch) = self
+        let (leader, epoch) = self
             .load
             .find_leader(self.topic.name())
             .await
             .filter(|(_, epoch)| *epoch >= self.epoch)?;
+        self.move_to_leader(leader, epoch);
         if let Some((epoch, end)) = self.last {
             let asked = OffsetForLeaderPartition::default()
                 .with_current_leader_epoch(self.epoch)
@@ -236,6 +243,14 @@ impl Consumer {
         let high_watermark = self.offset_at(LATEST).await?;
         self.hear(log_start, high_watermark);
         Some(())
+    }
+
+    fn move_to_leader(&mut self, leader: Connection, epoch: i32) {
+        if !self.is_on_leader {
+            // The leader may not have applied a deletion that the follower has shown.
+            self.log_start = 0;
+        }
+        (self.connection, self.epoch, self.is_on_leader) = (leader, epoch, true);
     }
 
     async fn offset_at(&mut self, timestamp: i64) -> Option<i64> {
@@ -281,7 +296,7 @@ impl Consumer {
             response.responses.remove(0).partitions.remove(0)
         };
         if answer.current_leader.leader_epoch > self.epoch && up_to(1) == 0 {
-            (self.connection, self.epoch) = (
+            self.move_to_leader(
                 Connection::to(answer.current_leader.leader_id.0),
                 answer.current_leader.leader_epoch,
             );

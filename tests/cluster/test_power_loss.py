@@ -2,7 +2,6 @@
 
 import os
 import signal
-import sys
 import time
 
 import pytest
@@ -13,10 +12,9 @@ from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
-from harness.suite import CHECKOUT
+from scenarios.disks import AS_ROOT, await_detached, shut_down
 from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
 
-AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
 # The records of such a topic stay in the ack buffer, so a remount loses them.
 NEVER_SYNCED = "flush.ms=3600000"
@@ -33,20 +31,17 @@ class Volume:
         run("mkfs.ext4", "-q", "-E", f"root_owner={os.getuid()}:{os.getgid()}", self.image)
         self.mount()
 
-    @staticmethod
-    def _as_root(expression):
-        imports = "import pathlib; from harness.loop_mount import LoopMount"
-        return run(*AS_ROOT, "env", f"PYTHONPATH={CHECKOUT / 'scripts'}", sys.executable, "-B", "-c", f"{imports}; print({expression})")
-
     def mount(self):
-        self._mount = self._as_root(f"LoopMount.create({str(self.image)!r}, pathlib.Path({str(self.path)!r}))").strip()
+        run(*AS_ROOT, "mount", "-o", "loop,noatime", self.image, self.path)
 
     def remove(self):
-        self._as_root(f"{self._mount}.remove()")
+        # Lazy, because the kernel closes the files of a killed process's io_uring in the background.
+        run(*AS_ROOT, "umount", "--lazy", self.path)
+        await_detached(self.image, self.path)
 
     def drop_out(self, cluster, node):
         os.kill(cluster.pids[node], signal.SIGKILL)
-        self._as_root(f"{self._mount}.shut_down()")
+        shut_down(self.path)
         cluster.script("kill", node)
         self.remove()
         self.mount()

@@ -9,6 +9,7 @@ import shutil
 import subprocess
 
 from shell_broker import END, Shell, install
+from testkit.qemu import EMULATION
 
 MACHINES = {
     "x86_64": (["-M", "q35", "-cpu", "Nehalem"], "ttyS0"),
@@ -88,7 +89,7 @@ class Guest:
         run("sh", "-c", "find . | cpio --quiet -o -H newc -R 0:0 >../initrd", cwd=self.root)
         run("mke2fs", "-q", "-t", "ext4", "-b", "4096", "-N", "16384", "-d", self.disk, self.folder / "disk.img", "16G")
         machine, console = MACHINES[self.architecture]
-        command = [f"qemu-system-{self.architecture}", *machine, "-accel", "tcg", *cpus, "-m", str(memory_mib)]
+        command = [f"qemu-system-{self.architecture}", *machine, *EMULATION, *cpus, "-m", str(memory_mib)]
         command += ["-nodefaults", "-nic", "none", "-display", "none", "-no-reboot", "-serial", "stdio"]
         command += ["-kernel", next(kernel.rglob("vmlinuz*")), "-initrd", "initrd"]
         command += ["-append", f"console={console} quiet panic=-1 mitigations=off cryptomgr.notests {parameters}"]

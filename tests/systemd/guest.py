@@ -6,6 +6,7 @@ import time
 
 from harness.ports import reserve
 from harness.suite import CACHE
+from testkit.qemu import EMULATION
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 TOOLS = CACHE / "guest"
@@ -60,14 +61,17 @@ class Guest:
     def boot(self, kernel):
         """The data disk has 4096-byte sectors."""
         (image,) = TOOLS.glob(f"linux-{kernel}/boot/vmlinuz-*")
-        command = ["qemu-system-x86_64", "-accel", "tcg", "-cpu", "Nehalem", "-smp", "2", "-m", "2048", "-nodefaults", "-display", "none"]
+        command = ["qemu-system-x86_64", *EMULATION, "-cpu", "Nehalem", "-smp", "2", "-m", "2048", "-nodefaults", "-display", "none"]
         command += ["-kernel", image, "-append", "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet", "-serial", "file:console.log"]
         command += ["-drive", "file=root.img,format=raw,if=none,id=root,cache=unsafe", "-device", "nvme,drive=root,serial=root"]
         command += ["-drive", "file=data.img,format=raw,if=none,id=data,cache=unsafe"]
         command += ["-device", "virtio-blk-pci,drive=data,logical_block_size=4096,physical_block_size=4096"]
         command += ["-netdev", f"user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:{self.port}-:22", "-device", "virtio-net-pci,netdev=net"]
         self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.DEVNULL)
-        eventually("the guest boots", lambda: self.process.poll() is not None or self.shell("echo up", code=None) == "up")
+        try:
+            eventually("the guest boots", lambda: self.process.poll() is not None or self.shell("echo up", code=None) == "up")
+        finally:
+            print("the guest's console:", (self.folder / "console.log").read_text(errors="replace"))
         assert self.shell("uname -r").startswith(f"{kernel}.")
 
     def power_off(self):

@@ -398,10 +398,10 @@ def test_no_group_skips_a_new_record_after_all_replicas_were_truncated(start_clu
     assert committed(cluster, "plain") == 2
 
 
-def elect_unclean(topic):
+def elect_unclean(topic, running_node=1):
     def has_leader():
         CommandLine(topic.cluster).run(f"cluster elect {topic.topic} 0 --unclean", code=None)
-        return topic.state(1).leader != -1
+        return topic.state(running_node).leader != -1
 
     until("the partition has a leader", has_leader)
 

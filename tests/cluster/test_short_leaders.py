@@ -6,6 +6,7 @@ import pytest
 from harness import releases
 from harness.local_cluster import until
 from harness.replicated import Replicated
+from test_power_loss import elect_unclean
 
 BROKERS, CONTROLLER = (1, 2), 3
 UNCLEAN = "unclean.leader.election.enable=true"
@@ -149,6 +150,20 @@ def test_a_log_above_the_lowered_start_can_win_the_next_unclean_election(start_c
     assert [topic.stored(node)[-2:] for node in BROKERS] == [["only on broker 2", "Z"]] * 2
     assert not set_aside(topic, 2)
     assert "replica is damaged" not in topic.cluster.path(2, "broker.log").read_text()
+
+
+def test_a_log_above_the_lowered_start_that_counts_as_damaged_wins_a_manual_election_with_its_records(start_cluster):
+    topic = lower_the_log_start(start_cluster, has_new_epoch=True)
+    topic.cluster.script("stop", 1)
+    topic.cluster.script("restart", 2)
+    elect_unclean(topic, 2)
+    topic.confirm(2, "Z")
+    topic.cluster.script("restart", 1)
+    topic.await_isr(*BROKERS)
+    assert [topic.stored(node)[-2:] for node in BROKERS] == [["only on broker 2", "Z"]] * 2
+    until("the damaged leader has transferred its leadership", lambda: topic.state(1).leader == 1)
+    until("broker 1 serves the records", lambda: topic.fetch(1, 6)[0] == 0)
+    assert [topic.fetch(1, offset)[0] for offset in range(6)] == [OFFSET_OUT_OF_RANGE] * 6
 
 
 def test_a_follower_sets_its_diverged_records_aside_before_it_adopts_the_unclean_leaders_log_start(start_cluster):

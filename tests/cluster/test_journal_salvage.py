@@ -17,8 +17,10 @@ SETTINGS = [f"log.journal.bytes={4 << 20}", f"cores={min(os.sched_getaffinity(0)
 RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.interval.ms=600000"]}
 # The header reports a block within two seconds.
 HEADER_DELAY_S = 4
-BATCH_COUNT, VALUE_BYTES = 60, 50
+# A batch has a multiple of 8 bytes, so no sector ends inside a base offset. If only its leading zeros were lost, the batch would be intact.
+BATCH_COUNT, VALUE_BYTES = 60, 52
 BATCH_BYTES = len(batch("." * VALUE_BYTES))
+assert BATCH_BYTES % 8 == 0
 # A record ends with the count of its headers.
 VALUE_AT = BATCH_BYTES - VALUE_BYTES - 1
 
@@ -79,7 +81,10 @@ def test_a_lost_sector_costs_only_its_own_batches_and_no_offset_is_assigned_agai
         kept = {offset: value for offset, value in enumerate(values_of(topic)) if value in intact}
         assert read(cluster, topic) == kept | {BATCH_COUNT: "new"}
     assert read(cluster, idle) == {0: "new"}
-    assert "records are lost to damage" in cluster.path(1, "broker.log").read_text()
+    log = cluster.path(1, "broker.log").read_text()
+    assert "the journal has lost records" in log
+    # On a busy machine the lost entry may be so short that the next one repeats all of it.
+    assert ("records are lost to damage" in log) == (len(intact) < len(topics) * BATCH_COUNT)
 
 
 @pytest.mark.long

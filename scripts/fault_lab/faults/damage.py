@@ -92,10 +92,12 @@ def lost_disk(lab: Round) -> None:
     lab.rig.start(broker)
 
 
-def damaged_replica_starts_first(lab: Round, last_padding: bytes, crash: Callable[[int, str], None]) -> None:
+def damaged_replica_starts_first(
+    lab: Round, last_padding: bytes, crash: Callable[[int, str], None], configs: dict[str, object] | None = None
+) -> None:
     """`crash` kills all brokers, and damages the given record on the given broker."""
     damaged, *intact = replicas = lab.pick(3)
-    with lab.own_topic(replicas) as topic:
+    with lab.own_topic(replicas, configs) as topic:
         script = Script(lab, topic)
         # Without other writes, the last record is also the last one in the journal.
         with lab.clients.paused():
@@ -127,7 +129,8 @@ def kill_all_flip_last_batch(lab: Round) -> None:
         lab.rig.kill(*BROKERS)
         flip_record(lab, broker, "*-fault*/*.log", record_id)
 
-    damaged_replica_starts_first(lab, bytes(64 << 10), crash)
+    # The batch must reach its segment before the kill, so it is synced, and too large for the journal.
+    damaged_replica_starts_first(lab, bytes(256 << 10), crash, {"flush.messages": 1})
 
 
 def kill_all_flip_journal(lab: Round) -> None:

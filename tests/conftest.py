@@ -92,7 +92,7 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
         if item.get_closest_marker("sequence"):
             item.parent.stash[FIRST_FAILURE] = item.name
         if folder := item.config.stash.get(FOLDER, None):
-            for log in sorted(find(folder, "**/*broker.log")):
+            for log in sorted([*find(folder, "**/*broker.log"), *find(folder, "**/clients.log")]):
                 report.sections.append((str(log.relative_to(folder)), log.read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")))
     return report
 
@@ -131,7 +131,10 @@ def optimized_binary(pytestconfig: pytest.Config) -> str:
 # Outside a class, the scope "class" gives each test its own value.
 @pytest.fixture(scope="class", autouse=True)
 def folder(pytestconfig: pytest.Config) -> Iterator[pathlib.Path]:
-    """An empty directory on disk. A failure shows each `*broker.log` in it. All processes of the test are killed before it is removed."""
+    """An empty directory on disk. A failure shows each `*broker.log` and `clients.log` in it.
+
+    All processes of the test are killed before the directory is removed.
+    """
     environment = dict(os.environ)
     with tempfile.TemporaryDirectory(dir=pytestconfig.option.scratch) as name:
         pytestconfig.stash[FOLDER] = pathlib.Path(name)

@@ -18,9 +18,10 @@ RING_CONFIGS = {"0.ring": ["log.ack.buffer.bytes=0"], "0.acks": ["log.flush.inte
 # The header reports a block within two seconds.
 HEADER_DELAY_S = 4
 # A batch has a multiple of 8 bytes, so no sector ends inside a base offset. If only its leading zeros were lost, the batch would be intact.
-BATCH_COUNT, VALUE_BYTES = 60, 52
+BATCH_COUNT, VALUE_BYTES = 60, 44
 BATCH_BYTES = len(batch("." * VALUE_BYTES))
-assert BATCH_BYTES % 8 == 0
+# The first page ends after a whole batch header of 61 bytes, which tells damage from an interrupted write.
+assert BATCH_BYTES % 8 == 0 and 4096 % BATCH_BYTES >= 61
 # A record ends with the count of its headers.
 VALUE_AT = BATCH_BYTES - VALUE_BYTES - 1
 

@@ -25,6 +25,8 @@ pub enum ClusterLevel {
     LossReports = 7,
     /// Adds mirror topics, and the leader epochs that mark their copied batches.
     Mirroring = 8,
+    /// No election lowers the log start offset or the compacted end. A leader whose log ends below them continues there.
+    RisingBounds = 9,
 }
 
 impl ClusterLevel {
@@ -40,7 +42,7 @@ impl ClusterLevel {
         Self::Tiering,
     ];
     pub const OLDEST: Self = Self::ALL[0];
-    pub const NEWEST: Self = Self::Mirroring;
+    pub const NEWEST: Self = Self::RisingBounds;
 
     /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
     #[doc(hidden)]
@@ -48,9 +50,12 @@ impl ClusterLevel {
 
     /// All cluster levels, oldest first.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> {
-        Self::ALL
-            .into_iter()
-            .chain([Self::StoreIdentity, Self::LossReports, Self::Mirroring])
+        Self::ALL.into_iter().chain([
+            Self::StoreIdentity,
+            Self::LossReports,
+            Self::Mirroring,
+            Self::RisingBounds,
+        ])
     }
 
     /// Returns `None` if this release does not know the level.
@@ -75,7 +80,7 @@ impl ClusterLevel {
             Self::Security => 5,
             Self::DiskFaults => 6,
             Self::Tiering => 7,
-            Self::StoreIdentity | Self::LossReports | Self::Mirroring => 8,
+            Self::StoreIdentity | Self::LossReports | Self::Mirroring | Self::RisingBounds => 8,
         }
     }
 }

@@ -12,7 +12,7 @@ RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b")
 # The highest cluster level of each release that can form a cluster.
 CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6}
 # The highest level of this checkout.
-NEWEST_LEVEL = 8
+NEWEST_LEVEL = 9
 
 
 def has_features(commit: str) -> bool:

@@ -2,7 +2,7 @@
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
 The archives of 5df8be1c and later also hold the state of scripts/harness/releases/features.py, from 9d6cf59b on that of level_5.py,
-and from 42f3c76b on that of level_6.py.
+from 42f3c76b on that of level_6.py, and from 27702d58 on that of level_7.py and level_8.py.
 """
 
 import collections
@@ -13,10 +13,10 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from harness import releases
 from harness.local_cluster import WAIT_S
-from harness.releases import features, level_5, level_6
+from harness.releases import features, level_5, level_6, level_7, level_8
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3}
+NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3, "9d6cf59b": 3, "42f3c76b": 3, "27702d58": 3}
 
 # The archives get older, and nothing in them may expire.
 SETTINGS = ["offsets.retention.minutes=2147483647", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=100"]
@@ -71,6 +71,16 @@ def expect_unwritten_records(binary, release, folder):
             features.expect_only_in_journal(binary, folder, node)
         if releases.has_level_6(release):
             level_6.expect_only_in_ack_buffers(folder, node)
+
+
+def expect_files(binary, release, stop, folder):
+    """The stopped nodes have the files that the checks are about."""
+    if stop == "killed":
+        expect_unwritten_records(binary, release, folder)
+    if releases.has_level_8(release):
+        level_7.expect_files(folder)
+        assert ("deferring" in level_7.mark_kinds(folder, level_7.DEFERRING)) == (stop == "killed")
+        level_8.expect_files(binary, folder)
 
 
 def results(futures):

@@ -3,14 +3,17 @@
 import pytest
 import release_data
 from harness import releases
-from harness.releases import features, level_5, level_6
+from harness.releases import features, level_5, level_6, level_7, level_8
 
 STOPS = ["stopped", "killed"]
-CASES = [
-    pytest.param(release, stop, marks=[pytest.mark.long] if releases.has_level_5(release) and stop == "stopped" else [])
-    for release in releases.RELEASES
-    for stop in STOPS
-]
+
+
+def marks(release, stop):
+    is_long = releases.has_level_8(release) or (releases.has_level_5(release) and stop == "stopped")
+    return [pytest.mark.long] if is_long else []
+
+
+CASES = [pytest.param(release, stop, marks=marks(release, stop)) for release in releases.RELEASES for stop in STOPS]
 
 
 def test_every_release_has_stored_data():
@@ -21,12 +24,12 @@ def test_every_release_has_stored_data():
 def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary, folder):
     node_count, has_features = release_data.NODE_COUNTS[release], releases.has_features(release)
     release_data.unpack(release, stop, folder)
-    if stop == "killed":
-        release_data.expect_unwritten_records(binary, release, folder)
+    release_data.expect_files(binary, release, stop, folder)
     cluster = start_cluster(node_count, release_data.broker_configs(release, folder), sasl=has_features, folder=folder)
     other_topics = [*features.TOPICS, "__transaction_state"] if has_features else []
     other_topics += level_5.TOPICS if releases.has_level_5(release) else []
     other_topics += level_6.TOPICS if releases.has_level_6(release) else []
+    other_topics += [*level_7.TOPICS, *level_8.TOPICS] if releases.has_level_8(release) else []
     release_data.check(cluster.bootstrap, node_count, other_topics)
     if releases.has_level_6(release):
         level_6.take_over_store(cluster)
@@ -43,3 +46,10 @@ def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary,
         features.check_transaction(cluster, producer=None)
         features.check_users(cluster)
         features.check_acls(cluster)
+    if releases.has_level_8(release):
+        level_7.check_long_log(cluster)
+        level_7.check_groups(cluster)
+        level_7.check_transactions(cluster, was_deferring=stop == "killed")
+        with level_8.start_source(binary, folder) as source:
+            level_8.check(cluster, source, binary)
+            level_8.promote(cluster, source, binary)

@@ -8,9 +8,9 @@ import tempfile
 CHECKOUT = pathlib.Path(__file__).resolve().parents[3]
 
 # Oldest first.
-RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b")
+RELEASES = ("bd5ae46", "e9d3564", "5df8be1c", "9d6cf59b", "42f3c76b", "27702d58")
 # The highest cluster level of each release that can form a cluster.
-CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6}
+CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3, "9d6cf59b": 5, "42f3c76b": 6, "27702d58": 8}
 # The highest level of this checkout.
 NEWEST_LEVEL = 9
 
@@ -28,6 +28,11 @@ def has_level_5(commit: str) -> bool:
 def has_level_6(commit: str) -> bool:
     """Whether the release has several log directories, the ack buffer and share groups, which level_6.py writes and checks."""
     return CLUSTER_LEVELS.get(commit, 0) >= 6
+
+
+def has_level_8(commit: str) -> bool:
+    """Whether the release has segment tables and loss marks, which level_7.py writes and checks, and the mirror topics of level_8.py."""
+    return CLUSTER_LEVELS.get(commit, 0) >= 8
 
 
 def extract(commit: str, source: pathlib.Path) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from harness import releases
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
-from harness.releases import level_5, level_6
+from harness.releases import level_5, level_6, level_7, level_8
 from harness.replicated import Replicated
 from testkit.cluster import corelog, has, tool
 
@@ -122,3 +122,21 @@ def test_a_cluster_at_level_6_rolls_back_to_42f3c76b_also_after_a_kill(binary: s
             level_6.check_buffered_records(cluster, node)
             level_6.check_share_group(cluster, round_number=node)
         level_6.finish_move(cluster)
+
+
+def test_a_cluster_at_level_8_rolls_back_to_27702d58_also_after_a_kill(binary: str, folder: pathlib.Path) -> None:
+    old = str(releases.build("27702d58"))
+    with LocalCluster(binary, folder, 3, ["cluster.level.pin=8"]) as cluster, level_8.start_source(binary, folder) as source:
+        cluster.await_whole()
+        level_7.write(cluster, binary)
+        level_8.write(cluster, source)
+        for node in cluster.clients:
+            if node != 2:
+                kill(cluster, node)
+            cluster.script("restart", node, "--binary", old)
+            cluster.await_whole()
+            level_7.check_long_log(cluster, round_number=node)
+            level_7.check_groups(cluster)
+            level_8.check(cluster, source, old, round_number=node)
+        level_7.check_transactions(cluster)
+        level_8.promote(cluster, source, old)

@@ -94,6 +94,8 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
         if folder := item.config.stash.get(FOLDER, None):
             for log in sorted([*find(folder, "**/*broker.log"), *find(folder, "**/clients.log")]):
                 report.sections.append((str(log.relative_to(folder)), log.read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")))
+            for stacks in sorted(find(folder, "**/round-*/stacks-*.txt")):
+                report.sections.append((str(stacks.relative_to(folder)), stacks.read_text()))
     return report
 
 
@@ -131,7 +133,7 @@ def optimized_binary(pytestconfig: pytest.Config) -> str:
 # Outside a class, the scope "class" gives each test its own value.
 @pytest.fixture(scope="class", autouse=True)
 def folder(pytestconfig: pytest.Config) -> Iterator[pathlib.Path]:
-    """An empty directory on disk. A failure shows each `*broker.log` and `clients.log` in it.
+    """An empty directory on disk. A failure shows each `*broker.log` and `clients.log` in it, and the fault lab's stacks.
 
     All processes of the test are killed before the directory is removed.
     """

@@ -9,6 +9,7 @@ import sys
 import threading
 from collections.abc import Iterator
 
+from . import stacks
 from .history import History
 from .rig import Rig
 
@@ -16,6 +17,7 @@ from .rig import Rig
 class Clients:
     def __init__(self, rig: Rig, name: str, seed: str, history: History) -> None:
         self.has_finished = False
+        self._log = rig.clients_log
         with rig.clients_log.open("w") as log:
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "fault_lab.workload", rig.bootstrap, name, seed],
@@ -44,8 +46,10 @@ class Clients:
         yield
         self._process.send_signal(signal.SIGCONT)
 
-    def log_stacks(self) -> None:
-        self._process.send_signal(signal.SIGUSR1)
+    def read_stacks(self) -> str:
+        if self._process.poll() is not None:
+            return f"The clients' process has exited with {self._process.returncode}.\n"
+        return stacks.read(self._process.pid, self._log)
 
     def finish_producing(self) -> None:
         assert self._process.stdin

@@ -6,9 +6,10 @@ The history and the topics end with their round, so a run of hours needs no more
 import contextlib
 import itertools
 import math
+import pathlib
 import random
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from harness import requests
 from harness.failure import ClusterFailure
@@ -29,16 +30,18 @@ MIN_INSYNC_REPLICAS = 2
 
 
 class Round:
-    def __init__(self, rig: Rig, name: str, seed: str) -> None:
-        self.rig, self.name, self.seed = rig, name, seed
+    def __init__(self, rig: Rig, name: str, seed: str, output: pathlib.Path) -> None:
+        """`output` is the round's folder beside the report. It is created when it gets a file."""
+        self.rig, self.name, self.seed, self._output = rig, name, seed, output
         self.choices = random.Random(seed)
         self.topics = Topics.named(name)
         self.history = History(list(self.topics))
         self.administrator = Administrator(rig, self.topics, self.history, seed)
-        # What the current fault has to say in the timeline, and the verdicts on its own topics.
+        # What the current step has to say in the timeline, and the verdicts on a fault's own topics.
         self.notes: list[str] = []
         self.verdicts: list[checker.Verdict] = []
         self._topic_numbers = itertools.count(1)
+        self._stall_numbers = itertools.count(1)
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -106,9 +109,21 @@ class Round:
         self.history.add(demand)
         if missing := checker.stalled(self.history, demand):
             self.notes.append(f"NO PROGRESS within {bound_s} s")
-            self.clients.log_stacks()
-            self.rig.sleep(0.5)
+            self._store_stacks()
         return missing
+
+    def _store_stacks(self) -> None:
+        self._output.mkdir(exist_ok=True)
+        path = self._output / f"stacks-{next(self._stall_numbers)}.txt"
+        path.write_text(self.clients.read_stacks())
+        self.notes.append(f"the clients' stacks are in {path}")
+
+    def _await_clients(self, what: str, holds: Callable[[], bool], poll_s: float) -> bool:
+        if self.rig.wait(holds, RECOVERY_BOUND_S, poll_s):
+            return True
+        self.notes.append(f"not within {RECOVERY_BOUND_S} s: {what}")
+        self._store_stacks()
+        return False
 
     def require_progress(self) -> None:
         if missing := self._demand(self.topics.partitions, True, RECOVERY_BOUND_S):
@@ -168,9 +183,11 @@ class Round:
         self.administrator.stop()
         if self.history.power_cut_s is None:
             self.clients.finish_producing()
-            self.rig.require("the producers finish", lambda: self.clients.has_finished)
-            self.rig.wait(self._consumers_have_caught_up, RECOVERY_BOUND_S, 1)
-            self.rig.wait(lambda: not checker.Checker(self.history).share_backlog(), RECOVERY_BOUND_S, 1)
+            if not self._await_clients("the producers finish", lambda: self.clients.has_finished, 0.2):
+                raise ClusterFailure("no-recovery", f"not within {RECOVERY_BOUND_S} s: the producers finish")
+            # The checker reports the records that a group lacks.
+            self._await_clients("the consumer group catches up", self._consumers_have_caught_up, 1)
+            self._await_clients("the share group catches up", lambda: not checker.Checker(self.history).share_backlog(), 1)
             self.clients.kill()
         with self.administrator.without_moves():
             self.rig.await_health()

@@ -41,6 +41,10 @@ class Session:
     def _elapsed_s(self) -> float:
         return time.monotonic() - self._began_s
 
+    @property
+    def _round_folder(self) -> pathlib.Path:
+        return self._output / f"round-{self._round_number}"
+
     def _continues(self) -> bool:
         has_injected = any(step.is_fault for step in self._report.timeline)
         return self._next_fault is not None and (self._elapsed_s < self._duration_s or not has_injected)
@@ -87,15 +91,17 @@ class Session:
     def _run_round(self, assembled: rig.Rig) -> bool:
         """Returns whether the round passed."""
         self._round_number += 1
-        current = Round(assembled, f"round{self._round_number}", f"{self._report.seed} {self._round_number}")
+        current = Round(assembled, f"round{self._round_number}", f"{self._report.seed} {self._round_number}", self._round_folder)
         with contextlib.ExitStack() as running:
-            with self._step("start of the clients"):
+            with self._step("start of the clients") as step:
+                current.notes = step.notes
                 running.enter_context(current.running())
             for _ in range(FAULTS_PER_ROUND):
                 self._inject(current)
                 if current.history.power_cut_s is not None or not self._continues():
                     break
             with self._step(AUDIT) as step:
+                current.notes = step.notes
                 step.add_verdict(current.audit())
                 step.moves = current.administrator.move_count
         return not any(step.anomalies for step in self._report.timeline if step.round == self._round_number)
@@ -117,7 +123,7 @@ class Session:
                     step.add_verdict(verdict)
 
     def _keep_logs(self, assembled: rig.Rig) -> None:
-        folder = self._output / f"round-{self._round_number}"
+        folder = self._round_folder
         folder.mkdir(exist_ok=True)
         logs = {"clients.log": assembled.clients_log} | {f"{broker}-broker.log": assembled.log(broker) for broker in rig.BROKERS}
         for name, path in logs.items():

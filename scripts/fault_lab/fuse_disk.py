@@ -55,6 +55,7 @@ class Device:
         self._cache: collections.deque[tuple[int, bytes, bytes]] = collections.deque()
         self._cache_bytes = 0
         self._errors: dict[str, int] = {}
+        self._bad_sectors: set[int] = set()
         self._bytes_per_s = 0
         self._next_record_write = ""
         self._last_record_write: tuple[int, int] | None = None
@@ -69,7 +70,12 @@ class Device:
 
     def read(self, position: int, size_bytes: int) -> bytes:
         self._begin("read", size_bytes)
+        if self._bad_sectors_in(position, size_bytes):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
         return os.pread(self._image, size_bytes, position)
+
+    def _bad_sectors_in(self, position: int, size_bytes: int) -> set[int]:
+        return {sector for sector in self._bad_sectors if position <= sector * SECTOR_BYTES < position + size_bytes}
 
     def write(self, position: int, content: bytes) -> None:
         self._begin("write", len(content))
@@ -82,6 +88,7 @@ class Device:
         while self._cache_bytes > CACHE_BYTES_MAX:
             self._cache_bytes -= len(self._cache.popleft()[2])
         os.pwrite(self._image, content, position)
+        self._bad_sectors -= self._bad_sectors_in(position, len(content))
 
     def flush(self) -> None:
         self._begin("flush", 0)
@@ -116,6 +123,10 @@ class Device:
         """The operations are `read`, `write`, `flush`, and `record write` for only the writes that contain records."""
         self._errors = dict.fromkeys(operations, code)
 
+    def break_sectors(self, positions: list[int]) -> None:
+        """A read that includes the sector at one of the positions fails, until that sector is written again."""
+        self._bad_sectors.update(position // SECTOR_BYTES for position in positions)
+
     def throttle(self, bytes_per_s: int) -> None:
         self._bytes_per_s = bytes_per_s
 
@@ -138,6 +149,7 @@ class Device:
 
     def repair(self) -> None:
         self._errors, self._bytes_per_s, self._next_record_write = {}, 0, ""
+        self._bad_sectors.clear()
         self._empty_cache()
 
 

@@ -11,7 +11,7 @@ use corelog_base::model::{FilePosition, Offset, TransactionOutcome};
 use corelog_base::record::marker;
 use corelog_base::record::records::{Record, RecordReader};
 use corelog_base::record::{DecompressionLimits, RecordBatchHeader, TimestampType};
-use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_storage::directory::partition_files::PartitionFiles;
 use corelog_storage::index::offset_index::{IndexDamage, OffsetIndex, SegmentEnd};
@@ -357,7 +357,7 @@ const ANY_END: SegmentEnd = SegmentEnd {
 
 fn read_index(path: &Path) -> Result<Vec<u8>, DumpError> {
     let damage = IndexDamage::Missing;
-    atomic_file::read(path, INDEX_FILE_BYTES_MAX)?.ok_or(DumpError::Index {
+    bad_sectors::read(path, INDEX_FILE_BYTES_MAX)?.ok_or(DumpError::Index {
         path: path.to_owned(),
         damage,
     })

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use corelog_base::model::counted;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_shard::log_dirs::damaged_stamp;
 use corelog_storage::directory::move_count;
@@ -52,6 +53,14 @@ pub(super) fn verify(paths: &[PathBuf], records: bool) -> Result<VerifyReport, L
             Err(error) if paths.len() > 1 => report.add_file_problem(path, error.to_string()),
             verified => verified?,
         }
+    }
+    for (path, position) in bad_sectors::found() {
+        report.problems.push(ReportedProblem {
+            path: path.display().to_string(),
+            position: position.0,
+            offset: None,
+            problem: "the disk cannot read this sector".to_owned(),
+        });
     }
     Ok(report)
 }

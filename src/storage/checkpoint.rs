@@ -10,6 +10,7 @@ use corelog_base::model::{
 use super::index::index_builder::IndexLengths;
 use super::index::time_index::TimeIndexEntry;
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 
@@ -223,7 +224,7 @@ impl PartitionCheckpoint {
 
     pub fn read(dir: &Path) -> Result<Result<Self, CheckpointDamage>, FileError> {
         Ok(
-            match atomic_file::read(&dir.join(CHECKPOINT_FILE), FILE_BYTES_MAX)? {
+            match bad_sectors::read(&dir.join(CHECKPOINT_FILE), FILE_BYTES_MAX)? {
                 Some(file) => Self::decode(&file),
                 None => Err(CheckpointDamage::Missing),
             },

@@ -25,9 +25,10 @@ use corelog_base::model::{
 };
 use corelog_base::record::RecordBatchHeader;
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
-use corelog_io::fs::{self, File};
+use corelog_io::fs;
 
 pub const HIGH_WATERMARKS_FILE: &str = "high-watermarks.checkpoint";
 
@@ -104,7 +105,7 @@ fn batch_starts_at(dir: &Path, mark: LogMark, segment_bytes: u64) -> Result<bool
         return Ok(false);
     }
     let path = dir.join(SegmentFileName::new(mark.segment, SegmentFileKind::Log).to_string());
-    let file = File::open(&path).map_err(FileError::of("open", &path))?;
+    let file = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
     file.read_exact_at(&mut header, mark.position.0)
         .map_err(FileError::of("read", &path))?;
     Ok(RecordBatchHeader::parse(&header).is_ok_and(|header| header.base_offset == mark.offset))
@@ -159,7 +160,7 @@ pub fn decode(file: &[u8]) -> (HighWatermarks, usize) {
 /// Reads the high watermarks stored in `log_dir`. A missing file has no entries. Does blocking I/O.
 pub fn read(log_dir: &Path) -> Result<HighWatermarks, FileError> {
     let path = log_dir.join(HIGH_WATERMARKS_FILE);
-    let file = atomic_file::read(&path, (PARTITIONS_PER_CLUSTER_MAX * ENTRY_BYTES) as u64)?;
+    let file = bad_sectors::read(&path, (PARTITIONS_PER_CLUSTER_MAX * ENTRY_BYTES) as u64)?;
     let (all, damaged_count) = decode(&file.unwrap_or_default());
     if damaged_count > 0 {
         tracing::warn!(

@@ -5,6 +5,7 @@ use std::path::Path;
 use corelog_base::model::{LeaderEpoch, Offset};
 
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 
 /// Kafka's name for the file, in the partition's directory.
@@ -247,7 +248,7 @@ impl LeaderEpochs {
 
     /// Reads `leader-epoch-checkpoint` in `dir`. Returns `None` if there is no file, and `Some(Err)` if it is damaged.
     pub fn read(dir: &Path) -> Result<Option<Result<Self, LeaderEpochsDamage>>, FileError> {
-        let file = atomic_file::read(&dir.join(LEADER_EPOCHS_FILE), FILE_BYTES_MAX)?;
+        let file = bad_sectors::read(&dir.join(LEADER_EPOCHS_FILE), FILE_BYTES_MAX)?;
         Ok(file.map(|bytes| match std::str::from_utf8(&bytes) {
             Ok(text) => Self::decode(text),
             Err(_) => Err(LeaderEpochsDamage::Line {

@@ -13,6 +13,7 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::producers::producer_state::ProducerState;
 use crate::producers::{producer_snapshot, roll_snapshot};
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file, dir};
@@ -96,7 +97,7 @@ impl LocalStart {
         if !files.has_local_start {
             return Ok(None);
         }
-        let file = atomic_file::read(&dir.join(LOCAL_START_FILE), FILE_BYTES_MAX)?;
+        let file = bad_sectors::read(&dir.join(LOCAL_START_FILE), FILE_BYTES_MAX)?;
         Ok(file.map(|file| Self::decode(&file)))
     }
 

@@ -9,12 +9,14 @@
 use std::path::Path;
 
 use corelog_base::model::Offset;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::{atomic_file, fault_point};
 
-/// The first unreadable offset of each segment that awaits its repair.
+/// The first unreadable offset of each segment that awaits its repair. An only replica that has
+/// this file is salvaged at its next recovery.
 pub const DAMAGE_FILE: &str = "damaged-segments";
 
 /// The segment at which an unfinished pass continues.
@@ -60,7 +62,7 @@ fn encode(offsets: &[Offset]) -> Vec<u8> {
 }
 
 fn read(path: &Path) -> Option<Vec<Offset>> {
-    let file = atomic_file::read(path, FILE_BYTES_MAX).ok()??;
+    let file = bad_sectors::read(path, FILE_BYTES_MAX).ok()??;
     let body = FRAME.unwrap(&file).ok()?;
     let offsets = body.as_chunks().0.iter();
     Some(

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use crate::directory::partition_dir::PartitionDirName;
 use corelog_base::model::FilePosition;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
 use corelog_io::{atomic_file, dir, fault_point};
@@ -100,7 +101,7 @@ impl SetAside {
 
     /// Copies the bytes of `path` from position `from` on to the file `to`. Returns false, and creates no file, if they are all zero.
     fn write_copy(&self, path: &Path, from: FilePosition, to: &Path) -> Result<bool, FileError> {
-        let source = File::open(path).map_err(FileError::of("open", path))?;
+        let source = bad_sectors::open(path).map_err(FileError::of("open", path))?;
         let metadata = source.metadata().map_err(FileError::of("look up", path))?;
         let size_bytes = metadata.size_bytes().saturating_sub(from.0);
         let (mut buffer, mut copy) = (vec![0; COPY_STEP_BYTES], None);

@@ -17,6 +17,7 @@
 use std::io;
 use std::path::Path;
 
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::checksum;
 use corelog_io::fs::File;
 
@@ -44,7 +45,7 @@ impl EndCheckpoint {
 
     /// Opens the file and returns it with its highest sequence number. The number is `None` if neither slot is valid.
     pub fn open(path: &Path) -> io::Result<(Self, Option<u64>)> {
-        let file = File::options().read(true).write(true).open(path)?;
+        let file = bad_sectors::open_with(File::options().read(true).write(true), path)?;
         let mut bytes = [0; FILE_BYTES];
         let sequence = match file.read_exact_at(&mut bytes, 0) {
             Ok(()) => bytes.chunks(SLOT_BYTES).filter_map(decode_slot).max(),

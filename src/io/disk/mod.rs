@@ -9,6 +9,7 @@ mod error;
 mod file_system;
 mod log_file;
 mod mapped_file;
+mod marked_read;
 mod read_bytes;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};
 pub use mapped_file::MappedFile;
+pub use marked_read::read_marking_bad_sectors;
 pub use read_bytes::ReadBytes;
 
 #[deprecated(note = "opening a file needs no spare descriptor")]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::dir;
 use super::file_error::FileError;
-use crate::fs::{self, File};
+use crate::fs::{self, File, bad_sectors};
 use crate::test_hooks::fault_point;
 use crate::test_hooks::planted::Planted;
 
@@ -40,7 +40,7 @@ pub fn replace_through(path: &Path, suffix: &str, bytes: &[u8]) -> Result<(), Fi
 
 /// Overwrites the start of an existing file in place. Use it instead of [`replace`] when the disk has no space for a temporary file.
 pub fn overwrite(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
-    let file = fault_point::change(|| File::options().write(true).open(path))
+    let file = fault_point::change(|| bad_sectors::open_with(File::options().write(true), path))
         .map_err(FileError::of("open", path))?;
     fault_point::change(|| file.write_all_at(bytes, 0)).map_err(FileError::of("write", path))?;
     fault_point::change(|| file.sync_all()).map_err(FileError::of("sync", path))

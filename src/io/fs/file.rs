@@ -3,12 +3,13 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::Metadata;
+use super::bad_sectors::{BadSectors, is_device_error};
 #[cfg(feature = "simulation")]
 use crate::simulation;
 
-/// An open file.
+/// An open file. If `bad_sectors` has opened it, a sector that cannot be read counts as damage.
 #[derive(Debug)]
-pub struct File(Handle);
+pub struct File(Handle, Option<Box<BadSectors>>);
 
 #[derive(Debug)]
 enum Handle {
@@ -54,6 +55,10 @@ impl File {
 
     /// Truncates the file, or extends it with zeros.
     pub fn set_len(&self, size_bytes: u64) -> io::Result<()> {
+        self.change_pages(&[size_bytes], || self.set_len_once(size_bytes))
+    }
+
+    fn set_len_once(&self, size_bytes: u64) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.set_len(size_bytes),
             #[cfg(feature = "simulation")]
@@ -126,6 +131,18 @@ impl File {
     }
 
     pub fn read_exact_at(&self, out: &mut [u8], position: u64) -> io::Result<()> {
+        match (self.fill_at(out, position), &self.1) {
+            (Err(error), Some(bad_sectors)) if is_device_error(&error) => {
+                if bad_sectors.read_again(out, position)? < out.len() {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                Ok(())
+            }
+            (read, _) => read,
+        }
+    }
+
+    fn fill_at(&self, out: &mut [u8], position: u64) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.read_exact_at(out, position),
             #[cfg(feature = "simulation")]
@@ -143,6 +160,51 @@ impl File {
     }
 
     pub fn write_all_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        let end = position + bytes.len() as u64;
+        self.change_pages(&[position, end], || self.write_once_at(bytes, position))
+    }
+
+    /// Runs `change`, which may write a part of the pages around `edges`. Repeats it if it has
+    /// failed at a bad sector there.
+    fn change_pages(&self, edges: &[u64], change: impl Fn() -> io::Result<()>) -> io::Result<()> {
+        match (change(), &self.1) {
+            (Err(error), Some(bad_sectors)) if is_device_error(&error) => {
+                match bad_sectors.make_writable(edges) {
+                    Ok(true) => change(),
+                    Ok(false) | Err(_) => Err(error),
+                }
+            }
+            (changed, _) => changed,
+        }
+    }
+
+    pub(super) fn with_bad_sectors(self, bad_sectors: BadSectors) -> Self {
+        Self(self.0, Some(Box::new(bad_sectors)))
+    }
+
+    /// Makes reads go to the disk: with O_DIRECT, or else without cached pages and read-ahead.
+    pub(super) fn bypass_page_cache(&self) {
+        match &self.0 {
+            Handle::Real(file) => {
+                if rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::DIRECT).is_err() {
+                    self.drop_cached_pages();
+                    let _hint = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random);
+                }
+            }
+            #[cfg(feature = "simulation")]
+            Handle::Simulated(_) => {}
+        }
+    }
+
+    pub(super) fn read_once_at(&self, out: &mut [u8], position: u64) -> io::Result<usize> {
+        match &self.0 {
+            Handle::Real(file) => file.read_at(out, position),
+            #[cfg(feature = "simulation")]
+            Handle::Simulated(file) => file.read_at(out, position),
+        }
+    }
+
+    fn write_once_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         match &self.0 {
             Handle::Real(file) => file.write_all_at(bytes, position),
             #[cfg(feature = "simulation")]
@@ -159,11 +221,21 @@ impl File {
 
 impl Read for File {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        match &mut self.0 {
+        let read = match &mut self.0 {
             Handle::Real(file) => file.read(out),
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.read(out),
+        };
+        if self.1.is_none() || !read.as_ref().is_err_and(is_device_error) {
+            return read;
         }
+        let position = self.stream_position()?;
+        let read_bytes = match &self.1 {
+            Some(bad_sectors) => bad_sectors.read_again(out, position)?,
+            None => return read,
+        };
+        self.seek(SeekFrom::Start(position + read_bytes as u64))?;
+        Ok(read_bytes)
     }
 }
 
@@ -229,7 +301,7 @@ impl OpenOptions {
             };
             return open
                 .open(path.as_ref())
-                .map(|file| File(Handle::Simulated(file)));
+                .map(|file| File(Handle::Simulated(file), None));
         }
         let opened = std::fs::File::options()
             .read(self.reads)
@@ -238,6 +310,6 @@ impl OpenOptions {
             .create_new(self.creates_new)
             .truncate(self.truncates)
             .open(path);
-        opened.map(|file| File(Handle::Real(file)))
+        opened.map(|file| File(Handle::Real(file), None))
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Use them on a blocking thread (`io::blocking::run`), during startup or in a tool.
 
+pub mod bad_sectors;
 mod directory;
 mod file;
 mod metadata;

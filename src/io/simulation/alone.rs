@@ -1,9 +1,10 @@
 //! A simulation with one node and one task, for unit tests of the modules above `io`.
 
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{DiskFaults, NodeId, Outcome, World};
+use super::{DiskFaults, NodeId, Outcome, World, break_sector};
 
 const DISK_BYTES: u64 = 1 << 30;
 
@@ -29,6 +30,13 @@ impl TestDisk {
         self.world
             .set_disk_capacity_bytes(self.node, if is_full { used_bytes } else { DISK_BYTES });
     }
+}
+
+/// Like [`super::break_sector`], on the disk of a unit test.
+pub fn break_test_sector(disk: &TestDisk, path: &Path, position: u64) {
+    (disk.world).with_files(disk.node, |mut files| {
+        break_sector(&mut files, path, position)
+    });
 }
 
 /// Runs `test` with a few seeds, each of which orders the tasks differently. Panics if the test panics or takes over ten simulated minutes.

@@ -41,7 +41,7 @@ impl<'a> Files<'a> {
             .ok()
             .filter(|it| position + size_bytes as u64 <= disk.stat(*it).size_bytes)?;
         let mut bytes = vec![0; size_bytes];
-        disk.read(file, position, &mut bytes).ok().map(|_| bytes)
+        disk.peek(file, position, &mut bytes).ok().map(|_| bytes)
     }
 
     /// Durably removes a file, or a directory with its contents. Does nothing if the path does not exist.
@@ -97,4 +97,15 @@ impl<'a> Files<'a> {
             .expect("it has its space");
         disk.sync_file(file, disk.mark(file));
     }
+}
+
+/// Makes the sector around `position` unreadable for the node, until it is written again.
+/// Panics unless the file exists.
+pub fn break_sector(files: &mut Files<'_>, path: &Path, position: u64) {
+    let disk = files.0.of_mut(path);
+    disk.is_tampered = true;
+    let broken = disk
+        .find(path)
+        .and_then(|file| disk.break_sector(file, position));
+    broken.expect("the file exists");
 }

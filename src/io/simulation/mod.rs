@@ -52,11 +52,11 @@ pub(crate) use socket::SimulatedStream;
 pub(crate) use task::{SimulatedTask, spawn};
 
 #[doc(hidden)]
-pub use alone::{TestDisk, run_alone};
+pub use alone::{TestDisk, break_test_sector, run_alone};
 #[doc(hidden)]
 pub use context::are_disks_untouched;
 pub(crate) use context::{boot_count, mount_number};
-pub use direct_files::Files;
+pub use direct_files::{Files, break_sector};
 pub use disk::PowerLoss;
 pub use disks::{DiskId, DiskSnapshot, OneDisk, Remounts};
 pub use faults::{DiskFaults, NetworkFaults};

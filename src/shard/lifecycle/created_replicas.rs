@@ -19,6 +19,7 @@ use crate::log_dirs::{CREATED_REPLICAS_FILE as FILE_NAME, reserve};
 use crate::placement;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{ShardId, TopicId, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file, dir};
@@ -172,7 +173,7 @@ impl TopicList {
 
 impl Stored {
     fn read(path: &Path) -> Result<Self, FileError> {
-        let Some(file) = atomic_file::read(path, FILE_BYTES_MAX)? else {
+        let Some(file) = bad_sectors::read(path, FILE_BYTES_MAX)? else {
             return Ok(Self::Missing);
         };
         let list = match (FRAME.unwrap(&file), FRAME_WITH_EXCEPTIONS.unwrap(&file)) {

@@ -16,6 +16,7 @@ use super::reserve;
 use super::stamp::{self, REPLACED_FILE};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::TimestampMs;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::clock::Clock;
 use corelog_io::file_error::FileError;
@@ -114,7 +115,7 @@ pub(super) fn record(
 
 /// `None` if the file is missing or damaged.
 pub(super) fn read(directory: &Path) -> Result<Option<Recorded>, FileError> {
-    let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
+    let file = bad_sectors::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
     let body = file.and_then(|file| FRAME.unwrap(&file).ok());
     Ok(body.and_then(|body| {
         let (count, home) = body.split_first_chunk()?;

@@ -9,6 +9,7 @@
 use std::path::Path;
 
 use super::reserve;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, fs};
@@ -39,7 +40,7 @@ pub(super) struct Stamp {
 impl Stamp {
     /// Reads the stamp file. `None` if it is missing or damaged. Does blocking I/O.
     pub fn read(log_dir: &Path) -> Result<Option<Self>, FileError> {
-        let file = atomic_file::read(&log_dir.join(FILE_NAME), FILE_BYTES_MAX)?;
+        let file = bad_sectors::read(&log_dir.join(FILE_NAME), FILE_BYTES_MAX)?;
         let body = file.and_then(|file| FRAME.unwrap(&file).ok());
         Ok(body.and_then(|body| {
             let (id, number) = body.split_first_chunk()?;

@@ -10,6 +10,7 @@ use super::reserve;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_controller::METADATA_DIRECTORY;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file};
@@ -106,7 +107,7 @@ impl Table {
     /// Reads the table from the directory that holds the metadata log. `None` if the file is missing or damaged. Does blocking I/O.
     pub fn read(home: &Path) -> Result<Option<Self>, LogDirsError> {
         let path = path(home);
-        let Some(file) = atomic_file::read(&path, FILE_BYTES_MAX)? else {
+        let Some(file) = bad_sectors::read(&path, FILE_BYTES_MAX)? else {
             return Ok(None);
         };
         let stored = match FRAME.unwrap(&file) {

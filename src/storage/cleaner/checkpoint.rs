@@ -4,6 +4,7 @@ use std::path::Path;
 
 use corelog_base::model::Offset;
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 
@@ -58,7 +59,7 @@ pub fn limit_to_log_end(dir: &Path, end: Offset) -> Result<(), FileError> {
 /// Reads the first dirty offset. `None` if the file is missing. That does not prove that the log has no gaps: earlier releases created the
 /// file only after a complete compaction pass.
 pub fn read(dir: &Path) -> Result<Option<Result<Offset, FrameDamage>>, FileError> {
-    let file = atomic_file::read(&dir.join(CLEANER_CHECKPOINT_FILE), FILE_BYTES_MAX)?;
+    let file = bad_sectors::read(&dir.join(CLEANER_CHECKPOINT_FILE), FILE_BYTES_MAX)?;
     Ok(file.map(|file| decode(&file)))
 }
 

@@ -9,7 +9,7 @@ use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
-use corelog_io::disk::OpenMode;
+use corelog_io::disk::{OpenMode, read_marking_bad_sectors};
 
 pub struct SegmentSource {
     file: SegmentFile,
@@ -110,7 +110,7 @@ impl SegmentSource {
         while self.buffer.len() < needed_bytes {
             let from = self.position.plus(self.buffer.len() as u64);
             let wanted_bytes = (self.size.0 - from.0).min(READ_BLOCK_BYTES as u64) as usize;
-            let bytes = self.file.read(from, wanted_bytes).await?;
+            let bytes = read_marking_bad_sectors(&self.file, from, wanted_bytes).await?;
             if wanted_bytes == 0 || bytes.len() < wanted_bytes {
                 return Err(self.corrupt(from));
             }

@@ -20,6 +20,7 @@ use crate::producers::roll_snapshot;
 use crate::scrub_files::{DAMAGE_FILE, POSITION_FILE};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, is_leftover};
 use corelog_base::model::{Offset, TopicName, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::{self, File};
 use corelog_io::{dir, fault_point};
@@ -194,7 +195,7 @@ fn names(directory: &Path) -> Result<BTreeSet<String>, FileError> {
 }
 
 fn copy_file(from: &Path, to: &Path) -> Result<(), FileError> {
-    let source = File::open(from).map_err(FileError::of("open", from))?;
+    let source = bad_sectors::open(from).map_err(FileError::of("open", from))?;
     let metadata = source.metadata().map_err(FileError::of("look up", from))?;
     let target = fault_point::growth(|| File::create(to)).map_err(FileError::of("create", to))?;
     let size_bytes = metadata.size_bytes();

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 
@@ -20,7 +21,7 @@ const FILE_BYTES_MAX: u64 = 256;
 
 /// Reads the move count. A missing or damaged file counts as 0. Does blocking I/O.
 pub fn read(directory: &Path) -> Result<u32, FileError> {
-    let file = atomic_file::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
+    let file = bad_sectors::read(&directory.join(FILE_NAME), FILE_BYTES_MAX)?;
     Ok(file.map_or(0, |file| decode(&file)))
 }
 

@@ -2,6 +2,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::scrub_files::DAMAGE_FILE;
 use crate::segment::segment_table::SEGMENT_TABLE_FILE;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_io::fs;
@@ -29,6 +30,8 @@ pub struct PartitionFiles {
     pub leftovers: Vec<String>,
     pub(crate) has_local_start: bool,
     pub(crate) has_table: bool,
+    /// Whether a read has found damage, which `damaged-segments` lists.
+    pub(crate) has_known_damage: bool,
     /// Whether a crash has interrupted the replacement of a segment.
     pub(crate) has_swap: bool,
     pub(crate) roll_snapshots: BTreeSet<Offset>,
@@ -88,6 +91,7 @@ impl PartitionFiles {
                 }) => _ = files.segments.insert(base_offset, 0),
                 Some(other) => files.others.push(other),
                 None if name == SEGMENT_TABLE_FILE => files.has_table = true,
+                None if name == DAMAGE_FILE => files.has_known_damage = true,
                 None if name.ends_with(SWAP_SUFFIX) => files.has_swap = true,
                 None if is_leftover(&name) => files.leftovers.push(name),
                 None if name == LOCAL_START_FILE => files.has_local_start = true,

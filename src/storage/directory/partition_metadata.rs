@@ -6,6 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use corelog_base::model::{AssignmentEpoch, TopicId};
 
+use corelog_io::bad_sectors;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::File;
 use corelog_io::{atomic_file, fault_point};
@@ -108,7 +109,7 @@ impl PartitionMetadata {
     }
 
     pub fn read(dir: &Path) -> Result<Result<Self, PartitionMetadataDamage>, FileError> {
-        let file = atomic_file::read(&dir.join(PARTITION_METADATA_FILE), FILE_BYTES_MAX)?;
+        let file = bad_sectors::read(&dir.join(PARTITION_METADATA_FILE), FILE_BYTES_MAX)?;
         Ok(match file {
             Some(file) => Self::decode(&file),
             None => Err(PartitionMetadataDamage::Missing),

@@ -11,7 +11,7 @@ use super::offset_index::{
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex, TimeIndexEntry};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::verify::{Fault, Problem};
-use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 
 /// Compares a segment's indexes with its batches, which are read in order. This does not rebuild the indexes: any entry that describes a
@@ -56,7 +56,7 @@ impl IndexCheck {
             let path = dir.join(SegmentFileName::new(base_offset, kind).to_string());
             let bytes = match saved_entries as usize * entry_bytes {
                 0 if !is_sealed => Ok(Vec::new()),
-                saved_bytes => match atomic_file::read(&path, INDEX_FILE_BYTES_MAX)? {
+                saved_bytes => match bad_sectors::read(&path, INDEX_FILE_BYTES_MAX)? {
                     None => Err(IndexDamage::Missing),
                     Some(bytes) if is_sealed => Ok(bytes),
                     Some(bytes) if bytes.len() >= saved_bytes => Ok(bytes[..saved_bytes].to_vec()),

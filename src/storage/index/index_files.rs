@@ -3,6 +3,7 @@ use std::path::Path;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::bad_sectors;
 use corelog_io::fs::File;
 
 use super::index_builder::{IndexBuilder, IndexLengths};
@@ -12,7 +13,6 @@ use crate::directory::partition_files;
 use crate::recovery::scan::{ScanEnd, ScanStart};
 use crate::recovery::sealed_scan::scan_sealed;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use corelog_io::atomic_file;
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 
@@ -101,7 +101,7 @@ pub fn load_saved(
     for ((kind, entries, entry_bytes), file) in kinds.into_iter().zip(&mut files) {
         let size_bytes = entries as usize * entry_bytes;
         if size_bytes > 0 {
-            *file = atomic_file::read(&path(dir, base_offset, kind), size_bytes as u64)?
+            *file = bad_sectors::read(&path(dir, base_offset, kind), size_bytes as u64)?
                 .unwrap_or_default();
             if file.len() < size_bytes {
                 return Ok(Err(IndexDamage::TooShort {
@@ -163,7 +163,7 @@ pub(crate) fn ends_early(
     let indexed = indexed.ok().and_then(|index| index.last());
     let mut position = indexed.map_or(FilePosition::ZERO, |entry| entry.position);
     let path = path(dir, base_offset, SegmentFileKind::Log);
-    let log = File::open(&path).map_err(FileError::of("open", &path))?;
+    let log = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
     for _ in 0..UNINDEXED_BATCHES_MAX {
         let Some(header) = header_at(&log, position).map_err(FileError::of("read", &path))? else {
             break;
@@ -188,7 +188,7 @@ fn header_at(log: &File, position: FilePosition) -> std::io::Result<Option<Recor
 /// Whether the segment's first batch has a timestamp. Also false if no batch can be read: other checks find damage in the segment itself.
 fn first_batch_has_timestamp(dir: &Path, base_offset: Offset) -> Result<bool, FileError> {
     let path = path(dir, base_offset, SegmentFileKind::Log);
-    let log = File::open(&path).map_err(FileError::of("open", &path))?;
+    let log = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
     let first = header_at(&log, FilePosition::ZERO).map_err(FileError::of("read", &path))?;
     Ok(first.is_some_and(|header| header.newest_record() > TimestampMs::NONE))
 }
@@ -203,11 +203,11 @@ pub fn load_sealed(
     interval_bytes: u64,
 ) -> Result<Result<(OffsetIndex, TimeIndex), IndexDamage>, FileError> {
     let log_path = path(dir, base_offset, SegmentFileKind::Log);
-    let log = File::open(&log_path).map_err(FileError::of("open", &log_path))?;
+    let log = bad_sectors::open(&log_path).map_err(FileError::of("open", &log_path))?;
     // No batch is smaller than its header, and each has at most one entry.
     let entries_max = end.position.0 / RECORD_BATCH_HEADER_BYTES as u64 + 1;
     let read = |kind, entry_bytes: usize| {
-        let file = atomic_file::read(
+        let file = bad_sectors::read(
             &path(dir, base_offset, kind),
             entries_max * entry_bytes as u64,
         )?;
@@ -320,7 +320,7 @@ fn check_last_entry(
 fn last_entry<const ENTRY_BYTES: usize>(
     path: &Path,
 ) -> Result<Result<Vec<u8>, IndexDamage>, FileError> {
-    let file = match File::open(path) {
+    let file = match bad_sectors::open(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Ok(Err(IndexDamage::Missing));
         }
@@ -348,7 +348,8 @@ fn last_entry<const ENTRY_BYTES: usize>(
 fn write_end(path: &Path, at: u64, bytes: &[u8]) -> Result<(), FileError> {
     let mut options = File::options();
     options.create(true).write(true);
-    let file = fault_point::growth(|| options.open(path)).map_err(FileError::of("open", path))?;
+    let file = fault_point::growth(|| bad_sectors::open_with(&options, path))
+        .map_err(FileError::of("open", path))?;
     fault_point::write_all_at(&file, bytes, at).map_err(FileError::of("write", path))?;
     fault_point::change(|| file.set_len(at + bytes.len() as u64))
         .map_err(FileError::of("truncate", path))?;

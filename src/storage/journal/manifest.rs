@@ -29,6 +29,7 @@ use super::guard;
 use super::ring::RingId;
 use super::slots::{self, ACK_BUFFER_VERSION, JOURNAL_VERSION, SlotsError};
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::checksum;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::File;
@@ -118,7 +119,7 @@ impl Manifest {
     }
 
     pub fn read(data: &Path) -> Result<Option<Result<Self, SlotsError>>, FileError> {
-        let bytes = atomic_file::read(&Self::path(data), 2 * SLOT_BYTES as u64)?;
+        let bytes = bad_sectors::read(&Self::path(data), 2 * SLOT_BYTES as u64)?;
         Ok(bytes.map(|bytes| Self::from_file(&bytes)))
     }
 
@@ -168,7 +169,7 @@ impl Manifest {
             held: Some(held),
             ..*self
         };
-        let file = File::options().write(true).open(&path);
+        let file = bad_sectors::open_with(File::options().write(true), &path);
         let file = file.map_err(FileError::of("open", &path))?;
         // Write both copies (slots) in the file, so that damage to one cannot bring back an older version with the invalidated entries.
         for _ in 0..2 {

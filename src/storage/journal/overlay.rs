@@ -13,6 +13,7 @@ use super::stored::{JournalError, JournalLoss, Source, StoredJournal};
 use crate::recovery::recover::Crash;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -144,7 +145,7 @@ impl PartitionOverlay {
         dir: &Path,
     ) -> Result<(), FileError> {
         let ring_path = &*scanned.path;
-        let ring = File::open(ring_path).map_err(FileError::of("open", ring_path))?;
+        let ring = bad_sectors::open(ring_path).map_err(FileError::of("open", ring_path))?;
         let mut missing = Vec::new();
         for entries in entries.chunk_by(|one, next| one.segment == next.segment) {
             let segment = entries[0].segment;
@@ -257,7 +258,7 @@ pub struct OverlaidFile {
 impl OverlaidFile {
     pub fn open(path: &Path, overlay: SegmentOverlay) -> Result<Self, FileError> {
         let file = if overlay.0.is_empty() {
-            Some(File::open(path).map_err(FileError::of("open", path))?)
+            Some(bad_sectors::open(path).map_err(FileError::of("open", path))?)
         } else {
             open_if_present(path)?
         };
@@ -304,7 +305,7 @@ impl Read for OverlaidFile {
 }
 
 fn open_if_present(path: &Path) -> Result<Option<File>, FileError> {
-    match File::open(path) {
+    match bad_sectors::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         opened => opened.map(Some).map_err(FileError::of("open", path)),
     }

@@ -14,6 +14,7 @@ use crate::directory::partition_files::PartitionFiles;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::{SCAN_BUFFER_BYTES, SECTOR_BYTES};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::fault_point;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
@@ -282,7 +283,7 @@ impl<'a> SegmentWriter<'a> {
     ) -> Result<usize, FileError> {
         self.flush()?;
         let path = self.path_of(segment);
-        match File::open(&path) {
+        match bad_sectors::open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
             opened => opened
                 .and_then(|file| continuation::verified_bytes(&file, position, bytes))
@@ -303,13 +304,8 @@ impl<'a> SegmentWriter<'a> {
             return Ok(());
         }
         let path = self.path_of(self.segment);
-        let open = || {
-            File::options()
-                .read(true)
-                .write(true)
-                .create(true)
-                .open(&path)
-        };
+        let open =
+            || bad_sectors::open_with(File::options().read(true).write(true).create(true), &path);
         let file = fault_point::growth(open).map_err(FileError::of("open", &path))?;
         if !doubtful_ends.is_empty() {
             keep_stored(&file, self.start, &mut bytes, &doubtful_ends)

@@ -13,7 +13,7 @@ use super::salvage::{DamagedRing, LostBytes, Piece, Salvaged, Span};
 use super::window::Window;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset};
-use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
@@ -198,7 +198,7 @@ impl ScannedRing {
         on_entry: impl FnMut(Entry<ReadBytes<'_>>),
     ) -> Result<Self, FileError> {
         // Read the journal ring's header first. A running broker advances both headers, so the other order could make the buffer look stale.
-        let pages = atomic_file::read(ring_path, HEADER_BYTES)?.unwrap_or_default();
+        let pages = bad_sectors::read(ring_path, HEADER_BYTES)?.unwrap_or_default();
         let own_ring = RingHeader::decode(&pages)
             .ok()
             .filter(|ring| ring.id.of_ack_buffer() == id);
@@ -493,6 +493,6 @@ impl FoundBlock {
 
 /// Reads the header of a journal ring file. Returns `None` if the file has no valid header.
 pub fn header(path: &Path) -> Result<Option<RingHeader>, FileError> {
-    let pages = atomic_file::read(path, HEADER_BYTES)?;
+    let pages = bad_sectors::read(path, HEADER_BYTES)?;
     Ok(pages.and_then(|pages| RingHeader::decode(&pages).ok()))
 }

@@ -17,6 +17,7 @@ use super::block::{put_partition, take_partition};
 use super::ring::RingId;
 use super::rings::PreparedRing;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::NumberedFrame;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::File;
@@ -49,7 +50,7 @@ impl SyncedEndsFile {
 
     /// Returns no entries if the file is missing, torn or of another ring.
     pub(super) fn read(&self) -> Result<SyncedEnds, FileError> {
-        let bytes = atomic_file::read(&self.path, FILE_BYTES_MAX)?.unwrap_or_default();
+        let bytes = bad_sectors::read(&self.path, FILE_BYTES_MAX)?.unwrap_or_default();
         let frame = NumberedFrame::decode(&bytes).ok();
         let body = frame.filter(|frame| frame.version == VERSION);
         let body = body.and_then(|frame| frame.body.strip_prefix(&self.ring.0.to_le_bytes()));
@@ -77,7 +78,7 @@ impl SyncedEndsFile {
             body: &body,
         };
         let path = &self.path;
-        let open = || File::options().write(true).create(true).open(path);
+        let open = || bad_sectors::open_with(File::options().write(true).create(true), path);
         let file = fault_point::growth(open).map_err(FileError::of("open", path))?;
         fault_point::write_all_at(&file, &frame.encode(), 0)
             .map_err(FileError::of("write", path))?;

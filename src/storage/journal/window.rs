@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use corelog_base::model::limits::CHUNK_BYTES_MAX;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -20,7 +21,7 @@ pub struct Window {
 
 impl Window {
     pub fn open(path: &Path) -> Result<Option<Self>, FileError> {
-        let file = match File::open(path) {
+        let file = match bad_sectors::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(FileError::of("open", path))?,
         };

@@ -15,6 +15,7 @@ use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, Timestamp
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
 use corelog_io::file_error::FileError;
 
@@ -183,7 +184,7 @@ pub fn read(
 
 pub(crate) fn read_bytes(dir: &Path, offset: Offset) -> Result<Option<Vec<u8>>, FileError> {
     let path = dir.join(SegmentFileName::new(offset, SegmentFileKind::Producers).to_string());
-    atomic_file::read(&path, FILE_BYTES_MAX)
+    bad_sectors::read(&path, FILE_BYTES_MAX)
 }
 
 /// Like [`read`]. `load` supplies the aborted-transaction index that matches the snapshot's digest.

@@ -16,6 +16,7 @@ use crate::directory::partition_files::PartitionFiles;
 use crate::leader_epochs::LeaderEpochs;
 use crate::local_start::LocalStart;
 use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
@@ -61,7 +62,7 @@ pub fn read(
     offset: Offset,
     epochs: &LeaderEpochs,
 ) -> Result<Option<Vec<u8>>, FileError> {
-    let file = atomic_file::read(&path_of(dir, offset), producer_snapshot::FILE_BYTES_MAX)?;
+    let file = bad_sectors::read(&path_of(dir, offset), producer_snapshot::FILE_BYTES_MAX)?;
     let body = file.and_then(|file| FRAME.unwrap(&file).ok());
     let expected = last_epoch(epochs, offset).0.to_le_bytes();
     Ok(body.and_then(|body| Some(body.strip_prefix(&expected)?.to_vec())))

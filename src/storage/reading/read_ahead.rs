@@ -25,7 +25,7 @@ use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 use corelog_io::clock::Clock;
-use corelog_io::disk::{DiskError, DiskOperation, OpenMode};
+use corelog_io::disk::{DiskError, DiskOperation, OpenMode, read_marking_bad_sectors};
 use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::file_error::FileError;
@@ -296,7 +296,7 @@ impl ReadAhead {
     async fn read_from_disk(&self, file: &SegmentFile, block: &Block) -> Result<Bytes, DiskError> {
         let Shared { metrics, clock, .. } = &*self.shared;
         let started = clock.monotonic();
-        let bytes = Bytes::from(file.read(block.start(), block.len_bytes()).await?);
+        let bytes = read_marking_bad_sectors(file, block.start(), block.len_bytes()).await?;
         metrics.record_disk_read(
             bytes.len(),
             clock.monotonic().since(started).as_nanos() as u64,

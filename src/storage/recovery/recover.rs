@@ -7,6 +7,7 @@ use tracing::{debug, error, info};
 use crate::segment::segment_table::{self, SegmentTable};
 use crate::transactions::index_file;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
+use corelog_io::bad_sectors;
 use corelog_io::fs::File;
 use corelog_io::planted::Planted;
 
@@ -511,9 +512,7 @@ impl Recovery<'_> {
         };
         *before = size_bytes;
         let path = self.path_of(base_offset);
-        let file = File::options()
-            .write(true)
-            .open(&path)
+        let file = bad_sectors::open_with(File::options().write(true), &path)
             .map_err(FileError::of("open", &path))?;
         fault_point::change(|| file.set_len(size_bytes))
             .map_err(FileError::of("truncate", &path))?;

@@ -6,7 +6,7 @@ use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_base::record::crc;
 use corelog_base::record::header::CRC_COVERS_FROM;
 use corelog_base::record::{HeaderError, RecordBatchHeader};
-use corelog_io::fs::File;
+use corelog_io::bad_sectors;
 use corelog_io::planted::Planted;
 
 use corelog_io::file_error::FileError;
@@ -220,7 +220,7 @@ fn scan_batches_of_file(
     continuity: Continuity,
     on_batch: impl FnMut(&RecordBatchHeader, FilePosition),
 ) -> Result<ScanEnd, FileError> {
-    let mut file = File::open(path).map_err(FileError::of("open", path))?;
+    let mut file = bad_sectors::open(path).map_err(FileError::of("open", path))?;
     file.seek(SeekFrom::Start(start.position.0))
         .map_err(FileError::of("seek in", path))?;
     let mut source = BufReader::with_capacity(SCAN_BUFFER_BYTES, file);

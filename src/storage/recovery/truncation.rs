@@ -34,6 +34,7 @@ use crate::set_aside::SetAside;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::{FileError, SYNC_LOG};
 use corelog_io::fs::{self, File};
 use corelog_io::planted::Planted;
@@ -412,7 +413,7 @@ fn find_end(
     let mut mark = LogMark::segment_start(indexes.base_offset());
     mark.position = floor.map_or(FilePosition::ZERO, |it| it.position);
     let path = log_path(dir, mark.segment);
-    let file = File::open(&path).map_err(FileError::of("open", &path))?;
+    let file = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
     while mark.offset < to && mark.position.0 < size_bytes {
         let position = mark.position;
 
@@ -453,7 +454,7 @@ fn first_lost(
     let mut position = end.position;
     for (&segment, _) in files.segments.range(end.segment..) {
         let path = log_path(dir, segment);
-        let file = File::open(&path).map_err(FileError::of("open", &path))?;
+        let file = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
         while let Some(header) = header_at(&file, &path, position)? {
             if let Some(batch) = stored_batches::sequences_of(&header)
                 .filter(|it| known.contains_key(&it.producer_id))
@@ -544,8 +545,8 @@ fn lower_point(
     }
 }
 
-fn truncate_file(path: &Path, end: FilePosition) -> Result<(), FileError> {
-    let file = File::options().write(true).open(path);
+pub(super) fn truncate_file(path: &Path, end: FilePosition) -> Result<(), FileError> {
+    let file = bad_sectors::open_with(File::options().write(true), path);
     let file = file.map_err(FileError::of("open", path))?;
     fault_point::change(|| file.set_len(end.0)).map_err(FileError::of("truncate", path))?;
     fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, path))

@@ -7,8 +7,8 @@ use super::scan::{BadBatch, ScanEnd, ScanStop};
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::HeaderError;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
-use corelog_io::fs::File;
 
 /// How many bytes of supposedly unwritten space are checked for zeros.
 const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
@@ -24,7 +24,7 @@ pub(super) fn ends_at_damage(
     if matches!(end.stop, ScanStop::EndOfFile | ScanStop::SegmentEnd) {
         return Ok(false);
     }
-    let file = File::open(path).map_err(FileError::of("open", path))?;
+    let file = bad_sectors::open(path).map_err(FileError::of("open", path))?;
     let read = |at: u64, most_bytes: u64| {
         let mut bytes = vec![0; most_bytes.min(size_bytes.saturating_sub(at)) as usize];
         file.read_exact_at(&mut bytes, at)
@@ -67,7 +67,7 @@ pub(super) fn has_distant_data(path: &Path, size_bytes: u64, from: u64) -> Resul
     if positions.peek().is_none() {
         return Ok(false);
     }
-    let file = File::open(path).map_err(FileError::of("open", path))?;
+    let file = bad_sectors::open(path).map_err(FileError::of("open", path))?;
     let mut page = vec![0; PAGE_BYTES];
     for position in positions {
         file.read_exact_at(&mut page, position)

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
-use corelog_io::fs::{self, File};
+use corelog_io::bad_sectors;
+use corelog_io::fs;
 
 use super::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::checkpoint::RecoveryPoint;
@@ -117,7 +118,7 @@ pub(crate) fn holds_nothing(
         return Ok(true);
     }
     let path = path(dir, base_offset, SegmentFileKind::Log);
-    let file = File::open(&path).map_err(FileError::of("open", &path))?;
+    let file = bad_sectors::open(&path).map_err(FileError::of("open", &path))?;
     let mut start = [0; RECORD_BATCH_HEADER_BYTES];
     let length = start
         .len()

@@ -10,8 +10,8 @@ use crate::segment::space::PreparedSpace;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
-use corelog_io::fs::File;
 use corelog_io::random;
 
 /// The topic configs that decide when the log rolls to a new segment.
@@ -166,7 +166,7 @@ impl ActiveSegment {
 pub fn read_tail_page(path: &Path, size_bytes: u64) -> Result<Box<[u8]>, FileError> {
     let mut page = vec![0; size_bytes as usize % PAGE_BYTES].into_boxed_slice();
     if !page.is_empty() {
-        let file = File::open(path).map_err(FileError::of("open", path))?;
+        let file = bad_sectors::open(path).map_err(FileError::of("open", path))?;
         let position = size_bytes - page.len() as u64;
         file.read_exact_at(&mut page, position)
             .map_err(FileError::of("read", path))?;

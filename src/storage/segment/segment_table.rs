@@ -17,6 +17,7 @@ use crate::recovery::recovered::{Recovered, SealedSegmentInfo};
 use crate::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
 use crate::transactions::index_file;
 use corelog_base::model::{Offset, TimestampMs};
+use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, dir, fs};
@@ -69,7 +70,7 @@ pub(crate) struct SegmentTable {
 impl SegmentTable {
     /// `None` if the file is missing, damaged or unreadable.
     pub fn read(dir: &Path) -> Option<Self> {
-        let file = atomic_file::read(&dir.join(SEGMENT_TABLE_FILE), FILE_BYTES_MAX).ok()??;
+        let file = bad_sectors::read(&dir.join(SEGMENT_TABLE_FILE), FILE_BYTES_MAX).ok()??;
         let body = rkyv::from_bytes::<Body, rancor::Error>(&FRAME.unwrap(&file).ok()?).ok()?;
         Some(Self {
             rows: body.rows,

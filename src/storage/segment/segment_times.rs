@@ -3,7 +3,7 @@ use std::path::Path;
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::RecordBatchHeader;
-use corelog_io::fs::File;
+use corelog_io::bad_sectors;
 
 use corelog_io::file_error::FileError;
 
@@ -32,7 +32,7 @@ impl SegmentTimes {
         if size_bytes == 0 {
             return Ok(Self::EMPTY);
         }
-        let file = File::open(path).map_err(FileError::of("open", path))?;
+        let file = bad_sectors::open(path).map_err(FileError::of("open", path))?;
         let mut first = [0; RECORD_BATCH_HEADER_BYTES];
         file.read_exact_at(&mut first, 0)
             .map_err(FileError::of("read", path))?;

@@ -14,6 +14,7 @@ use crate::transactions::aborted_index::{
 };
 use corelog_base::model::{Offset, ProducerId};
 use corelog_io::atomic_file;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 
 pub const ENTRY_BYTES: usize = 34;
@@ -101,7 +102,7 @@ pub fn decode(file: &[u8]) -> Result<Vec<AbortedTransaction>, TransactionIndexDa
 pub fn read(
     path: &Path,
 ) -> Result<Result<Vec<AbortedTransaction>, TransactionIndexDamage>, FileError> {
-    let file = atomic_file::read(path, FILE_BYTES_MAX)?;
+    let file = bad_sectors::read(path, FILE_BYTES_MAX)?;
     Ok(decode(&file.unwrap_or_default()))
 }
 

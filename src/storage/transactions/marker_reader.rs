@@ -8,6 +8,7 @@ use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -48,7 +49,7 @@ impl MarkerReader {
             Some(file) => file,
             None => self
                 .file
-                .insert(File::open(path).map_err(FileError::of("open", path))?),
+                .insert(bad_sectors::open(path).map_err(FileError::of("open", path))?),
         };
         let batch = &mut [0; MARKER_BYTES_MAX][..header.size_bytes()];
         file.read_exact_at(batch, position.0)

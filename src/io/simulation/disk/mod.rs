@@ -11,6 +11,7 @@
 //! Where real file systems differ, the model gives the weakest guarantee. A new file's name is durable only after an fsync of its
 //! directory. Changes to the names of different files in one directory survive or are lost independently of their order.
 
+mod bad_sectors;
 mod content;
 mod dirty_pages;
 mod power_loss;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
+use bad_sectors::BadSectors;
 use content::{Change, Content};
 
 pub use power_loss::PowerLoss;
@@ -69,6 +71,7 @@ struct FileBody {
     change_count: u64,
     /// Some of the earlier contents of the file, which a power loss may restore. `None` unless a memory mapping has unsynced writes.
     earlier_states: Option<Vec<Content>>,
+    bad_sectors: BadSectors,
 }
 
 impl FileBody {
@@ -328,7 +331,19 @@ impl Disk {
     }
 
     pub fn read(&self, inode: Inode, position: u64, out: &mut [u8]) -> io::Result<usize> {
+        let read_bytes = self.peek(inode, position, out)?;
+        (self.file(inode)?.bad_sectors).check_read(position, read_bytes)?;
+        Ok(read_bytes)
+    }
+
+    /// Like `read`, but also returns what was written to bad sectors.
+    pub fn peek(&self, inode: Inode, position: u64, out: &mut [u8]) -> io::Result<usize> {
         Ok(self.file(inode)?.now.read(position, out))
+    }
+
+    pub fn break_sector(&mut self, inode: Inode, position: u64) -> io::Result<()> {
+        self.file_mut(inode)?.bad_sectors.add(position);
+        Ok(())
     }
 
     pub fn write(
@@ -391,6 +406,7 @@ impl Disk {
             return Err(os_error(libc::ENOSPC));
         }
         let file = self.file_mut(inode)?;
+        file.bad_sectors.apply(&change, file.now.size_bytes())?;
         file.now.apply(&change);
         let number = file.change_count;
         file.change_count += 1;

@@ -11,6 +11,7 @@ use crate::recovery::replay::Replay;
 use crate::recovery::salvage::{DamagedLog, LostEntries, Salvage};
 use crate::recovery::scan::{ScanStart, ScanStop};
 use crate::recovery::unfinished::has_distant_data;
+use crate::scrub_files;
 use crate::segment::abandoned_segments::holds_nothing;
 use crate::segment::segment_table::{self, SegmentTable};
 use crate::set_aside::SetAside;
@@ -65,7 +66,7 @@ impl Recovery<'_> {
             || !replay.unreachable.is_empty()
             || log.synced_end() > end.next_offset;
         let ends_early = may_end_early && log.is_damaged_after(end)?;
-        if !ends_early && below.damaged.is_empty() {
+        if !ends_early && below.damaged.is_empty() && !self.files.has_known_damage {
             return Ok(None);
         }
         if self.files.segments.is_empty() && lost_entries.is_some() {
@@ -97,12 +98,21 @@ impl Recovery<'_> {
                 Ok(None)
             }
             Err(error) => Err(error),
-            Ok(None) => Ok(None),
+            Ok(None) => self.forget_known_damage().map(|()| None),
             Ok(Some(salvage)) => {
                 segment_table::remove(self.dir)?;
-                salvage.commit().map(|()| Some(Repair::FromLeader))
+                salvage.commit()?;
+                self.forget_known_damage()?;
+                Ok(Some(Repair::FromLeader))
             }
         }
+    }
+
+    fn forget_known_damage(&self) -> Result<(), FileError> {
+        if self.files.has_known_damage {
+            scrub_files::write_damage(self.dir, &[])?;
+        }
+        Ok(())
     }
 
     fn as_found<'a>(

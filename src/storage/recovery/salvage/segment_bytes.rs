@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::crc;
+use corelog_io::bad_sectors;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
 
@@ -25,7 +26,7 @@ pub struct SegmentBytes {
 
 impl SegmentBytes {
     pub fn open(path: PathBuf) -> Result<Self, FileError> {
-        let file = match File::open(&path) {
+        let file = match bad_sectors::open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             opened => Some(opened.map_err(FileError::of("open", &path))?),
         };

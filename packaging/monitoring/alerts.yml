@@ -145,6 +145,23 @@ groups:
           summary: "{{ $labels.instance }} cannot open {{ $value }} partitions"
           runbook: docs/operations.md#disk-filling
 
+      # A full disk and an offline directory have their own alerts.
+      - alert: CorelogLeadersUnavailable
+        expr: sum by (job, instance, reason) (corelog_unavailable_replicas{role="leader", reason!~"disk_full|log_dir_offline"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} leads {{ $value }} partitions that cannot serve requests ({{ $labels.reason }})"
+          runbook: docs/operations.md#unavailable-replicas
+
+      - alert: CorelogFollowersUnavailable
+        expr: sum by (job, instance, reason) (corelog_unavailable_replicas{role="follower", reason!~"disk_full|log_dir_offline"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value }} followers that cannot serve requests ({{ $labels.reason }})"
+          runbook: docs/operations.md#unavailable-replicas
+
       - alert: CorelogDiskFillingUp
         expr: >-
           (corelog_log_dir_seconds_until_full < 4 * 3600 and corelog_log_dir_guard_level == 0)
@@ -168,6 +185,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} had failed disk operations in the last 15 minutes"
+          runbook: docs/operations.md#disk-errors-and-damage
+
+      # A start can find the sectors before the first scrape, so the count never has to rise.
+      - alert: CorelogSectorsUnreadable
+        expr: max by (job, instance) (corelog_unreadable_sectors_total) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found {{ $value }} unreadable sectors since its start"
           runbook: docs/operations.md#disk-errors-and-damage
 
       - alert: CorelogReplicaDamaged

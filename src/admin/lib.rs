@@ -22,6 +22,7 @@ mod process;
 mod readiness;
 mod registry_metrics;
 mod released_names;
+mod replica_metrics;
 mod series;
 mod server;
 mod shard_series;

@@ -14,6 +14,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::disk_growth::DiskGrowth;
 use super::log_dirs::{self, Devices};
 use super::process::ProcessMetrics;
+use super::replica_metrics;
 use super::shard_series::{ShardSeries, ShardView};
 use corelog_base::metrics::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, MetricsRegistry};
 
@@ -33,6 +34,7 @@ impl Collector for ShardCollector {
         encode_log_lines(&mut encoder)?;
         self.encode_budgets(&mut encoder)?;
         self.encode_directory(&mut encoder)?;
+        replica_metrics::encode(&self.metrics, &mut encoder)?;
         ShardSeries::new(&self.metrics, self.view).encode(&mut encoder)
     }
 }

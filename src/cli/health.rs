@@ -14,14 +14,14 @@ use super::{print, print_notice, to_json};
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::connection::ClientOptions;
-use corelog_client::log_dirs::damaged_records;
+use corelog_client::log_dirs::{ReplicaFaults, replica_faults};
 use corelog_client::metadata::Broker;
 use corelog_client::security::Security;
 use corelog_client::wait::Wait;
 use corelog_io::pod;
 use corelog_metadata::health::{
-    self, ClusterState, DamagedRecords, HealthReport, NodeFault, Problem, ProblemKind,
-    StalledUploads, StopReport, StoreFaultKind, Verdict,
+    self, AffectedPartition, ClusterState, DamagedRecords, HealthReport, NodeFault, Problem,
+    ProblemKind, StalledUploads, StopReport, StoreFaultKind, UnavailableReplica, Verdict,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,15 +42,19 @@ pub(super) const HEALTH_HELP: &str = "\
 Verdicts:
   healthy      all brokers and voters are up, and all replicas are in sync
   degraded     all requests can succeed, but a node is down, a disk or the remote store fails, or a partition is under-replicated
-  unavailable  a partition has no leader, is read-only or is below min.insync.replicas, damage cannot be repaired, or there is no active controller
+  unavailable  a partition has no leader, is read-only or is below min.insync.replicas, a leader cannot serve requests,
+               damage cannot be repaired, or there is no active controller
 
 In JSON, each entry of problems has a kind, a summary, nodes, partitions and remedies. A partition is listed only under its worst problem, and a \
 replica that a move is adding does not count as missing. The kinds are:
-  degraded     under_replicated, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict
-  unavailable  offline, unverified_leader, under_min_isr, no_controller, damaged_records
+  degraded     under_replicated, follower_unavailable, brokers_down, voters_down, disk_unwritable, store_unusable, store_conflict
+  unavailable  offline, unverified_leader, under_min_isr, leader_unavailable, no_controller, damaged_records
+
+A problem also has replicas if brokers say why theirs cannot serve requests, each with a broker, topic, partition, detail and reason: \
+log_dir_offline, log_missing, recovering, not_open, disk_full, damaged, damaged_records, unverified_leader or not_serving.
 
 The kind damaged_records also has ranges, each with a broker, topic, partition, first_offset, end_offset (exclusive) and state: repairing, \
-awaits_replica or lost. The state repairing is only a warning. unchecked_brokers lists the brokers that did not report on damage.
+awaits_replica or lost. The state repairing is only a warning. unchecked_brokers lists the brokers that did not report on their replicas.
 
 The kind uploads_stalled is a warning, which changes neither the verdict nor the exit code. It lists the tiered partitions whose next upload has \
 been failing for 10 seconds or due for 5 minutes, even if they have another problem. The warning store_read_only names a broker with \
@@ -207,13 +211,13 @@ fn ask_for_damage(
     brokers: &[Broker],
     options: ClientOptions,
     security: &Security,
-) -> Vec<Option<Vec<DamagedRecords>>> {
+) -> Vec<Option<ReplicaFaults>> {
     let ask = |broker: &Broker| {
         let wait = Wait::new(options.response_timeout.min(DAMAGE_TIMEOUT), |_| {});
         let address = std::slice::from_ref(&broker.address);
         let mut cluster =
             Cluster::connect_secured(address, options, security.clone(), wait).ok()?;
-        damaged_records(&mut cluster, broker).ok()
+        replica_faults(&mut cluster, broker).ok()
     };
     let mut answers = Vec::new();
     for some in brokers.chunks(BROKERS_AT_ONCE_MAX) {
@@ -230,7 +234,8 @@ fn ask_for_damage(
     answers
 }
 
-/// Adds the damaged records of all serving brokers, and names the brokers that do not tell.
+/// Adds the damaged records and unavailable replicas of all serving brokers, and names the brokers
+/// that do not tell.
 fn add_damage(
     report: &mut HealthReport,
     cluster: &mut Cluster,
@@ -244,14 +249,19 @@ fn add_damage(
         }
     };
     let answers = ask_for_damage(&brokers, *cluster.options(), &security);
-    let mut ranges = Vec::new();
+    let mut all = ReplicaFaults::default();
     for (broker, answer) in brokers.iter().zip(answers) {
         match answer {
-            Some(found) => ranges.extend(found),
+            Some(found) => {
+                all.damaged.extend(found.damaged);
+                all.unavailable.extend(found.unavailable);
+            }
             None => report.unchecked_brokers.push(broker.node.0),
         }
     }
-    report.add_damaged_records(state, ranges, &arguments.cluster.flags());
+    let flags = arguments.cluster.flags();
+    report.add_damaged_records(state, all.damaged, &flags);
+    report.add_unavailable_replicas(state, all.unavailable, &flags);
 }
 
 /// Adds the brokers that cannot use the remote store (tiered storage) to the report. A broker that does not answer only gets a notice on
@@ -385,29 +395,58 @@ impl Report {
 
 fn problem_text(problem: &Problem) -> String {
     let mut text = problem.summary.clone();
-    let (names, separator): (Vec<_>, _) = if problem.ranges.is_empty() {
-        let partitions = problem.partitions.iter();
-        let names = partitions
-            .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition));
-        (names.collect(), ", ")
-    } else {
-        (problem.ranges.iter().map(range_text).collect(), "\n  ")
+    let is_explained = |affected: &&AffectedPartition| {
+        let mut replicas = problem.replicas.iter().take(PARTITIONS_SHOWN_MAX);
+        replicas.any(|replica| {
+            (&replica.topic, replica.partition) == (&affected.topic, affected.partition)
+        })
     };
-    let shown = &names[..names.len().min(PARTITIONS_SHOWN_MAX)];
+    if problem.ranges.is_empty() {
+        let others = problem
+            .partitions
+            .iter()
+            .filter(|affected| !is_explained(affected));
+        let names =
+            others.map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition));
+        text += &list_text(
+            &Vec::from_iter(problem.replicas.iter().map(replica_text)),
+            "\n  ",
+        );
+        text += &list_text(&Vec::from_iter(names), ", ");
+    } else {
+        text += &list_text(
+            &Vec::from_iter(problem.ranges.iter().map(range_text)),
+            "\n  ",
+        );
+    }
     // Writing to a `String` cannot fail.
-    if !shown.is_empty() {
-        let _ = write!(text, "\n  {}", shown.join(separator));
-    }
-    if names.len() > shown.len() {
-        let more = names.len() - shown.len();
-        let _ = write!(text, " and {more} more (--json lists all)");
-    }
     for (index, remedy) in problem.remedies.iter().enumerate() {
         let label = if index == 0 { "fix" } else { "or" };
         let command = printable(&remedy.command);
         let _ = write!(text, "\n  {label}: {}\n      {command}", remedy.description);
     }
     text
+}
+
+/// Starts a new line with the first `items`, if there are any.
+fn list_text(items: &[String], separator: &str) -> String {
+    let shown = &items[..items.len().min(PARTITIONS_SHOWN_MAX)];
+    match (shown.join(separator), items.len() - shown.len()) {
+        (text, 0) if text.is_empty() => text,
+        (text, 0) => format!("\n  {text}"),
+        (text, more) => format!("\n  {text} and {more} more (--json lists all)"),
+    }
+}
+
+fn replica_text(replica: &UnavailableReplica) -> String {
+    format!(
+        "{}-{} on broker {}: {} ({})",
+        printable(&replica.topic),
+        replica.partition,
+        replica.broker,
+        printable(&replica.detail),
+        replica.reason.name()
+    )
 }
 
 fn range_text(range: &DamagedRecords) -> String {

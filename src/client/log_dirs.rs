@@ -11,8 +11,10 @@ use super::directories::{Directory, total_space};
 use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
-use corelog_base::protocol::own_tags::{DAMAGED_RECORDS, REMOTE_BYTES, STORE_FAULT};
-use corelog_metadata::health::{DamagedRecords, StoreFault};
+use corelog_base::protocol::own_tags::{
+    DAMAGED_RECORDS, REMOTE_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS,
+};
+use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -145,11 +147,19 @@ impl Cluster {
     }
 }
 
-/// The records that the broker cannot read. Apache Kafka, and Corelog up to 0.3.0, report none.
-pub fn damaged_records(
+/// What only a broker knows about its replicas.
+#[derive(Debug, Default)]
+pub struct ReplicaFaults {
+    /// Apache Kafka, and Corelog up to 0.3.0, report none.
+    pub damaged: Vec<DamagedRecords>,
+    /// Apache Kafka, and Corelog up to 0.4.0, report none.
+    pub unavailable: Vec<UnavailableReplica>,
+}
+
+pub fn replica_faults(
     cluster: &mut Cluster,
     broker: &Broker,
-) -> Result<Vec<DamagedRecords>, ClientError> {
+) -> Result<ReplicaFaults, ClientError> {
     // With the tag `STORE_FAULT`, the broker does not collect the sizes of its replicas.
     let request =
         asking_for_store_fault().with_unknown_tagged_field(DAMAGED_RECORDS, Default::default());
@@ -157,13 +167,23 @@ pub fn damaged_records(
         let response = connection.call(&request)?;
         let about = format!("broker {}", broker.node);
         connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
-        let Some(value) = response.unknown_tagged_fields.get(&DAMAGED_RECORDS) else {
-            return Ok(Vec::new());
+        let text = |tag| {
+            let value = response.unknown_tagged_fields.get(&tag);
+            String::from_utf8_lossy(value.map_or(&[][..], |value| &value[..]))
         };
-        let ranges = DamagedRecords::decode_all(broker.node, &String::from_utf8_lossy(value));
-        ranges.ok_or_else(|| ClientError::Protocol {
-            address: broker.address.clone(),
-            reason: "a malformed list of damaged records".to_owned(),
+        let damaged = DamagedRecords::decode_all(broker.node, &text(DAMAGED_RECORDS));
+        let unavailable = UnavailableReplica::decode_all(broker.node, &text(UNAVAILABLE_REPLICAS));
+        let (damaged, unavailable) =
+            damaged
+                .zip(unavailable)
+                .ok_or_else(|| ClientError::Protocol {
+                    address: broker.address.clone(),
+                    reason: "a malformed list of damaged records or unavailable replicas"
+                        .to_owned(),
+                })?;
+        Ok(ReplicaFaults {
+            damaged,
+            unavailable,
         })
     })
 }

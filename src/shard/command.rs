@@ -25,7 +25,7 @@ use corelog_coordinator::transaction::TransactionRequest;
 use corelog_io::clock::Monotonic;
 use corelog_io::disk::DiskError;
 use corelog_io::file_error::FileError;
-use corelog_metadata::health::DamagedRecords;
+use corelog_metadata::health::{DamagedRecords, UnavailableReplica};
 use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use corelog_partition::leader::Acks;
 use corelog_partition::replica::{NotLeader, ProducerRefusal};
@@ -106,6 +106,8 @@ pub enum Command {
     CommitSyncs(Vec<CommitSync>, ReplyTo<Vec<SyncOutcome>>),
     /// Appends the batches of a mirror. They wait for the whole ISR for at most this long.
     AppendCopies(Vec<CopyItem>, Duration, ReplyTo<Vec<AppendReply>>),
+    /// Asks which replicas of the shard cannot serve requests, and why.
+    UnavailableReplicas(ReplyTo<Vec<UnavailableReplica>>),
 }
 
 /// Why the shard that owns a partition rejects a request.

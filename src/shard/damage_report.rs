@@ -18,6 +18,11 @@ pub async fn answer(parts: Rc<Parts>, reply: ReplyTo<Vec<DamagedRecords>>) {
             continue;
         }
         for range in partition.damaged_ranges() {
+            // Consumers of an only replica read uploaded records from the remote store.
+            let context = &parts.context;
+            if partition.is_only_replica(context) && !partition.blocks_reads(&range, context) {
+                continue;
+            }
             found.push(DamagedRecords {
                 state: match range.state {
                     RepairState::Lost => DamageState::Lost,

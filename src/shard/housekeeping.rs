@@ -22,7 +22,8 @@ const HOUSEKEEPING_MS: u64 = 100;
 /// The minimum interval between two warnings about a lack of file descriptors.
 const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How often a shard sums the disk usage of its partitions, and finds their oldest open transaction.
+/// How often a shard sums the disk usage of its partitions, and finds their oldest open transaction
+/// and the replicas that cannot serve requests.
 const DISK_BYTES_MS: u64 = 5_000;
 
 /// How often a shard publishes its group and transaction metrics.
@@ -134,6 +135,7 @@ impl Housekeeping {
                 .map(|it| it.replica().log().size_bytes());
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
             publish_transaction_gauges(parts);
+            parts.unavailable.survey(parts);
         }
     }
 

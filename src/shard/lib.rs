@@ -56,6 +56,7 @@ mod topic_traffic;
 mod transaction_calls;
 mod transactions;
 mod unanswered_batches;
+mod unavailable;
 pub mod upkeep;
 pub mod verification;
 mod write;

@@ -281,6 +281,10 @@ impl Shard {
             Command::DamagedRecords(reply) => {
                 executor::spawn_local(damage_report::answer(parts.clone(), reply)).detach();
             }
+            Command::UnavailableReplicas(reply) => {
+                let replicas = parts.unavailable.survey(parts);
+                parts.context.router().answer(reply, replicas);
+            }
             Command::DeleteRecords(items, reply) => {
                 let parts = parts.clone();
                 executor::spawn_local(async move {

@@ -148,6 +148,27 @@ CASES = {
     "CorelogPartitionsNotOpen": Case(
         "a cannot open 3 partitions", NODE, shards("partitions_not_open", 1, 2), shards("partitions_not_open", ONCE, 0)
     ),
+    "CorelogLeadersUnavailable": Case(
+        "a leads 2 partitions that cannot serve requests (recovering)",
+        NODE | {"reason": "recovering"},
+        nodes("unavailable_replicas", 2, 0, reason="recovering", role="leader"),
+        nodes("unavailable_replicas", JUST_NOW, reason="recovering", role="leader")
+        + nodes("unavailable_replicas", 1, reason="recovering", role="follower")
+        + nodes("unavailable_replicas", 1, reason="disk_full", role="leader"),
+    ),
+    "CorelogFollowersUnavailable": Case(
+        "a has 2 followers that cannot serve requests (not_open)",
+        NODE | {"reason": "not_open"},
+        nodes("unavailable_replicas", 2, 0, reason="not_open", role="follower"),
+        nodes("unavailable_replicas", ONCE, reason="not_open", role="follower")
+        + nodes("unavailable_replicas", 1, reason="not_open", role="leader"),
+    ),
+    "CorelogSectorsUnreadable": Case(
+        "a has found 8 unreadable sectors since its start",
+        NODE,
+        nodes("unreadable_sectors_total", 8, 0),
+        nodes("unreadable_sectors_total", "8x20 0x19", 0),
+    ),
     "CorelogDiskFillingUp": Case(
         "a will refuse produce requests in 2h 0m 0s at the current growth rate",
         NODE,

@@ -19,10 +19,10 @@ use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
     DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES,
-    STORE_FAULT,
+    STORE_FAULT, UNAVAILABLE_REPLICAS,
 };
 use corelog_metadata::Topic;
-use corelog_metadata::health::{DamagedRecords, StoreFault};
+use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
 use corelog_shard::Removals;
 use corelog_shard::command::{Command, LogSize, Tiers};
 use corelog_shard::log_dir::LogDir;
@@ -53,13 +53,19 @@ pub fn dispatch(
     let wants_damage = request.unknown_tagged_fields.contains_key(&DAMAGED_RECORDS);
     let asked = context.shard.router().shards().filter(|_| wants_damage);
     let damage_calls: Vec<_> = asked
-        .map(|shard| context.shard.call(shard, Command::DamagedRecords))
+        .map(|shard| {
+            (
+                context.shard.call(shard, Command::DamagedRecords),
+                context.shard.call(shard, Command::UnavailableReplicas),
+            )
+        })
         .collect();
     let context = context.clone();
     Box::pin(async move {
-        let mut damaged = Vec::new();
-        for call in damage_calls {
-            damaged.extend(call.await);
+        let (mut damaged, mut unavailable) = (Vec::new(), Vec::new());
+        for (ranges, replicas) in damage_calls {
+            damaged.extend(ranges.await);
+            unavailable.extend(replicas.await);
         }
         let mut sizes = BTreeMap::new();
         for call in calls {
@@ -98,6 +104,8 @@ pub fn dispatch(
         if wants_damage {
             let value = DamagedRecords::encode_all(&damaged);
             response = response.with_unknown_tagged_field(DAMAGED_RECORDS, value.into());
+            let value = UnavailableReplica::encode_all(&unavailable);
+            response = response.with_unknown_tagged_field(UNAVAILABLE_REPLICAS, value.into());
         }
         let mut reply = Reply::of(&id, &response)?;
         if id.version >= CORDONED_FROM {

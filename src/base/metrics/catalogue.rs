@@ -80,7 +80,7 @@ catalogue! {
         ReplicationInPlaceBytes => ("replication_in_place_bytes", "Bytes of replicated batches received directly into chunks, without copying"),
         UncleanLeaderElections => ("unclean_leader_elections", "Unclean elections that a replica on this shard has won, including those after \
              unclean.recovery.timeout.ms"),
-        DamagedCopies => ("damaged_copies", "Times that a replica of a replicated partition was found damaged"),
+        DamagedCopies => ("damaged_copies", "Times that a replica was found damaged"),
         RepairedSegments => ("repaired_segments", "Damaged segments that were repaired in place"),
         RepairFetchedBytes => ("repair_fetched_bytes", "Bytes that repairs in place have fetched from other replicas or the remote store"),
         ScrubbedBytes => ("scrubbed_bytes", "Bytes that scrubbing has read and checked"),
@@ -187,7 +187,7 @@ catalogue! {
         RemoteBytes => ("remote_bytes", "Bytes of record batches in the remote store, of the partitions that this shard leads"),
         RemoteUploadLagBytes => ("remote_upload_lag_bytes", "Bytes of sealed segments that are due for upload and not committed yet, in the \
              partitions that this shard leads"),
-        DamagedSegments => ("damaged_segments", "Damaged segments that await their repair in place"),
+        DamagedSegments => ("damaged_segments", "Damaged segments that await their repair in place, or the salvage of an only replica"),
         ScrubPassSeconds => ("scrub_pass_seconds", "Time that scrubbing takes to read the shard's replicas on its slowest disk, at the rate of the current or last pass"),
         RecoveryRemainingBytes => ("recovery_remaining_bytes", "Bytes that the shard's background recovery of a log has yet to read"),
         RemoteUploadStallSeconds => ("remote_upload_stall_seconds", "Longest time for which a partition that this shard leads has had \
@@ -237,5 +237,20 @@ catalogue! {
         Wait => ("wait", "A fetch waits for min_bytes"),
         Total => ("total", "From the last byte of the request until the last byte of the response is passed to \
              the socket"),
+    }
+}
+
+catalogue! {
+    /// Why a replica cannot serve requests. The health check prints the text after "cannot serve requests:".
+    UnavailableReason {
+        LogDirOffline => ("log_dir_offline", "the log directory is offline"),
+        LogMissing => ("log_missing", "the log is missing"),
+        Recovering => ("recovering", "the log is being recovered in the background"),
+        NotOpen => ("not_open", "the log cannot be opened"),
+        DiskFull => ("disk_full", "the disk is full, so writes fail"),
+        Damaged => ("damaged", "the log is damaged, and must be copied from another replica"),
+        DamagedRecords => ("damaged_records", "no running replica can supply damaged records, so reads of them fail"),
+        UnverifiedLeader => ("unverified_leader", "the log is read-only until it is compared with a second replica"),
+        NotServing => ("not_serving", "a change of role, a truncation or a move has not ended"),
     }
 }

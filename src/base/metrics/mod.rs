@@ -17,9 +17,10 @@ mod released_names;
 mod sample;
 mod shard;
 mod single_writer;
+mod unavailable;
 
 pub use api::ApiMetrics;
-pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage};
+pub use catalogue::{Counter, Deletion, Gauge, Latency, Stage, UnavailableReason};
 pub use directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 pub use histogram::LatencyHistogram;
 pub use log_lines::{LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, LineCount};
@@ -28,3 +29,4 @@ pub use registry::{BudgetPart, MetricsRegistry};
 pub use sample::TieredSample;
 pub use sample::{GroupSample, LeaderSample, ReplicaSample, SampleReply, ShardSample, Traffic};
 pub use shard::{ShardMetricValues, ShardMetrics};
+pub use unavailable::UnavailableCount;

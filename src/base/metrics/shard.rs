@@ -7,11 +7,12 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, ThreadId};
 
 use super::api::ApiMetrics;
-use super::catalogue::{Counter, Deletion, Gauge, Latency, Stage};
+use super::catalogue::{Counter, Deletion, Gauge, Latency, Stage, UnavailableReason};
 use super::directory::{DirectoryMetrics, DirectorySpace, LogDirStatus};
 use super::histogram::LatencyHistogram;
 use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
+use super::unavailable::UnavailableGauges;
 use crate::model::ShardId;
 
 /// The number of API keys with their own metrics, starting at key 0. Higher and negative keys are counted under the last of these keys.
@@ -26,6 +27,7 @@ pub struct ShardMetricValues {
     gauges: [SingleWriterU64; Gauge::COUNT],
     deleted_segments: [SingleWriterU64; Deletion::COUNT],
     deleted_bytes: [SingleWriterU64; Deletion::COUNT],
+    pub(super) unavailable: [UnavailableGauges; UnavailableReason::COUNT],
     latencies: [LatencyHistogram; Latency::COUNT],
     /// Indexed by API key. The last slot also counts all keys that are out of range.
     apis: [OnceLock<Box<ApiMetrics>>; API_KEYS_COUNTED_MAX],
@@ -41,6 +43,7 @@ impl ShardMetricValues {
             gauges: std::array::from_fn(|_| SingleWriterU64::default()),
             deleted_segments: Default::default(),
             deleted_bytes: Default::default(),
+            unavailable: Default::default(),
             latencies: Default::default(),
             apis: std::array::from_fn(|_| OnceLock::new()),
             sample_requests: SampleRequests::default(),
@@ -97,7 +100,7 @@ impl ShardMetricValues {
 /// Every method takes a few nanoseconds. Only the first request of each API allocates.
 #[derive(Clone, Debug)]
 pub struct ShardMetrics {
-    values: Arc<ShardMetricValues>,
+    pub(super) values: Arc<ShardMetricValues>,
     directory: Arc<DirectoryMetrics>,
     /// Makes the handle `!Send`, because only one thread may write the metrics.
     thread_bound: PhantomData<Rc<()>>,

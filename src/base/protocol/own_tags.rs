@@ -44,6 +44,10 @@ pub const STORE_FAULT: i32 = 10_015;
 /// lists the broker's damaged records: one line `TOPIC PARTITION FIRST END STATE` for each range.
 pub const DAMAGED_RECORDS: i32 = 10_016;
 
+/// A field of the response to a request with `DAMAGED_RECORDS`, which lists the broker's replicas
+/// that cannot serve requests: one line `TOPIC PARTITION REASON DETAIL` for each.
+pub const UNAVAILABLE_REPLICAS: i32 = 10_017;
+
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
 #[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::command::{self, ConnectionFlags, add_connection_flags};
-use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy, START_COMMAND, named};
+use super::problem::{
+    AffectedPartition, Problem, ProblemKind, RESTART_COMMAND, Remedy, START_COMMAND, named,
+};
 use super::state::ClusterState;
 use super::verdict::{HealthReport, Verdict};
 use corelog_base::model::{NodeId, counted};
@@ -24,6 +26,10 @@ pub enum DamageState {
 
 impl DamageState {
     const ALL: [Self; 3] = [Self::Lost, Self::AwaitsReplica, Self::Repairing];
+
+    pub(super) fn fails_requests(self) -> bool {
+        self != Self::Repairing
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -98,18 +104,15 @@ impl HealthReport {
         flags: &ConnectionFlags,
     ) {
         ranges.sort();
-        let is_worse = |problem: &&Problem| problem.kind <= ProblemKind::UnderMinIsr;
-        let mut place = self.problems.iter().take_while(is_worse).count();
         for alike in ranges.chunk_by(|one, next| one.state == next.state) {
             let mut problem = problem_of(cluster, alike);
             add_connection_flags(flags, std::slice::from_mut(&mut problem));
-            if alike[0].state == DamageState::Repairing {
-                self.problems.push(problem);
+            let verdict = if alike[0].state.fails_requests() {
+                Verdict::Unavailable
             } else {
-                self.verdict = Verdict::Unavailable;
-                self.problems.insert(place, problem);
-                place += 1;
-            }
+                Verdict::Healthy
+            };
+            self.add_problem(problem, verdict);
         }
     }
 }
@@ -135,7 +138,7 @@ fn problem_of(cluster: &ClusterState, ranges: &[DamagedRecords]) -> Problem {
     let (effect, remedies) = match ranges[0].state {
         DamageState::Lost => (
             "no replica has them intact, so consumers stop there",
-            give_up(&ranges[0]),
+            give_up(&ranges[0], &partitions),
         ),
         DamageState::AwaitsReplica => (
             "no running replica has them intact, so consumers wait there",
@@ -172,8 +175,13 @@ fn start_missing(cluster: &ClusterState, partitions: &[AffectedPartition]) -> Re
     Remedy::new(format!("start or reconnect {brokers}"), START_COMMAND)
 }
 
-fn give_up(range: &DamagedRecords) -> Vec<Remedy> {
-    vec![
+fn give_up(range: &DamagedRecords, partitions: &[AffectedPartition]) -> Vec<Remedy> {
+    let is_single = |affected: &AffectedPartition| affected.replicas.len() == 1;
+    let salvage = Remedy::new(
+        "for a partition with one replica, restart its broker, which drops only the damaged batches and sets their segment aside",
+        RESTART_COMMAND,
+    );
+    let [skip, fill, delete] = [
         Remedy::new(
             "for each range, stop the groups that wait there, and move them past it",
             command::reset_offsets(&range.topic, range.partition, range.end_offset),
@@ -186,7 +194,13 @@ fn give_up(range: &DamagedRecords) -> Vec<Remedy> {
             "as a last resort, delete the range; all earlier records of the partition are lost too",
             command::delete_records(&range.topic, range.partition, range.end_offset),
         ),
-    ]
+    ];
+    let salvage = partitions.iter().any(is_single).then_some(salvage);
+    let fill = (salvage.is_none() || !partitions.iter().all(is_single)).then_some(fill);
+    [salvage, Some(skip), fill, Some(delete)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 #[cfg(test)]

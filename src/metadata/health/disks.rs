@@ -71,6 +71,7 @@ fn disk_problem(kind: ProblemKind, summary: String, nodes: &[NodeId]) -> Problem
         nodes: nodes.iter().map(|node| node.0).collect(),
         partitions: Vec::new(),
         ranges: Vec::new(),
+        replicas: Vec::new(),
         remedies: vec![
             Remedy::new("find the large topics", "corelog topic list"),
             Remedy::new(

@@ -112,6 +112,7 @@ impl NodeFault {
             nodes: vec![node.0],
             partitions: Vec::new(),
             ranges: Vec::new(),
+            replicas: Vec::new(),
             remedies: disk_remedies(&[*node], slice::from_ref(self)),
         })
     }

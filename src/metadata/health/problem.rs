@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::command;
 use super::damage::DamagedRecords;
 use super::faults::{self, NodeFault};
+use super::replicas::UnavailableReplica;
 use super::state::{ClusterState, PartitionState};
 use corelog_base::model::{NodeId, counted};
 
@@ -20,7 +21,9 @@ pub enum ProblemKind {
     Offline,
     UnverifiedLeader,
     UnderMinIsr,
+    LeaderUnavailable,
     UnderReplicated,
+    FollowerUnavailable,
     BrokersDown,
     VotersDown,
     // Only the console reports full and nearly full disks, because the metadata has no disk usage.
@@ -64,6 +67,9 @@ pub struct Problem {
     /// Only the kind `DamagedRecords` has ranges.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<DamagedRecords>,
+    /// The replicas of `partitions` whose brokers say why they cannot serve requests.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replicas: Vec<UnavailableReplica>,
     /// Alternative ways to fix the problem, the safest first.
     pub remedies: Vec<Remedy>,
 }
@@ -115,6 +121,7 @@ impl Problem {
             nodes: ids(down),
             partitions: Vec::new(),
             ranges: Vec::new(),
+            replicas: Vec::new(),
             remedies: Remedy::bring_back(down, faults),
         }
     }
@@ -163,6 +170,7 @@ impl Problem {
             nodes: ids(missing.union(&catching_up)),
             partitions,
             ranges: Vec::new(),
+            replicas: Vec::new(),
             remedies,
         }
     }

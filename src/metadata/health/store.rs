@@ -125,6 +125,7 @@ impl HealthReport {
             nodes: vec![node.0],
             partitions: Vec::new(),
             ranges: Vec::new(),
+            replicas: Vec::new(),
             remedies: [fix].into_iter().chain(takeover).collect(),
         };
         self.problems.push(problem);

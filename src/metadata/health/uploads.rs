@@ -53,6 +53,7 @@ fn stall_problem(nodes: &BTreeSet<NodeId>, stall: Duration) -> Problem {
         nodes: nodes.iter().map(|node| node.0).collect(),
         partitions: Vec::new(),
         ranges: Vec::new(),
+        replicas: Vec::new(),
         remedies: vec![
             Remedy::new(
                 "find the store's error in the broker's log",

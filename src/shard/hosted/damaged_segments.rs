@@ -1,4 +1,5 @@
 //! The damage that a replica repairs in place, while it stays in the ISR. Other damage is in `health`, and makes the replica copy its log again.
+//! An only replica lists all its damage here, until a recovery salvages its log.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -67,6 +68,12 @@ impl HostedPartition {
     /// Records that the batch at `offset` cannot be read, and has it repaired. Returns whether another replica may have it.
     pub fn report_unreadable(&self, offset: Offset, context: &ShardContext) -> bool {
         let damaged_count = self.damaged_ranges().len();
+        if self.is_only_replica(context) {
+            if damaged_count < DAMAGED_SEGMENTS_MAX {
+                self.report_lost(offset, context);
+            }
+            return false;
+        }
         if self.repair_state(offset).is_some() {
             return true;
         }
@@ -87,6 +94,27 @@ impl HostedPartition {
         tracing::error!(topic = %self.topic(), partition = %self.id().partition, from = %offset, "replica is damaged; repairing the segment from other replicas");
         context.repairs().enqueue(self.id());
         true
+    }
+
+    fn report_lost(&self, offset: Offset, context: &ShardContext) {
+        let stored = self.local_offsets_in(offset..offset.plus(1));
+        if stored.is_empty() || self.repair_state(offset).is_some() || self.is_gone() {
+            return;
+        }
+        self.set_repair_state(offset, Some(RepairState::Lost));
+        context.metrics().count(Counter::DamagedCopies, 1);
+        tracing::error!(topic = %self.topic(), partition = %self.id().partition, from = %offset, "the only replica is damaged; restart the broker to drop the damaged batches");
+        context.repairs().enqueue(self.id());
+    }
+
+    pub fn is_only_replica(&self, context: &ShardContext) -> bool {
+        let image = context.newest_image();
+        (image.partition(self.id())).is_some_and(|state| !state.is_replicated())
+    }
+
+    /// Whether consumers cannot get past `range`: no repair is running, and the remote store lacks it.
+    pub fn blocks_reads(&self, range: &DamagedRange, context: &ShardContext) -> bool {
+        range.state != RepairState::Repairing && !self.is_in_store(range.offsets.clone(), context)
     }
 
     pub fn may_repair_in_place(&self, context: &ShardContext) -> bool {

@@ -27,6 +27,7 @@ use crate::scenario::Report;
 
 mod aged_log;
 mod backup_drill;
+mod bad_sectors;
 mod caching;
 mod compaction;
 mod defaults;

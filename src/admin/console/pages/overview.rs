@@ -14,7 +14,7 @@ use crate::console::html::units::length;
 use crate::console::lock;
 use crate::console::query::Query;
 use crate::console::survey::{Coverage, Nodes, Surveyed};
-use corelog_base::metrics::Gauge;
+use corelog_base::metrics::{Gauge, UnavailableCount, UnavailableReason};
 use corelog_io::pod;
 use corelog_metadata::health::{
     self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, StoreFault,
@@ -59,6 +59,10 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
         .clone()
         .map(|shard| shard.gauge(Gauge::DamagedSegments));
     health.add_damaged_segments(node, damaged.sum());
+    for &reason in UnavailableReason::ALL {
+        let count = UnavailableCount::of(shards.clone().map(|shard| &**shard), reason);
+        health.add_unavailable_count(node, reason, count);
+    }
     health::allow_for_own_fault(node, &faults, &mut health.problems);
     let flags = context.connection_flags();
     health::add_connection_flags(&flags, &mut health.problems);

@@ -152,9 +152,9 @@ impl HealthReport {
 }
 
 /// Converts between a struct of this file and the living struct of the same name. The fields in
-/// braces have the same type in both. Only the living struct has the field after `added`.
+/// braces have the same type in both. Only the living struct has the fields after `added`.
 macro_rules! convert {
-    ($name:ident { $($field:ident),* } $(kind $kind:ident)? $(list $list:ident)? added $added:ident) => {
+    ($name:ident { $($field:ident),* } $(kind $kind:ident)? $(list $list:ident)? added $($added:ident),*) => {
         impl $name {
             fn from_living(living: health::$name) -> Self {
                 Self {
@@ -167,7 +167,7 @@ macro_rules! convert {
             fn into_living(self) -> health::$name {
                 health::$name {
                     $($field: self.$field,)*
-                    $added: Vec::new(),
+                    $($added: Vec::new(),)*
                     $($kind: self.$kind.into_living(),)?
                     $($list: self.$list.into_iter().map(Problem::into_living).collect(),)?
                 }
@@ -176,7 +176,7 @@ macro_rules! convert {
     };
 }
 
-convert!(Problem { summary, nodes, partitions, remedies } kind kind added ranges);
+convert!(Problem { summary, nodes, partitions, remedies } kind kind added ranges, replicas);
 convert!(HealthReport {
     verdict, controller, broker_count, serving_broker_count, topic_count, partition_count
 } list problems added unchecked_brokers);
@@ -190,6 +190,8 @@ macro_rules! convert_kinds {
                     health::ProblemKind::StoreUnusable
                     | health::ProblemKind::StoreConflict
                     | health::ProblemKind::StoreReadOnly
+                    | health::ProblemKind::LeaderUnavailable
+                    | health::ProblemKind::FollowerUnavailable
                     | health::ProblemKind::DamagedRecords => {
                         unreachable!("no released function adds a problem of this kind")
                     }

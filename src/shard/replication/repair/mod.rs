@@ -7,6 +7,7 @@
 //! supplier         on any replica: sends batches to a damaged replica
 //! sources          fetches a batch from whichever replica or store has it
 //! rebuild          writes a segment again, from its intact batches and fetched ones
+//! recheck          on an only replica: reads its damage again, which nothing else can repair
 //! repairer         stores the damage, retries, and swaps rebuilt segments in
 //! requests         on the leader: checks that the leader can restore what a follower would delete to copy it again
 //! ```
@@ -17,6 +18,7 @@
 //! After a crash: a segment is the damaged one or the repaired one. Scrubbing and repairs continue from their files.
 
 mod rebuild;
+mod recheck;
 pub mod repairer;
 pub mod requests;
 mod scrub_pace;

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::rebuild::{NotRebuilt, Rebuild, may_lose};
+use super::recheck::Rechecks;
 use super::sources::{Sources, Unsupplied};
 use super::stored_batches::StoredBatches;
 use super::supplier::may_be_compacted;
@@ -108,6 +109,7 @@ impl Repairer {
 
     async fn repair_all(self: Rc<Self>, partition: Rc<HostedPartition>) {
         let (mut stored, mut pause, mut failed_count) = (None, Duration::ZERO, 0);
+        let mut rechecks = Rechecks::default();
         while self.swapper.check_may(Rewrite::Repair, &partition).is_ok() {
             let ranges = partition.damaged_ranges();
             let mut offsets = Vec::from_iter(ranges.iter().map(|range| range.offsets.start));
@@ -125,8 +127,12 @@ impl Repairer {
             pause = (2 * pause).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
             let mut failed = None;
             for range in ranges {
-                self.attempt(&partition, &range).await;
                 let from = range.offsets.start;
+                if partition.is_only_replica(&self.context) {
+                    rechecks.check(&self.context, &partition, from).await;
+                } else {
+                    self.attempt(&partition, &range).await;
+                }
                 failed = failed.or(
                     (partition.repair_state(from) == Some(RepairState::Repairing)).then_some(from),
                 );

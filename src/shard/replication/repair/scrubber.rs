@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::scrub_pace::{PASS_PAUSE_MIN, ScrubPace};
-use super::stored_batches::StoredBatches;
+use super::stored_batches::{StoredBatches, stored_extent};
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
@@ -203,20 +203,9 @@ impl Scrubber {
         unread: &mut Unread,
         end: Offset,
     ) -> Option<u64> {
-        let (key, size, end) = {
-            let replica = partition.replica();
-            let (log, written) = (replica.log(), replica.log().marks().in_segment());
-            let (key, size, end) = match log.sealed().find(unread.next.max(log.start())) {
-                Some(sealed) => (
-                    sealed.key(log.id()),
-                    sealed.size(),
-                    end.min(sealed.next_offset()),
-                ),
-                None => (log.active_key(), log.active().size(), end),
-            };
-            let is_growing = key.segment == written.segment && key.generation == 0;
-            (key, if is_growing { written.position } else { size }, end)
-        };
+        let first = unread.next.max(partition.replica().log().start());
+        let (key, size) = stored_extent(partition, first);
+        let end = end.min(partition.segment_around(first).end);
         let (mut next, from) = match unread.place {
             Some((known, position)) if known == key => (unread.next, position),
             // The segment was just written again. Starting it over could keep the pass in a busy compacted log for ever.
@@ -229,17 +218,10 @@ impl Scrubber {
         let mut stored = StoredBatches::open(&self.context, partition, key, from..size)
             .await
             .ok()?;
-        // A truncation may have moved the batch boundaries since `end` was set, so only the segment bounds a batch.
-        let offsets_end = partition.segment_around(key.segment).end;
         let is_damaged = loop {
-            let Some(header) = stored.intact_within(next..offsets_end).await.ok()? else {
-                break true;
-            };
-            if header.base_offset > next && !backlog::was_compacted(partition, next).await.ok()? {
+            if !stored.pass_intact(&mut next).await? {
                 break true;
             }
-            stored.skip(header.size_bytes());
-            next = header.next_offset();
             if next >= end || stored.is_drained() {
                 break false;
             }

@@ -1,27 +1,26 @@
 //! Reads a segment's batches from its file and checks them. It bypasses the cache, which may hold intact copies of damaged bytes.
 //!
-//! Bytes that cannot be read count as zeros, so a bad sector, a short file and a missing file all look like a damaged batch. The only errors
-//! are shortages, after which the same call may succeed.
+//! A bad sector, a failed read, a short file and a missing file all look like a damaged batch. The
+//! only errors are shortages, after which the same call may succeed.
 
 use std::ops::Range;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use crate::replication::backlog;
+use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
-use corelog_io::disk::{DiskError, OpenMode};
+use corelog_io::disk::{DiskError, OpenMode, read_marking_bad_sectors};
 use corelog_storage::log::SegmentKey;
 use corelog_storage::reading::open_files::SegmentFile;
 
 /// No checksum covers a batch's length, so a larger batch is checked block by block before it is held in memory.
 const UNCHECKED_BYTES_MAX: usize = 4 * READ_BLOCK_BYTES;
 
-/// After a failed read, its pages are read one by one, until this many have failed. A bad sector can take seconds to fail.
-const FAILED_PAGES_MAX: usize = 8;
-
 pub(super) struct StoredBatches<'a> {
     partition: &'a HostedPartition,
+    segment: Offset,
     file: Option<SegmentFile>,
     unread: Range<FilePosition>,
     /// From `taken_bytes` on, the first bytes of `unread`.
@@ -43,6 +42,7 @@ impl<'a> StoredBatches<'a> {
         };
         Ok(Self {
             partition,
+            segment: key.segment,
             file,
             unread,
             buffer: Vec::new(),
@@ -118,6 +118,24 @@ impl<'a> StoredBatches<'a> {
             .then_some(header))
     }
 
+    /// Passes the batch that continues the log at `next`, and advances `next`. Returns false if that
+    /// batch is damaged or missing, and `None` if it cannot be checked now.
+    pub async fn pass_intact(&mut self, next: &mut Offset) -> Option<bool> {
+        // A truncation may move the batch boundaries, so only the segment bounds a batch.
+        let end = self.partition.segment_around(self.segment).end;
+        let Some(header) = self.intact_within(*next..end).await.ok()? else {
+            return Some(false);
+        };
+        if header.base_offset > *next
+            && !backlog::was_compacted(self.partition, *next).await.ok()?
+        {
+            return Some(false);
+        }
+        self.skip(header.size_bytes());
+        *next = header.next_offset();
+        Some(true)
+    }
+
     /// The next `size_bytes`, or fewer at the end of the segment.
     pub async fn peek(&mut self, size_bytes: usize) -> Result<&[u8], DiskError> {
         let left_bytes = self.unread.end.0.saturating_sub(self.unread.start.0) as usize;
@@ -134,6 +152,21 @@ impl<'a> StoredBatches<'a> {
         }
         Ok(&self.buffer[self.taken_bytes..][..size_bytes])
     }
+}
+
+/// The segment that holds `offset`, and how many of its bytes are in its file.
+pub(super) fn stored_extent(
+    partition: &HostedPartition,
+    offset: Offset,
+) -> (SegmentKey, FilePosition) {
+    let replica = partition.replica();
+    let (log, written) = (replica.log(), replica.log().marks().in_segment());
+    let (key, size) = match log.sealed().find(offset) {
+        Some(sealed) => (sealed.key(log.id()), sealed.size()),
+        None => (log.active_key(), log.active().size()),
+    };
+    let is_growing = key.segment == written.segment && key.generation == 0;
+    (key, if is_growing { written.position } else { size })
 }
 
 /// No checksum covers a batch's leader epoch.
@@ -154,29 +187,13 @@ async fn read_into(
     wanted_bytes: usize,
 ) -> Result<(), DiskError> {
     let size_bytes = wanted_bytes.min(READ_BLOCK_BYTES);
-    let (start, mut done_bytes, mut failed_count) = (buffer.len(), 0, 0);
-    while let Some(file) =
-        file.filter(|_| done_bytes < size_bytes && failed_count <= FAILED_PAGES_MAX)
-    {
-        let position = from.plus(done_bytes as u64);
-        let step_bytes = match failed_count {
-            0 => size_bytes,
-            _ => (size_bytes - done_bytes).min(PAGE_BYTES - position.0 as usize % PAGE_BYTES),
-        };
-        match file.read(position, step_bytes).await {
+    let start = buffer.len();
+    if let Some(file) = file {
+        match read_marking_bad_sectors(file, from, size_bytes).await {
             Ok(bytes) => buffer.extend_from_slice(&bytes),
             Err(error) if error.shortage().is_some() => return Err(error),
-            Err(_) if failed_count == 0 => {
-                failed_count = 1;
-                continue;
-            }
-            Err(error) => {
-                failed_count += 1;
-                tracing::warn!(%error, "cannot read a page of a segment");
-            }
+            Err(error) => tracing::warn!(%error, "cannot read a segment"),
         }
-        done_bytes += step_bytes;
-        buffer.resize(start + done_bytes, 0);
     }
     buffer.resize(start + size_bytes, 0);
     Ok(())

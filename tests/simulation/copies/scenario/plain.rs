@@ -4,7 +4,8 @@ use corelog_io::planted::Planted;
 use rand::RngExt;
 
 use super::{
-    Scenario, lasting_faults, lost_deletion, only_replica, self_healing, stored_retries, tombstones,
+    Scenario, bad_sectors, lasting_faults, lost_deletion, only_replica, self_healing,
+    stored_retries, tombstones,
 };
 use crate::copies::consumer::Consumer;
 use crate::copies::disks::WHOLE_TOPICS;
@@ -22,6 +23,9 @@ impl Scenario {
         }
         if tombstones::restores_replica(seed, planted) {
             self.restore_compacted_replica()?;
+        }
+        if let Some(replication_factor) = bad_sectors::replication_factor(seed, planted) {
+            self.break_sectors(replication_factor)?;
         }
         if only_replica::is_used(seed, planted) {
             self.damage_only_replica()?;

@@ -29,6 +29,7 @@ mod shard_limit;
 mod shard_queues;
 mod smt;
 pub mod start_checks;
+pub mod thread_budget;
 mod tls_stores;
 
 use std::net::SocketAddr;
@@ -41,6 +42,7 @@ use corelog_controller::ControllerError;
 use corelog_io::answer::Answer;
 use corelog_io::dir_lock::{DirLock, DirLockError};
 use corelog_io::executor::ExecutorError;
+use corelog_io::executor::thread_limit::DiskThreads;
 use corelog_io::file_error::FileError;
 use corelog_io::net::{self, NetError};
 use corelog_io::page_toucher;
@@ -61,6 +63,7 @@ pub use initial_users::InitialUsersError;
 use memory_budget::{MemoryBudget, TooLittleMemory};
 use node::{JoiningNode, Node, NodeParts};
 pub use recovery::{Progress, RecoverAllError};
+use thread_budget::{RAISE_LIMIT, ThreadDemand, TooFewThreads};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -114,6 +117,8 @@ pub enum StartError {
     #[doc(hidden)]
     #[error(transparent)]
     LogDirs(#[from] LogDirsError),
+    #[error("{0}: {RAISE_LIMIT}")]
+    Threads(#[from] TooFewThreads),
 }
 
 /// A running broker.
@@ -164,6 +169,12 @@ impl Broker {
             tracing::warn!("{warning}");
         }
         io_backend::apply(&mut config, shard_count)?;
+        let demand = ThreadDemand::of(&config, shard_count);
+        let threads = demand.probe()?;
+        if let Some(shares) = &threads {
+            tracing::warn!(fix = RAISE_LIMIT, "{}", demand.describe(shares));
+        }
+        DiskThreads::apply(threads.map(|shares| shares.disk));
         let cache = CacheBudget::growing_while(
             memory.tail_cache_bytes,
             shard_count,
@@ -180,7 +191,10 @@ impl Broker {
         // Lower `socket.request.max.bytes` if necessary, so that a single request fits into a shard's memory for requests.
         config.limit_request_bytes(memory.share.request_bytes);
         let address = config.remote_store().filter(|_| shard_count > 0);
-        let resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
+        let mut resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
+        if let Some(shares) = threads {
+            resources.blocking_count_max = shares.store_blocking_count;
+        }
         let store = address.map(|address| {
             tracing::info!("tiered storage uses the remote store {address}");
             Store::open(&address, resources)

@@ -2,26 +2,12 @@
 
 use corelog_admin::AdminError;
 use corelog_base::config::{AdminSecurityConfig, BrokerConfig, HostPort};
-use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
 use corelog_io::net;
 use corelog_registry::RegistryError;
 use corelog_sasl::Authenticator;
 use corelog_server::connection_rules::ConnectionRules;
 
-use super::{StartError, bootstrap_name, initial_users, recovery, resolve, tls_stores};
-
-/// The controller with its blocking threads, the HTTP listeners, the log writer and the watchers.
-const THREADS_PER_PROCESS: usize = 24;
-
-/// The executor, glommio's helper, the thread for page faults, one kernel worker of the ring, one
-/// for the shard's part of the TLS, login and store threads, and the blocking threads.
-const THREADS_PER_SHARD: usize = 5 + BLOCKING_THREADS_PER_EXECUTOR;
-
-/// How many threads are enough for a start. The recovery threads exit before the shards start.
-pub fn thread_count(config: &BrokerConfig, shard_count: usize) -> usize {
-    let of_recovery = recovery::threads_needed(shard_count, config.log_dirs().len());
-    THREADS_PER_PROCESS + of_recovery.max(shard_count * THREADS_PER_SHARD)
-}
+use super::{StartError, bootstrap_name, initial_users, resolve, tls_stores};
 
 /// Loads the TLS stores, the SASL configs and the connection limits of all listeners.
 pub fn security(config: &BrokerConfig) -> Result<(), StartError> {

@@ -250,7 +250,8 @@ fn stop_on_signal(wait: Wait) -> Result<(), CliError> {
         wait.interrupt();
         thread::sleep(STOP_TIMEOUT);
         // Print from another thread, because stderr may be the same full pipe as stdout, and must not block the exit.
-        thread::spawn(|| print_notice("stopped while blocked on writing to stdout"));
+        let print = || print_notice("stopped while blocked on writing to stdout");
+        drop(thread::Builder::new().spawn(print));
         thread::sleep(Duration::from_millis(100));
         signal_hook::low_level::exit(128 + signal);
     })

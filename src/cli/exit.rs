@@ -42,6 +42,8 @@ pub(super) enum CliError {
     Logging(#[source] io::Error),
     #[error("cannot install signal handlers: {0}")]
     Signals(#[source] io::Error),
+    #[error("cannot start a thread: {0}")]
+    Thread(#[source] io::Error),
     #[error(transparent)]
     Start(#[from] StartError),
     #[error(transparent)]
@@ -88,6 +90,7 @@ impl CliError {
             Self::Preflight(..)
             | Self::Logging(_)
             | Self::Signals(_)
+            | Self::Thread(_)
             | Self::Start(_)
             | Self::Stop(_)
             | Self::LogFiles(_)

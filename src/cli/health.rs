@@ -224,10 +224,15 @@ fn ask_for_damage(
         thread::scope(|scope| {
             let mut threads = Vec::new();
             for broker in some {
-                threads.push(scope.spawn(move || ask(broker)));
+                let started = thread::Builder::new().spawn_scoped(scope, move || ask(broker));
+                threads.push(started.map_err(|_| broker));
             }
             for asking in threads {
-                answers.push(asking.join().expect("the client does not panic"));
+                answers.push(match asking {
+                    Ok(thread) => thread.join().expect("the client does not panic"),
+                    // The system has refused the thread.
+                    Err(broker) => ask(broker),
+                });
             }
         });
     }

@@ -177,6 +177,7 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
             Lines::read(io::BufReader::new(io::stdin()), framing)
         }
     };
+    let lines = lines.map_err(CliError::Thread)?;
     let acks: Acks = arguments.acks.into();
     let producer = match acks {
         Acks::None => None,

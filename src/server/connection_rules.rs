@@ -13,7 +13,7 @@ use corelog_io::worker_pool::WorkerPool;
 use corelog_sasl::{Authenticator, SetupError};
 
 /// Password and token checks get one worker thread per this many shards, and at least one thread.
-const SHARDS_PER_LOGIN_WORKER: usize = 4;
+pub const SHARDS_PER_LOGIN_WORKER: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RulesError {

@@ -59,11 +59,14 @@ pub(super) fn run(arguments: &RunArguments) -> Result<Outcome, CliError> {
     let (stop, stopped) = sync_channel::<()>(0);
     signals::on_first_signal(|_| drop(stop)).map_err(CliError::Signals)?;
     print_notice(&format!("mirroring from {}", source.addresses.join(",")));
-    thread::spawn(move || {
+    let warn = move || {
         if let Some(warning) = hidden_warning(&source, &topics) {
             print_notice(&format!("warning: {warning}"));
         }
-    });
+    };
+    thread::Builder::new()
+        .spawn(warn)
+        .map_err(CliError::Thread)?;
     let mut printer = Printer {
         as_json: common.json,
         shown_at: Instant::now(),

@@ -7,12 +7,11 @@
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::RwLock;
-use std::thread;
 
 use super::log_dirs::CHECK_MOUNTS;
 use super::report::Finding;
 use corelog_base::config::BrokerConfig;
+use corelog_broker::thread_budget::{RAISE_LIMIT, ThreadDemand};
 use corelog_broker::{StartError, shard_count, start_checks};
 use corelog_controller::{DataDirectoryError, METADATA_DIRECTORY, check_identity, evidence_of_use};
 use corelog_io::net::NetError;
@@ -21,8 +20,6 @@ use corelog_shard::log_dirs::find_home;
 
 const LOCK: &str = "directory lock";
 const IDENTITY: &str = "node identity";
-
-const PROBE_STACK_BYTES: usize = 64 * 1024;
 
 pub(super) fn checks(config: &BrokerConfig) -> Vec<Finding> {
     let home = find_home(config).map(|home| home.source.unwrap_or(home.path));
@@ -111,32 +108,12 @@ fn identity(config: &BrokerConfig, home: &Path, is_new: bool) -> Option<Finding>
 
 fn threads(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "threads";
-    const RAISE: &str = "raise the limit on processes (ulimit -u; docker run --pids-limit; for a \
-         pod: the kubelet's podPidsLimit; for a systemd service: TasksMax), or lower the cores \
-         config";
-    let needed = start_checks::thread_count(config, shard_count(config));
-    let started = start_threads(needed);
-    if started < needed {
-        let found = format!("only {started} can be started, and a start needs up to {needed}");
-        return Finding::fail(CHECK, found, RAISE);
+    let demand = ThreadDemand::of(config, shard_count(config));
+    match demand.probe() {
+        Ok(None) => Finding::ok(CHECK, format!("{} can be started", demand.needed_count)),
+        Ok(Some(shares)) => Finding::warn(CHECK, demand.describe(&shares), RAISE_LIMIT),
+        Err(error) => Finding::fail(CHECK, error.to_string(), RAISE_LIMIT),
     }
-    Finding::ok(CHECK, format!("{needed} can be started"))
-}
-
-/// Returns how many of `count` threads can exist at once. Trying covers every kind of limit, also
-/// that of a cgroup which a container cannot see.
-fn start_threads(count: usize) -> usize {
-    let gate = RwLock::new(());
-    thread::scope(|scope| {
-        let closed = gate.write();
-        let start = |_| {
-            let builder = thread::Builder::new().stack_size(PROBE_STACK_BYTES);
-            builder.spawn_scoped(scope, || drop(gate.read())).ok()
-        };
-        let threads: Vec<_> = (0..count).map_while(start).collect();
-        drop(closed);
-        threads.into_iter().flat_map(|thread| thread.join()).count()
-    })
 }
 
 fn listeners(config: &BrokerConfig, is_running: bool) -> Vec<Finding> {

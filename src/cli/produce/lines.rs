@@ -28,11 +28,14 @@ pub(super) type Line = (u64, io::Result<Vec<u8>>);
 pub(super) struct Lines(Receiver<Line>);
 
 impl Lines {
-    pub(super) fn read(source: impl BufRead + Send + 'static, framing: Framing) -> Self {
+    pub(super) fn read(
+        source: impl BufRead + Send + 'static,
+        framing: Framing,
+    ) -> io::Result<Self> {
         let (sender, lines) = sync_channel(PRODUCE_LINES_AHEAD_MAX);
         // Ignore a send error: it means that producing has failed and dropped the receiver, and the thread just exits.
-        thread::spawn(move || drop(forward(source, &framing, &sender)));
-        Self(lines)
+        thread::Builder::new().spawn(move || drop(forward(source, &framing, &sender)))?;
+        Ok(Self(lines))
     }
 
     /// Blocks for the next line. An error means the end of the input.
@@ -133,7 +136,7 @@ mod tests {
     }
 
     fn read(input: &[u8], framing: Framing) -> Vec<(u64, String)> {
-        let lines = Lines::read(io::Cursor::new(input.to_vec()), framing);
+        let lines = Lines::read(io::Cursor::new(input.to_vec()), framing).unwrap();
         std::iter::from_fn(|| lines.next().ok())
             .map(|(number, line)| (number, String::from_utf8(line.unwrap()).unwrap()))
             .collect()

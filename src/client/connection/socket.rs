@@ -89,7 +89,7 @@ fn repeat(
 }
 
 /// Opens a TCP connection. Name resolution has no timeout and cannot be interrupted, so if `wait` sets a time limit, this connects on a separate
-/// thread that it can abandon.
+/// thread that it can abandon. If the system refuses that thread, only `timeout` applies.
 pub(super) fn connect(
     address: &str,
     timeout: Duration,
@@ -101,7 +101,10 @@ pub(super) fn connect(
     wait.awaits(|| format!("a connection to {address}"));
     let (sender, connected) = channel();
     let target = address.to_owned();
-    thread::spawn(move || drop(sender.send(connect_blocking(&target, timeout))));
+    let work = move || drop(sender.send(connect_blocking(&target, timeout)));
+    if thread::Builder::new().spawn(work).is_err() {
+        return connect_blocking(address, timeout);
+    }
     loop {
         match connected.recv_timeout(POLL_INTERVAL) {
             Ok(result) => return result,

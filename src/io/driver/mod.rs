@@ -13,17 +13,22 @@ pub(crate) mod timer;
 mod uring;
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::io;
 use std::os::fd::RawFd;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use crate::clock::since_boot;
+use crate::clock::{Monotonic, since_boot};
+use corelog_base::config::IoBackend;
 use epoll::Epoll;
 use operation::Operations;
 use request::Request;
 use timer::Timers;
 use uring::Uring;
+
+/// The pause before a file operation for which io_uring could not start a worker is submitted again.
+const WORKER_PAUSE: Duration = Duration::from_millis(10);
 
 thread_local! {
     static CURRENT: RefCell<Weak<Driver>> = const { RefCell::new(Weak::new()) };
@@ -50,6 +55,14 @@ impl Features {
         cooperative: true,
         no_iowait: true,
     };
+}
+
+/// The most threads that one executor's file operations use if nothing limits the threads.
+pub(crate) fn disk_threads_max(backend: IoBackend, disk_count: usize) -> usize {
+    match backend {
+        IoBackend::IoUring => uring::workers_max(),
+        IoBackend::Epoll => disk_count * epoll::THREADS_PER_DISK_MAX,
+    }
 }
 
 /// Where requests go and completions come from. Each request produces exactly one completion with its key.
@@ -95,6 +108,8 @@ pub(crate) struct Driver {
     queues: RefCell<Queues>,
     operations: RefCell<Operations>,
     timers: RefCell<Timers>,
+    /// The keys of the file operations that wait for `WORKER_PAUSE`, each with the end of that wait.
+    without_worker: RefCell<VecDeque<(usize, Monotonic)>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -120,6 +135,15 @@ impl Driver {
             queues: RefCell::new(queues),
             operations: RefCell::default(),
             timers: RefCell::new(Timers::new()),
+            without_worker: RefCell::default(),
+        }
+    }
+
+    /// With io_uring, gives the calling thread its first kernel worker. Call this before any operation.
+    pub fn start_first_worker(&self) -> io::Result<()> {
+        match &mut *self.queues.borrow_mut() {
+            Queues::Uring(uring) => uring.start_first_worker(),
+            Queues::Epoll(_) => Ok(()),
         }
     }
 
@@ -140,10 +164,14 @@ impl Driver {
 
     /// Submits what is queued, and wakes the tasks whose operations have completed or whose timers are due.
     pub fn poll(&self, wait: Wait) {
-        let timeout = match wait {
+        let mut timeout = match wait {
             Wait::No => Duration::ZERO,
             Wait::ForEvent => self.timers.borrow().until_first(),
         };
+        if !self.without_worker.borrow().is_empty() {
+            self.submit_again();
+            timeout = timeout.min(WORKER_PAUSE);
+        }
         self.queues.borrow_mut().enter(timeout);
         // Read the clock before handling completions. After the process has stalled, a task then sees I/O that completed in time before it
         // sees its timeout.
@@ -151,6 +179,11 @@ impl Driver {
         // Release each `RefCell` borrow before calling a waker, which may use the driver again.
         let next_completion = || self.queues.borrow_mut().next_completion();
         while let Some((key, result)) = next_completion() {
+            if self.lacked_worker(key, result) {
+                let mut waiting = self.without_worker.borrow_mut();
+                waiting.push_back((key, now + WORKER_PAUSE));
+                continue;
+            }
             let waker = self.operations.borrow_mut().complete(key, result);
             if let Some(waker) = waker {
                 waker.wake();
@@ -159,6 +192,24 @@ impl Driver {
         let next_due = || self.timers.borrow_mut().take_due(now);
         while let Some(waker) = next_due() {
             waker.wake();
+        }
+    }
+
+    /// If the system refuses a ring's only worker thread, the kernel cancels the file operations that wait for it. They have not run, so
+    /// that is no disk error. Nothing else cancels a file operation.
+    fn lacked_worker(&self, key: usize, result: i32) -> bool {
+        result == -libc::ECANCELED
+            && matches!(*self.queues.borrow(), Queues::Uring(_))
+            && matches!(self.operations.borrow().request(key), Request::File(_))
+    }
+
+    fn submit_again(&self) {
+        let (mut waiting, now) = (self.without_worker.borrow_mut(), since_boot());
+        let due_count = waiting.partition_point(|(_, due)| *due <= now);
+        for (key, _) in waiting.drain(..due_count) {
+            let operations = self.operations.borrow();
+            // SAFETY: the operation has not completed, so its slot still owns the request.
+            unsafe { self.queues.borrow_mut().push(operations.request(key), key) };
         }
     }
 

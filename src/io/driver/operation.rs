@@ -48,6 +48,10 @@ impl Operations {
         }
     }
 
+    pub fn request(&self, key: usize) -> &Request {
+        &self.0[key].request
+    }
+
     pub fn has_file_operations(&self) -> bool {
         self.0.iter().any(|(_, slot)| slot.is_used_by_kernel())
     }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::AsRawFd;
+use std::thread;
 use std::time::Duration;
 
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
@@ -11,6 +12,7 @@ use io_uring::{EnterFlags, IoUring, opcode, squeue};
 use super::Features;
 use super::request::{FileRequest, NEW_FILE_MODE, Request};
 use super::tied_files::Registration;
+use crate::executor::thread_limit::DiskThreads;
 
 /// The size of the submission queue. Submitting more entries than this at once takes an additional system call.
 const SUBMISSION_ENTRIES: u32 = 256;
@@ -25,8 +27,17 @@ const FILE_WORKER_LIMIT_MIN: u32 = 32;
 /// The pause before a retry when the kernel has no memory for a submission.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
 
+/// The longest single wait for the first worker. The kernel either starts it or cancels its work.
+const FIRST_WORKER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The `user_data` value of submission entries whose completions are ignored.
 const NO_KEY: u64 = u64::MAX;
+
+/// The most worker threads that a ring has if nothing limits the threads.
+pub(super) fn workers_max() -> usize {
+    let core_count = thread::available_parallelism().map_or(1, usize::from);
+    (4 * core_count).clamp(FILE_WORKER_LIMIT_MIN as usize, SUBMISSION_ENTRIES as usize)
+}
 
 pub(super) struct Uring {
     /// Keeps this io_uring instance in the process-wide list of `tied_files`. Declared before `ring`, so that it is dropped before `ring` closes.
@@ -56,11 +67,10 @@ impl Uring {
         if allowed.worker_limit {
             // Query the current worker limits: passing zeros changes nothing, and the kernel returns the current values.
             let (submitter, mut limits) = (ring.submitter(), [0; 2]);
-            if submitter.register_iowq_max_workers(&mut limits).is_ok()
-                && limits[0] < FILE_WORKER_LIMIT_MIN
-            {
-                let _keeps_default =
-                    submitter.register_iowq_max_workers(&mut [FILE_WORKER_LIMIT_MIN, 0]);
+            if submitter.register_iowq_max_workers(&mut limits).is_ok() {
+                let share = DiskThreads::in_force().map(|share| share.thread_count as u32);
+                let limit = share.unwrap_or(limits[0].max(FILE_WORKER_LIMIT_MIN));
+                let _keeps_default = submitter.register_iowq_max_workers(&mut [limit, 0]);
             }
         }
         let mut wait_flags = EnterFlags::empty();
@@ -76,6 +86,23 @@ impl Uring {
             timeout: Box::default(),
             ring,
         })
+    }
+
+    /// Makes the kernel start a worker thread, and fails if the system refuses it. The kernel keeps a ring's last worker, so file operations
+    /// then make progress even if the system refuses all further threads. Call this before any other operation.
+    pub fn start_first_worker(&mut self) -> io::Result<()> {
+        let entry = opcode::Nop::new().build().flags(squeue::Flags::ASYNC);
+        self.queued.push_back(entry.user_data(0));
+        loop {
+            self.enter(FIRST_WORKER_CHECK_INTERVAL);
+            match self.next_completion() {
+                Some((_, result)) if result == -libc::ECANCELED => {
+                    return Err(io::Error::from_raw_os_error(libc::EAGAIN));
+                }
+                Some(_) => return Ok(()),
+                None => {}
+            }
+        }
     }
 
     pub fn has_resource_tags(&self) -> bool {
@@ -109,7 +136,7 @@ impl Uring {
         match error.raw_os_error() {
             // Return, so that the caller handles completions. With EBUSY, an older kernel accepts no entries until the completion queue has space.
             Some(libc::EINTR | libc::ETIME | libc::EBUSY) => {}
-            Some(libc::EAGAIN | libc::ENOMEM) => std::thread::sleep(SHORTAGE_PAUSE),
+            Some(libc::EAGAIN | libc::ENOMEM) => thread::sleep(SHORTAGE_PAUSE),
             _ => panic!("io_uring_enter failed: {error}"),
         }
     }

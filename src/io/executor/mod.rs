@@ -18,6 +18,7 @@ mod stress_tests;
 mod task;
 mod task_queue;
 mod thread;
+pub mod thread_limit;
 mod time;
 mod uring_error;
 mod watchdog;
@@ -25,6 +26,9 @@ mod watchdog;
 pub(crate) use outside_work::on_blocking_thread;
 pub use runtime::block_on;
 pub use task::{Task, spawn_background, spawn_local, yield_if_needed, yield_now};
-pub use thread::{Core, ExecutorError, ExecutorThread, available_cores, spawn, spawn_small};
+pub use thread::{
+    Core, ExecutorError, ExecutorThread, SMALL_BLOCKING_THREADS, available_cores, spawn,
+    spawn_small,
+};
 pub use time::{Elapsed, next_tick, sleep, timeout};
 pub use uring_error::UringError;

@@ -13,6 +13,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 use io_uring::IoUring;
 use rustix::process::{Resource, getrlimit};
 
+use super::thread_limit::{self, Probed};
 use crate::driver::{Driver, Features};
 
 /// A preemption interval so long that glommio's own I/O reactor never runs. glommio runs it only when it preempts its task queue, or when that
@@ -33,6 +34,7 @@ pub(super) fn set_up(name: &str, allowed: Features) -> io::Result<(Driver, Local
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let driver = awaiting_locked_memory(|| Driver::with_io_uring(allowed))?;
+    driver.start_first_worker()?;
     let is_limited = getrlimit(Resource::Memlock).current.is_some();
     let rings_before = (is_limited && driver.can_unregister_while_busy()).then(open_rings);
     let executor = awaiting_locked_memory(|| {
@@ -55,14 +57,10 @@ pub(super) fn set_up(name: &str, allowed: Features) -> io::Result<(Driver, Local
 
 /// Fails if the system refuses one more thread, where glommio would panic.
 fn try_thread() -> io::Result<()> {
-    let trial = thread::Builder::new().spawn(|| fs::canonicalize("/proc/thread-self"))?;
-    // A joined thread counts against the limits until the kernel has removed it.
-    if let Ok(Ok(entry)) = trial.join() {
-        while entry.exists() {
-            thread::sleep(Duration::from_micros(100));
-        }
+    match thread_limit::probe(1) {
+        Probed::AllStarted => Ok(()),
+        Probed::RefusedAt(_) => Err(io::Error::from_raw_os_error(libc::EAGAIN)),
     }
-    Ok(())
 }
 
 /// Holds as much locked memory as the rings of one executor. Where it can, it avoids glommio, which panics if it cannot start its thread.

@@ -90,7 +90,7 @@ where
 
 /// The blocking threads of the controller's executor. A hung disk can block two of them, one writing the metadata log and one probing the disk.
 /// The third keeps DNS lookups working.
-const SMALL_BLOCKING_THREADS: usize = 3;
+pub const SMALL_BLOCKING_THREADS: usize = 3;
 
 /// Like [`spawn`], for an executor that reads no partition logs, such as the controller's. It has fewer blocking threads, and they share `core`.
 pub fn spawn_small<T, F, M>(

@@ -31,6 +31,12 @@ pub fn start() {
     });
 }
 
+/// How many threads [`start`] starts.
+pub fn thread_count() -> usize {
+    let node_count = numa::cpus_by_node(&available_cores()).len();
+    node_count.clamp(1, page_allocator::NODES_MAX)
+}
+
 fn start_for(node: usize, cpus: Option<Vec<usize>>) {
     let touch = move || {
         if let Some(cpus) = cpus {

@@ -55,6 +55,12 @@ pub fn start() {
     steps();
 }
 
+/// How many threads [`start`] starts.
+pub fn thread_count() -> usize {
+    let core_count = thread::available_parallelism().map_or(1, usize::from);
+    core_count.div_ceil(CORES_PER_THREAD)
+}
+
 fn steps() -> Option<&'static Sender<Step>> {
     let spawn_all = || {
         let (sender, steps) = unbounded();
@@ -64,10 +70,7 @@ fn steps() -> Option<&'static Sender<Step>> {
                 .name(format!("tls-{index}"))
                 .spawn(move || work(&steps))
         };
-        let core_count = thread::available_parallelism().map_or(1, usize::from);
-        let started_count = (0..core_count.div_ceil(CORES_PER_THREAD))
-            .flat_map(spawn)
-            .count();
+        let started_count = (0..thread_count()).flat_map(spawn).count();
         (started_count > 0).then_some(sender)
     };
     STEPS.get_or_init(spawn_all).as_ref()

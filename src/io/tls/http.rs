@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, TcpConnector,
     Transport, TransportAdapter,
 };
 
+use super::resolver::HostResolver;
 use super::{client_config, explain};
 use corelog_base::model::TlsSettings;
 
@@ -27,7 +27,7 @@ pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> ureq::Agent {
         .http_status_as_error(false)
         .build();
     let connector = ().chain(TcpConnector::default()).chain(TlsConnector(tls));
-    ureq::Agent::with_parts(config, connector, DefaultResolver::default())
+    ureq::Agent::with_parts(config, connector, HostResolver)
 }
 
 #[derive(Debug)]

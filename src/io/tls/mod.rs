@@ -21,6 +21,7 @@ mod node_certificate;
 mod pem;
 mod pkcs12;
 mod principal_rules;
+mod resolver;
 mod server;
 mod stores;
 mod subject;

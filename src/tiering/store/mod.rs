@@ -60,18 +60,24 @@ const PAGE_SEGMENTS_MAX: usize = 512;
 /// The most objects in one [`Listing`].
 const LISTING_OBJECTS_MAX: usize = 5_000;
 
+/// The size of a blocking pool if nothing limits the threads.
+const BLOCKING_THREADS_MAX: usize = 64;
+
 /// The threads and memory that the store's client may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreResources {
     pub thread_count: usize,
     /// The limit on the buffers that all uploads together hold. At the limit, [`Upload::write`] waits.
     pub upload_bytes: u64,
+    /// The size of each thread's blocking pool, which does file I/O for a directory store, checksums and DNS lookups.
+    pub blocking_count_max: usize,
 }
 
 impl StoreResources {
     pub const OF_TOOL: Self = Self {
         thread_count: 1,
         upload_bytes: 128 * MIB,
+        blocking_count_max: BLOCKING_THREADS_MAX,
     };
 
     /// The file descriptors that a broker's store uses with all queues full.
@@ -88,6 +94,7 @@ impl StoreResources {
         let wanted_bytes = (shard_count as u64 * 64 * MIB).min(512 * MIB);
         Self {
             thread_count: shard_count.div_ceil(2).clamp(1, 8),
+            blocking_count_max: BLOCKING_THREADS_MAX,
             upload_bytes: wanted_bytes
                 .min(memory_limit_bytes / 32)
                 .max(PART_BYTES as u64),
@@ -153,7 +160,7 @@ type Call = Pin<Box<dyn Future<Output = Result<Response, Failure>> + 'static>>;
 impl Store {
     /// Reads the credentials from the environment and starts the store's threads. They inherit the caller's CPU affinity, so it must not be pinned.
     pub fn open(address: &StoreAddress, resources: StoreResources) -> Result<Self, OpenError> {
-        let threads = Threads::start(address, resources.thread_count)?;
+        let threads = Threads::start(address, resources)?;
         let sizes = Sizes {
             part_bytes: PART_BYTES,
             upload_parts_max: UPLOAD_PARTS_MAX,

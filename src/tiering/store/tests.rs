@@ -6,7 +6,11 @@ use super::simulated::{SimulatedStore, StoreFaults, StorePermission};
 use super::*;
 
 fn directory_store(root: &std::path::Path) -> Store {
-    let threads = Threads::start(&StoreAddress::Directory(root.into()), 2).unwrap();
+    let resources = StoreResources {
+        thread_count: 2,
+        ..StoreResources::OF_TOOL
+    };
+    let threads = Threads::start(&StoreAddress::Directory(root.into()), resources).unwrap();
     let sizes = Sizes {
         part_bytes: 16 * 1024,
         upload_parts_max: 3,

@@ -1,6 +1,7 @@
 //! The threads that perform the requests to a real store, and the bounded queues before them.
 
 use std::convert::Infallible;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,8 +16,8 @@ use tokio::time::sleep;
 
 use corelog_base::config::StoreAddress;
 use corelog_io::answer::{AnswerSender, answer};
+use corelog_io::executor::thread_limit::{self, Probed};
 
-use super::Call;
 use super::bucket::Bucket;
 use super::client::Environment;
 use super::directory::Directory;
@@ -24,6 +25,7 @@ use super::progress::Progress;
 use super::request::{Request, Response};
 use super::retry::{self, LongRetries};
 use super::uplink::Uplink;
+use super::{Call, StoreResources};
 use crate::error::{Failure, OpenError};
 use crate::key::Key;
 
@@ -35,9 +37,6 @@ const QUEUED_MAX: usize = 16 * 1024;
 
 /// A queued request checks this often whether the store hangs, and then fails with [`Failure::Busy`].
 const QUEUE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The size of each store thread's blocking pool, which does file I/O for a directory store, checksums and DNS lookups.
-const BLOCKING_THREADS_MAX: usize = 64;
 
 /// The store threads' nice value. A busy shard on the same core gets three times as much CPU time as a store thread.
 const NICENESS: i32 = 5;
@@ -85,7 +84,8 @@ struct Job {
 }
 
 impl Threads {
-    pub fn start(address: &StoreAddress, thread_count: usize) -> Result<Self, OpenError> {
+    pub fn start(address: &StoreAddress, resources: StoreResources) -> Result<Self, OpenError> {
+        let thread_count = resources.thread_count;
         let (mut directory, uplink) = (None, Arc::<Uplink>::default());
         let mut new_client = || match address {
             StoreAddress::Directory(root) => {
@@ -104,7 +104,8 @@ impl Threads {
                     Client::Bucket(Arc::new(Bucket::new(client, prefix)), uplink.clone())
                 }),
         };
-        let threads = (0..thread_count).map(|index| Thread::start(index, new_client()?));
+        let threads = (0..thread_count)
+            .map(|index| Thread::start(index, new_client()?, resources.blocking_count_max));
         Ok(Self {
             threads: threads.collect::<Result<_, _>>()?,
             next: AtomicUsize::new(0),
@@ -162,28 +163,43 @@ impl Threads {
 }
 
 impl Thread {
-    fn start(index: usize, client: Client) -> Result<Self, OpenError> {
+    fn start(index: usize, client: Client, blocking_count_max: usize) -> Result<Self, OpenError> {
         let runtime = runtime::Builder::new_current_thread()
             .enable_all()
-            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .max_blocking_threads(blocking_count_max)
+            // See `start_blocking_pool`.
+            .thread_keep_alive(Duration::MAX)
             .thread_name("store-blocking")
             .build()?;
         let handle = runtime.handle().clone();
         let (alive, dropped) = oneshot::channel();
+        let (sender, started) = answer();
         Builder::new()
             .name(format!("store-{index}"))
             .spawn(move || {
                 // If this fails, the thread keeps the normal priority.
                 let _ = rustix::process::nice(NICENESS);
+                sender.send(start_blocking_pool(runtime.handle()));
                 let _closed = runtime.block_on(dropped);
                 runtime.shutdown_background();
             })?;
+        started.wait().expect("the thread reports its start")?;
         Ok(Self {
             runtime: handle,
             client,
             _alive: alive,
         })
     }
+}
+
+/// Starts the pool's first thread, which never exits. If the system refuses a thread, Tokio queues the work for the pool's other threads,
+/// and panics if there is none.
+fn start_blocking_pool(runtime: &Handle) -> io::Result<()> {
+    if thread_limit::probe(1) != Probed::AllStarted {
+        return Err(io::Error::other("the limit on threads is reached"));
+    }
+    drop(runtime.spawn_blocking(|| ()));
+    Ok(())
 }
 
 impl Queue {

@@ -39,8 +39,11 @@ pub(super) fn map_all<I: Sync, T: Send>(
     };
     let of_workers: Result<Vec<_>, StoreError> = thread::scope(|scope| {
         let workers: Vec<_> = (0..WORKER_COUNT.min(items.len()))
-            .map(|_| scope.spawn(work))
+            .map_while(|_| thread::Builder::new().spawn_scoped(scope, work).ok())
             .collect();
+        if workers.is_empty() {
+            return Ok(vec![work()?]);
+        }
         workers
             .into_iter()
             .map(|worker| worker.join().expect("a worker does not panic"))

@@ -11,6 +11,15 @@ use rustix::fs::{self, AtFlags, Dev, FallocateFlags, Mode, StatxFlags};
 use rustix::io::{self, retry_on_intr};
 
 use crate::driver::request::{FileRequest, NEW_FILE_MODE};
+use crate::executor::thread_limit::DiskThreads;
+
+const WRITES_OR_SYNCS_MAX: usize = 32;
+const READS_MAX: usize = 16;
+const OPENS_OR_ALLOCATIONS_MAX: usize = 4;
+
+/// The sum of the limits of one disk's queues.
+pub const THREADS_PER_DISK_MAX: usize =
+    2 * WRITES_OR_SYNCS_MAX + READS_MAX + 2 * OPENS_OR_ALLOCATIONS_MAX;
 
 /// Each queue has its own limit on threads. So a hung disk delays no other disk, and slow syncs delay no write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -38,12 +47,18 @@ impl QueueId {
     }
 
     /// The most calls of this queue that one executor runs at once. Further requests wait in order.
-    pub fn running_count_max(&self) -> usize {
-        match self {
-            Self::Writes(_) | Self::Syncs(_) => 32,
-            Self::Reads(_) => 16,
-            Self::Opens(_) | Self::Allocations(_) => 4,
-        }
+    /// Under a limit on threads, each queue gets the same fraction of its usual number, so that a hung disk leaves threads to the others.
+    pub fn running_count_max(&self, limit: Option<DiskThreads>) -> usize {
+        let usual_count = match self {
+            Self::Writes(_) | Self::Syncs(_) => WRITES_OR_SYNCS_MAX,
+            Self::Reads(_) => READS_MAX,
+            Self::Opens(_) | Self::Allocations(_) => OPENS_OR_ALLOCATIONS_MAX,
+        };
+        limit.map_or(usual_count, |limit| {
+            let share =
+                usual_count * limit.thread_count / (limit.disk_count * THREADS_PER_DISK_MAX);
+            share.clamp(1, usual_count)
+        })
     }
 }
 

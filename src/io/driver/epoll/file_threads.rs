@@ -1,7 +1,7 @@
 //! The threads that make one executor's file calls.
 //!
-//! A thread starts when a call finds none idle, so the limits of the queues ([`QueueId`]) bound their number. The threads inherit the
-//! executor's CPU affinity: as with io_uring, a shard's core does the work of that shard's I/O.
+//! A thread starts when a call finds none idle, so the limits of the queues ([`QueueId`]) and [`DiskThreads`] bound their number. The threads
+//! inherit the executor's CPU affinity: as with io_uring, a shard's core does the work of that shard's I/O.
 
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -18,6 +18,7 @@ use super::Completions;
 use super::file_call::{self, QueueId};
 use crate::driver::request::FileRequest;
 use crate::driver::tied_files::Registration;
+use crate::executor::thread_limit::DiskThreads;
 
 /// A thread exits after this time without a call, unless it is the last idle one.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -65,11 +66,12 @@ pub(super) struct FileThreads {
     /// The calls that are within their queue's limit, and have no thread yet.
     admitted: VecDeque<Call>,
     refused_at: Option<Instant>,
+    limit: Option<DiskThreads>,
 }
 
 impl FileThreads {
     /// Starts one thread, so that calls make progress even if the system refuses all further threads.
-    pub fn new() -> io::Result<Self> {
+    pub fn new(limit: Option<DiskThreads>) -> io::Result<Self> {
         let mut threads = Self {
             shared: Arc::new(Shared {
                 finished: Mutex::default(),
@@ -81,6 +83,7 @@ impl FileThreads {
             queues: FxHashMap::default(),
             admitted: VecDeque::new(),
             refused_at: None,
+            limit,
         };
         let first = threads.spawn()?;
         threads.idle.push_back((first, Instant::now()));
@@ -99,7 +102,7 @@ impl FileThreads {
             request,
         };
         let queue = self.queues.entry(call.queue.clone()).or_default();
-        if queue.admitted_count < call.queue.running_count_max() {
+        if queue.admitted_count < call.queue.running_count_max(self.limit) {
             queue.admitted_count += 1;
             self.admitted.push_back(call);
         } else {
@@ -107,7 +110,7 @@ impl FileThreads {
         }
     }
 
-    /// Gives each admitted call a thread. If the system refuses one, returns when to try again.
+    /// Gives each admitted call a thread. If none is available, returns when to try again.
     pub fn start_queued(&mut self) -> Option<Duration> {
         while let Some(call) = self.admitted.pop_front() {
             let Some(thread) = self.free_thread() else {
@@ -143,10 +146,10 @@ impl FileThreads {
         if let Some((thread, _since)) = self.idle.pop_back() {
             return Some(thread);
         }
-        if self
-            .refused_at
-            .is_some_and(|time| time.elapsed() < SHORTAGE_PAUSE)
-        {
+        let is_at_limit =
+            (self.limit).is_some_and(|limit| self.threads.len() >= limit.thread_count);
+        let was_refused = (self.refused_at).is_some_and(|time| time.elapsed() < SHORTAGE_PAUSE);
+        if is_at_limit || was_refused {
             return None;
         }
         let thread = self.spawn().inspect_err(|error| {

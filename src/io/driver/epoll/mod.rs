@@ -11,6 +11,8 @@ use std::io;
 use std::time::Duration;
 
 use super::request::Request;
+use crate::executor::thread_limit::DiskThreads;
+pub(super) use file_call::THREADS_PER_DISK_MAX;
 use file_threads::FileThreads;
 use polls::Polls;
 
@@ -25,7 +27,7 @@ pub(super) struct Epoll {
 
 impl Epoll {
     pub fn new(has_precise_wait: bool) -> io::Result<Self> {
-        let files = FileThreads::new()?;
+        let files = FileThreads::new(DiskThreads::in_force())?;
         Ok(Self {
             polls: Polls::new(files.event(), has_precise_wait)?,
             files,

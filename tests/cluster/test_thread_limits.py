@@ -206,14 +206,12 @@ def test_everything_works_under_the_lowest_rlimit_nproc_that_preflight_accepts(s
 @pytest.mark.long
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_many_shards_with_tls_and_logins_get_their_threads_under_the_lowest_limit(group, binary, folder, backend):
-    def on_many_cpus(program, name):
-        return str(large_machine.launcher(program, folder / name, [24]))
-
     topics = ["auto.create.topics.enable=true", f"num.partitions={PARTITION_COUNT}"]
     configs = [*all_features(folder, backend), *large_machine.CONFIGS, *topics]
-    broker = SecuredBroker(on_many_cpus(group.launcher, "limited"), folder, configs)
+    broker = SecuredBroker(str(large_machine.launcher(group.launcher, folder, [24])), folder, configs)
     broker.data_dir = folder / "disk-0"
-    group.limit(needed_count(on_many_cpus(binary, "unlimited"), folder, broker.settings))
+    group.limit(30)
+    group.limit(int(re.search(r"up to (\d+)", thread_finding(broker.binary, broker.settings)["found"])[1]))
     with broker:
         assert int(re.search(r"shards=(\d+)", broker.log_path.read_text())[1]) > 16
         refused_at_start = group.refusal_count()

@@ -9,7 +9,7 @@ use corelog_controller::{ClusterWatch, METADATA_DIRECTORY};
 use corelog_io::clock::Clock;
 use corelog_io::file_error::FileError;
 use corelog_io::fs::File;
-use corelog_io::{blocking, executor};
+use corelog_io::{bad_sectors, blocking, executor};
 use corelog_shard::log_dir::LogDir;
 use corelog_shard::log_dirs::LogDirIndex;
 use corelog_shard::runtime::Shard;
@@ -98,7 +98,7 @@ impl DiskProbe {
 }
 
 fn probe(path: &Path, may_create: bool) -> io::Result<()> {
-    let file = File::options().write(true).create(may_create).open(path)?;
+    let file = bad_sectors::open_with(File::options().write(true).create(may_create), path)?;
     file.write_all_at(b"\n", 0)?;
     file.sync_data()
 }

@@ -148,7 +148,7 @@ impl Cluster {
 }
 
 /// What only a broker knows about its replicas.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct ReplicaFaults {
     /// Apache Kafka, and Corelog up to 0.3.0, report none.
     pub damaged: Vec<DamagedRecords>,

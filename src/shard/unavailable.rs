@@ -154,3 +154,75 @@ fn cause_of_leader(parts: &Parts, partition: &HostedPartition) -> Option<Cause> 
     };
     Some((reason, None))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hosted::table::OpenReason;
+    use crate::test_shard::TestShard;
+    use corelog_base::model::Offset;
+    use corelog_io::executor;
+    use corelog_writer::disk_guard::Room;
+
+    /// Also checks that the metrics agree.
+    fn reasons(shard: &TestShard) -> Vec<UnavailableReason> {
+        let replicas = shard.parts.unavailable.survey(&shard.parts);
+        let reasons = Vec::from_iter(replicas.iter().map(|replica| replica.reason));
+        for reason in UnavailableReason::ALL {
+            let count = UnavailableCount::of([&*shard.metrics], *reason);
+            assert_eq!(count.leaders, u64::from(reasons.contains(reason)));
+        }
+        reasons
+    }
+
+    #[test]
+    fn an_open_leader_is_listed_while_its_disk_is_full_or_offline() {
+        TestShard::run(async |shard| {
+            shard.create("t", &[]).await;
+            shard.set_room(Room::Full);
+            assert_eq!(reasons(&shard), [UnavailableReason::DiskFull]);
+            shard.set_room(Room::Free);
+            assert_eq!(reasons(&shard), []);
+            shard.parts.context.log_dir().fail(&"a test");
+            assert_eq!(reasons(&shard), [UnavailableReason::LogDirOffline]);
+        });
+    }
+
+    #[test]
+    fn a_failed_read_of_an_only_replica_is_listed_until_its_segment_reads_again() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("segment.bytes", "1048576")]).await;
+            shard.fill_segments(&partition, 2).await;
+            partition.checkpoint().await.unwrap();
+            assert!(!partition.report_unreadable(Offset(0), &shard.parts.context));
+            assert_eq!(reasons(&shard), [UnavailableReason::DamagedRecords]);
+            executor::spawn_local(shard.parts.repairer.clone().run()).detach();
+            shard.pass(5).await;
+            assert_eq!(reasons(&shard), []);
+        });
+    }
+
+    #[test]
+    fn a_closed_replica_is_listed_at_once_after_a_failure_and_otherwise_only_if_that_lasts() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let (table, id) = (&shard.parts.table, partition.id());
+            table.set_pending(
+                id,
+                OpenReason::Start,
+                PartitionError::NotOpened("why".into()),
+            );
+            assert_eq!(reasons(&shard), [UnavailableReason::NotOpen]);
+            table.set_lost(id, OpenReason::Start);
+            assert_eq!(reasons(&shard), [UnavailableReason::LogMissing]);
+            // A truncation holds this lock, so that no retry opens the log.
+            let _lock = shard.parts.hosting.lock().await;
+            table.set_pending(id, OpenReason::Start, PartitionError::NotLeader);
+            assert_eq!(reasons(&shard), []);
+            shard.pass(NOT_SERVING_GRACE.as_secs()).await;
+            assert_eq!(reasons(&shard), [UnavailableReason::NotServing]);
+            table.insert(partition);
+            assert_eq!(reasons(&shard), []);
+        });
+    }
+}

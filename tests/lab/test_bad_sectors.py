@@ -168,13 +168,12 @@ def test_a_bad_sector_in_any_file_without_records_loses_nothing(start_rig, stop)
     rig = start_rig()
     rig.restart()
     data = rig.disk.path
-    files = [*rig.directory.iterdir(), *data.iterdir(), *data.glob("__journal/*")]
-    # The node's identity is in meta.properties.
-    files = [path for path in files if path.is_file() and path.suffix != ".log" and path.name != "meta.properties"]
+    files = [*rig.directory.iterdir(), *data.iterdir(), *data.glob("__journal/*"), data / "__metadata/metadata.end"]
+    files = [path for path in files if path.is_file() and path.suffix != ".log"]
     assert {".index", ".timeindex", ".producers", ".checkpoint", ".metadata", ".ring"} <= {path.suffix for path in files}
     for path in sorted(files):
         rig.cluster.script(stop, 1)
-        if path.exists() and path.stat().st_size and path.name not in (".deletion-reserve", ".lock"):
+        if path.exists() and path.stat().st_size and path.name != ".deletion-reserve":
             rig.disk.break_sectors(path, 0, *[path.stat().st_size - 1] * (path.parent == rig.directory))
         print(path)
         rig.start()

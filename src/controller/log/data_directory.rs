@@ -8,7 +8,7 @@ use corelog_base::config::parse_properties;
 use corelog_base::model::{NodeId, TopicName};
 use corelog_io::{atomic_file, dir, fs};
 use corelog_metadata::{ClusterId, DirectoryId};
-use corelog_storage::journal::guard::{self, META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
+use corelog_storage::journal::guard::{self, META_PROPERTIES};
 
 /// The subdirectory of the data directory that holds the metadata. It cannot collide with a partition directory, whose name ends in a
 /// number.
@@ -121,8 +121,7 @@ pub fn write_meta_properties(
     let path = data.join(META_PROPERTIES);
     let text =
         format!("version=1\ncluster.id={cluster}\nnode.id={node}\ndirectory.id={directory}\n");
-    let present =
-        atomic_file::read(&path, META_PROPERTIES_BYTES_MAX).map_err(io_error(&path, "read it"))?;
+    let present = guard::read_meta_properties(data).map_err(io_error(&path, "read it"))?;
     let (guard_line, entries) = guard::split(present.as_deref().unwrap_or_default());
     if entries == text.as_bytes() {
         return Ok(());
@@ -146,9 +145,7 @@ pub fn check_identity(
     cluster: Option<ClusterId>,
 ) -> Result<(), DataDirectoryError> {
     let path = data.join(META_PROPERTIES);
-    let Some(bytes) =
-        atomic_file::read(&path, u32::MAX.into()).map_err(io_error(&path, "read it"))?
-    else {
+    let Some(bytes) = guard::read_meta_properties(data).map_err(io_error(&path, "read it"))? else {
         return Ok(());
     };
     let refused = |reason| DataDirectoryError::MetaProperties {

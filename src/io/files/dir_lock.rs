@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::os_error::Shortage;
+use crate::os_error::{OsErrorKind, Shortage};
 
 /// How long startup waits for the in-flight writes of a lock owner that has exited. After this time, startup fails.
 const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
@@ -161,7 +161,13 @@ impl Owner {
     /// not be available again.
     fn write_to(self, file: &File) -> io::Result<()> {
         let line = format!("{} {}\n", self.pid, self.started_at);
-        let written = file.write_all_at(line.as_bytes(), 0);
+        let written = match file.write_all_at(line.as_bytes(), 0) {
+            // A write into a block with a bad sector fails, so give that block up.
+            Err(error) if OsErrorKind::of(&error) == OsErrorKind::Device => {
+                (file.set_len(0)).and_then(|()| file.write_all_at(line.as_bytes(), 0))
+            }
+            written => written,
+        };
         match written.and_then(|()| file.set_len(line.len() as u64)) {
             Err(error) if Shortage::of(&error) == Some(Shortage::Space) => {
                 // The disk is full, so just try to clear the file. If that fails too, the file at worst names an earlier owner.

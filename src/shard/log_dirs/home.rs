@@ -10,8 +10,8 @@ use super::{home_move, survey};
 use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::config::{BrokerConfig, parse_properties};
 use corelog_controller::{METADATA_DIRECTORY, evidence_of_use};
-use corelog_io::{atomic_file, fs};
-use corelog_storage::journal::guard::{META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
+use corelog_io::fs;
+use corelog_storage::journal::guard::read_meta_properties;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Home {
@@ -174,7 +174,7 @@ fn check_target(source: &Path, target: &Path) -> Result<(), LogDirsError> {
 
 /// The cluster id and the node id in the directory's `meta.properties`.
 fn owner_of(directory: &Path) -> Result<[Option<String>; 2], LogDirsError> {
-    let file = atomic_file::read(&directory.join(META_PROPERTIES), META_PROPERTIES_BYTES_MAX)?;
+    let file = read_meta_properties(directory)?;
     let text = String::from_utf8_lossy(file.as_deref().unwrap_or_default()).into_owned();
     let entries = parse_properties(&text).unwrap_or_default();
     Ok(["cluster.id", "node.id"].map(|wanted| {

@@ -11,8 +11,8 @@
 
 use std::path::Path;
 
-use corelog_io::atomic_file;
 use corelog_io::file_error::FileError;
+use corelog_io::{atomic_file, bad_sectors};
 
 /// Identifies the node and cluster that own the data directory, like Kafka's file of the same name.
 pub const META_PROPERTIES: &str = "meta.properties";
@@ -62,6 +62,16 @@ fn overwrite(data: &Path, first_byte: u8) -> Result<(), FileError> {
 }
 
 fn read(data: &Path) -> Result<Vec<u8>, FileError> {
-    let file = atomic_file::read(&data.join(META_PROPERTIES), META_PROPERTIES_BYTES_MAX)?;
-    Ok(file.unwrap_or_default())
+    Ok(read_meta_properties(data)?.unwrap_or_default())
+}
+
+/// `None` if the file is missing, or if its only sector is unreadable. A start then writes it again
+/// from the metadata log.
+pub fn read_meta_properties(data: &Path) -> Result<Option<Vec<u8>>, FileError> {
+    let file = bad_sectors::read(&data.join(META_PROPERTIES), META_PROPERTIES_BYTES_MAX)?;
+    Ok(
+        file.filter(|bytes| {
+            bytes.is_empty() || bytes.iter().any(|byte| *byte != bad_sectors::MARK)
+        }),
+    )
 }

@@ -41,7 +41,7 @@ fn only_the_bytes_of_a_bad_sector_are_marked() {
 #[test]
 fn a_disk_that_reads_nothing_has_failed_and_has_no_bad_sectors() {
     run_alone(async |disk| {
-        let (path, _) = broken(&disk, 20_000, 0..40);
+        let (path, _) = broken(&disk, 40 * SECTOR, 0..40);
         break_test_sector(&disk, Path::new("/d/other"), 0);
         let file = File::options().write(true).open(path).unwrap();
         file.allocate(1 << 20).unwrap();

@@ -11,6 +11,8 @@ mod one_world;
 mod perf_layers;
 #[path = "architecture/public_api.rs"]
 mod public_api;
+#[path = "architecture/recovery_decisions.rs"]
+mod recovery_decisions;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scanner.rs"]
@@ -203,6 +205,20 @@ fn the_map_gives_the_reading_order_and_stays_a_map() {
             "ARCHITECTURE.md: the code map does not tell what {name} is"
         );
     }
+}
+
+#[test]
+fn an_election_with_damage_takes_at_most_seven_files_to_read() {
+    let map = read("ARCHITECTURE.md");
+    let mut sections = map.split("\n## ");
+    let section =
+        sections.find(|section| section.starts_with("Reading order: an election with damage"));
+    let paths = named_paths(section.expect("ARCHITECTURE.md has that reading order"));
+    let file_count = paths
+        .iter()
+        .filter(|(_, path)| path.ends_with(".rs"))
+        .count();
+    assert!((1..=7).contains(&file_count), "it names {file_count} files");
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod image;
 mod level;
 mod log_bounds;
 mod log_dirs;
+pub mod lowered_bounds;
 mod member;
 mod nodes;
 mod partition;
@@ -53,9 +54,7 @@ pub use fault::BrokerFault;
 pub use group_configs::{GroupConfigs, GroupSettingsRecord};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use level::{ClusterLevel, LevelSupport};
-pub use log_bounds::{
-    LogBounds, deleted_ends, ends_below_bounds, has_deleted_all_before, is_too_short_to_lead,
-};
+pub use log_bounds::{LogBounds, ends_below_bounds, is_too_short_to_lead};
 #[doc(hidden)]
 pub use log_dirs::{LogDirGap, LogDirReport, ReportedLogDir, give_up_missing_logs};
 pub use member::{DirectoryId, Member, QuorumRole};

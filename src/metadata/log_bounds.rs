@@ -1,11 +1,9 @@
 //! The offsets below which a partition's records are gone for good, whichever replica leads.
 
 use super::level::ClusterLevel;
+use super::lowered_bounds::EarlierDeletedEnds;
 use super::partition::{LogEnd, Partition};
 use corelog_base::model::{LeaderEpoch, Offset};
-
-/// How many earlier deleted ends a partition keeps. Each takes an election that lowers the log start offset. At the limit the oldest is dropped.
-const EARLIER_DELETED_ENDS_MAX: usize = 3;
 
 /// The offsets up to which a partition's log is compacted and deleted. They are tracked only from [`ClusterLevel::DiskFaults`] on.
 /// The rkyv layout is part of the file format.
@@ -15,10 +13,8 @@ const EARLIER_DELETED_ENDS_MAX: usize = 3;
 pub struct LogBounds {
     compacted_end: Offset,
     deleted_end: Option<LogEnd>,
-    /// The deleted ends of earlier epochs that lie above `deleted_end`, newest first. A replica that was down may still have those records.
-    /// Each is stored as a record of its own.
     #[rkyv(with = rkyv::with::Skip)]
-    earlier_deleted_ends: [Option<LogEnd>; EARLIER_DELETED_ENDS_MAX],
+    pub(super) earlier_deleted_ends: EarlierDeletedEnds,
 }
 
 impl LogBounds {
@@ -37,11 +33,7 @@ impl LogBounds {
 
     /// The contents of the `BoundsSet` records that build these bounds from the default.
     pub(super) fn parts(self) -> impl Iterator<Item = Self> {
-        let earlier = self
-            .earlier_deleted_ends
-            .into_iter()
-            .rev()
-            .filter(Option::is_some);
+        let earlier = self.earlier_deleted_ends.oldest_first().map(Some);
         let parts = earlier
             .chain([self.deleted_end])
             .map(move |deleted_end| Self {
@@ -58,12 +50,8 @@ impl LogBounds {
         self.set_deleted_end(part.deleted_end);
     }
 
-    /// Keeps the deleted ends that `end` does not cover.
     fn set_deleted_end(&mut self, end: Option<LogEnd>) {
-        let mut uncovered = deleted_ends(self).rev().filter(|earlier| {
-            end.is_some_and(|end| earlier.epoch < end.epoch && earlier.offset > end.offset)
-        });
-        self.earlier_deleted_ends = std::array::from_fn(|_| uncovered.next());
+        self.earlier_deleted_ends = EarlierDeletedEnds::not_covered_by(end, self);
         self.deleted_end = end;
     }
 
@@ -75,29 +63,17 @@ impl LogBounds {
             })
     }
 
-    /// Lowers the compacted end to at most `end`. Needed when the offsets from `end` on may be written again after an election, or when a
-    /// partition with one replica gains a second.
+    /// Lowers the compacted end to at most `end`. An only replica does not maintain it, so it restarts at 0 when a second is added.
     pub(super) fn limit_compacted_end(&mut self, end: Offset) {
         self.compacted_end = self.compacted_end.min(end);
     }
 }
 
-/// [`LogBounds::deleted_end`], and those of earlier epochs that lie above it. Oldest first.
-pub fn deleted_ends(bounds: &LogBounds) -> impl DoubleEndedIterator<Item = LogEnd> + use<> {
-    let earlier = bounds.earlier_deleted_ends.into_iter().rev().flatten();
-    earlier.chain(bounds.deleted_end)
-}
-
-/// Whether all records are deleted that precede a record of `epoch` at `offset`.
-pub fn has_deleted_all_before(bounds: &LogBounds, offset: Offset, epoch: LeaderEpoch) -> bool {
-    epoch.is_known() && deleted_ends(bounds).any(|end| offset <= end.offset && epoch <= end.epoch)
-}
-
-/// Whether a leader whose log ends at `end` must give up leadership, because the log start offset
-/// or the compacted end lies above `end`. Such a leader has lost committed records, and its new
-/// records would count as deleted or compacted. An election that knows `end` lowers both offsets.
+/// Whether a leader whose log ends at `end` must not accept records, because the log start offset or
+/// the compacted end lies above `end`. Such a leader has lost committed records, and its new records
+/// would count as deleted or compacted.
 ///
-/// An unverified leader may stay, because it accepts no writes. An only replica ignores both offsets.
+/// An unverified leader accepts no records anyway. An only replica ignores both offsets.
 pub fn is_too_short_to_lead(state: &Partition, end: Offset) -> bool {
     state.is_replicated() && !state.has_unverified_leader() && ends_below_bounds(state, end)
 }
@@ -124,10 +100,7 @@ impl Partition {
                     });
                     next.bounds
                         .set_deleted_end(next.bounds.deleted_end.max(deleted));
-                    // A node of 0.3.0 would keep only the last `BoundsSet` record.
-                    if level < ClusterLevel::Mirroring {
-                        next.bounds.earlier_deleted_ends = Default::default();
-                    }
+                    next.bounds.earlier_deleted_ends.limit_to(level);
                 }
             })
         })
@@ -143,6 +116,7 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lowered_bounds::deleted_ends;
     use crate::record::{RECORD_LAYOUT_VERSION, decode_records, encode_records};
     use crate::{Candidate, ClusterId, MetadataImage, MetadataRecord, Nodes};
     use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicPartition};
@@ -182,17 +156,24 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_lowers_the_compacted_end_to_the_new_log_end() {
+    fn an_election_lowers_the_bounds_only_below_level_9() {
         let mut state = bounded();
-        state.candidates.push(Candidate {
-            node: ALL[1],
-            end: LogEnd {
-                epoch: LeaderEpoch::FIRST,
-                offset: Offset(60),
-            },
-        });
-        let elected = state.after_unclean_election(&Nodes::example()).unwrap();
-        assert_eq!(elected.bounds.compacted_end, Offset(60));
+        let end = LogEnd {
+            epoch: LeaderEpoch::FIRST,
+            offset: Offset(10),
+        };
+        state.candidates.push(Candidate { node: ALL[1], end });
+        for (level, bounds, accepted_end) in [(8, [10, 10], None), (9, [40, 90], Some(end))] {
+            let mut nodes = Nodes::example();
+            let finalized = crate::NodeRecord::FeatureLevelFinalized(level);
+            nodes.apply(&finalized).unwrap();
+            let elected = state.after_unclean_election(&nodes).unwrap();
+            assert_eq!(
+                [elected.log_start.0, elected.bounds.compacted_end.0],
+                bounds
+            );
+            assert_eq!(elected.reported_log_end(ALL[1]), accepted_end);
+        }
     }
 
     /// After each of the `starts`, an election lowers the log start offset to 0.

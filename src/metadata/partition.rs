@@ -13,7 +13,8 @@
 //! and no election rule depends on a config (KIP-966). As an exception, a replica that has lost its log moves itself to out. A disk can also
 //! lose records unnoticed: `verification.rs` has the rules for that.
 
-use super::log_bounds::LogBounds;
+use super::log_bounds::{LogBounds, is_too_short_to_lead};
+use super::lowered_bounds::may_be_lowered;
 use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
@@ -31,6 +32,7 @@ mod invariants;
 /// - No broker has two replicas, and each replica is in at most one of `isr`, `elr` and `last_known`. They list only replicas.
 /// - The leader and `successor` are in the ISR. No follower in the ISR is unverified.
 /// - A new leader has a new leader epoch.
+/// - From cluster level 9, no election lowers `log_start` or the compacted end.
 ///
 /// A metadata record can set any state, even one that breaks the invariants. So a change must keep them only if they held before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +51,8 @@ pub struct Partition {
     /// Replicas that had all committed records, but may have lost some. If no in-sync or eligible replica is left, the controller waits
     /// until all of these have reported their log ends, and elects the one with the longest log.
     pub last_known: Vec<NodeId>,
-    /// The replicas that have reported their log ends for an election, while the partition has no leader or an unverified one.
+    /// The replicas that have reported their log ends for an election, while the partition has no leader or an unverified one. Afterwards only
+    /// the winner, if its log ends below the log start offset or the compacted end.
     pub candidates: Vec<Candidate>,
     pub verification: Verification,
     /// `None` while no replica can lead.
@@ -180,11 +183,11 @@ impl Partition {
 
     /// Elects the unfenced replica with the longest log, whatever records it lacks. `None` if no unfenced broker has a replica.
     pub fn after_unclean_election(&self, nodes: &Nodes) -> Option<Self> {
-        let leader = self.longest_log(|it| nodes.serves(it))?;
+        let leader = self.longest_log(nodes, |node| nodes.serves(node), |_| false)?;
         Some(
             self.changed(|it| {
                 (it.isr, it.elr, it.last_known) = Default::default();
-                it.elect_with_remaining_log(leader);
+                it.elect_with_remaining_log(leader, nodes);
                 it.note_unclean_election(nodes);
             })
             .checked(self, nodes),
@@ -247,7 +250,7 @@ impl Partition {
             Some(leader) => self.replace_leader(leader),
             None => self.elect_last_known(nodes),
         }
-        self.compare_logs(self.leader_epoch != epoch);
+        self.compare_logs(self.leader_epoch != epoch, nodes);
     }
 
     fn elect_last_known(&mut self, nodes: &Nodes) {
@@ -261,11 +264,14 @@ impl Partition {
             let leader = self.last_known[0];
             self.set_verified(leader, false);
             self.set_leader(Some(leader));
-        } else if is_time && let Some(leader) = self.longest_log(|it| self.last_known.contains(&it))
+        } else if is_time
+            && let Some(leader) =
+                self.longest_log(nodes, |node| self.last_known.contains(&node), |_| false)
         {
-            self.elect_with_remaining_log(leader);
+            self.note_last_known_election(nodes);
+            self.elect_with_remaining_log(leader, nodes);
         } else if is_time && self.was_never_written(nodes) {
-            self.elect_with_remaining_log(self.replicas[0]);
+            self.elect_with_remaining_log(self.replicas[0], nodes);
         }
     }
 
@@ -281,37 +287,46 @@ impl Partition {
         })
     }
 
-    /// The replica with the longest reported log among those for which `counts` returns true. The first in the replica list wins a tie.
-    fn longest_log(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-        let replicas = self.replicas.iter().copied().filter(|it| counts(*it));
-        let greatest = replicas.rev().max_by_key(|it| self.reported_log_end(*it))?;
-        Some(self.longer_empty_log(greatest, counts).unwrap_or(greatest))
-    }
-
-    /// An empty log may have no leader epoch, so it sorts below all others. If it starts at the log
-    /// start offset, it is still longer than the log on `node` if that one ends below this offset.
-    pub(super) fn longer_empty_log(
+    /// The replica with the longest reported log among those for which `counts` returns true. In a
+    /// tie a replica wins for which `is_preferred` returns true, and then the first in the replica list.
+    pub(super) fn longest_log(
         &self,
-        node: NodeId,
+        nodes: &Nodes,
         counts: impl Fn(NodeId) -> bool,
+        is_preferred: impl Fn(NodeId) -> bool,
     ) -> Option<NodeId> {
-        let is_short = self.reported_log_end(node)?.offset < self.log_start;
-        let empty = Some(LogEnd {
-            epoch: LeaderEpoch::UNKNOWN,
-            offset: self.log_start,
-        });
-        let mut replicas = self.replicas.iter().copied();
-        replicas.find(|it| is_short && counts(*it) && self.reported_log_end(*it) == empty)
+        let mut compared = self.replicas.clone();
+        compared.retain(|node| counts(*node));
+        let is_lowering = may_be_lowered(nodes.level());
+        let rank = |node: &NodeId| {
+            let end = self.reported_log_end(*node);
+            // A log whose records are all deleted loses to any other, whatever its epoch is.
+            let has_records = is_lowering || end.is_some_and(|end| end.offset > self.log_start);
+            (has_records, end, is_preferred(*node))
+        };
+        let longest = compared.iter().copied().rev().max_by_key(rank)?;
+        let empty = self.longer_empty_log(longest, &compared);
+        Some(empty.filter(|_| is_lowering).unwrap_or(longest))
     }
 
-    fn elect_with_remaining_log(&mut self, leader: NodeId) {
-        let end = self
-            .reported_log_end(leader)
-            .map_or(Offset::ZERO, |it| it.offset);
-        self.log_start = self.log_start.min(end);
+    fn elect_with_remaining_log(&mut self, leader: NodeId, nodes: &Nodes) {
+        let end = self.reported_log_end(leader).unwrap_or(LogEnd {
+            epoch: LeaderEpoch::UNKNOWN,
+            offset: Offset::ZERO,
+        });
         self.set_verified(leader, true);
-        self.bounds.limit_compacted_end(end);
         self.set_leader(Some(leader));
+        self.accept_log(Candidate { node: leader, end }, nodes);
+    }
+
+    /// Lets the new leader go on although its log may end below the bounds, because the election
+    /// has found no longer log. Its report stays in `candidates`, which tells it to skip forward.
+    pub(super) fn accept_log(&mut self, winner: Candidate, nodes: &Nodes) {
+        if may_be_lowered(nodes.level()) {
+            self.lower_bounds_to(winner.end.offset);
+        } else if is_too_short_to_lead(self, winner.end.offset) {
+            self.candidates.push(winner);
+        }
     }
 
     /// The partition after `broker` has been fenced or unfenced. `None` if the partition does not change.

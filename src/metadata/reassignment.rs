@@ -101,7 +101,7 @@ impl Partition {
         }
         // Check again whether a leader that is read-only after a crash must still wait: the new target may have dropped the last replica that it
         // could compare logs with.
-        next.compare_logs(next.leader_epoch != self.leader_epoch);
+        next.compare_logs(next.leader_epoch != self.leader_epoch, nodes);
         (next != *self).then(|| self.changed(|state| *state = next).checked(self, nodes))
     }
 

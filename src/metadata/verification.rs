@@ -17,7 +17,7 @@
 
 use super::level::ClusterLevel;
 use super::nodes::Nodes;
-use super::partition::{Loss, Partition};
+use super::partition::{Candidate, Loss, Partition};
 use super::registration::Ending;
 use corelog_base::model::{LeaderEpoch, NodeId};
 use corelog_io::planted::Planted;
@@ -64,7 +64,8 @@ impl Partition {
     }
 
     /// The leader epoch that the last unclean election started, until all replicas are in sync again. A replica whose log ends in an earlier
-    /// epoch may hold committed records that the leader lacks.
+    /// epoch may hold committed records that the leader lacks. From cluster level 9, this can also be the epoch before an election among the
+    /// last-known replicas.
     pub fn unclean_election_epoch(&self) -> Option<LeaderEpoch> {
         self.verification.unclean_epoch
     }
@@ -118,7 +119,7 @@ impl Partition {
     /// Ends the wait of an unverified leader (one that may have lost records in a crash). Elects the longest log once the leader and an awaited
     /// replica have reported their log ends, or trusts the leader's log if no replica is left to wait for. `has_epoch_begun` says that the
     /// current change has already started a leader epoch.
-    pub(super) fn compare_logs(&mut self, has_epoch_begun: bool) {
+    pub(super) fn compare_logs(&mut self, has_epoch_begun: bool, nodes: &Nodes) {
         let Some(leader) = self.leader.filter(|leader| self.is_unverified(*leader)) else {
             return;
         };
@@ -130,7 +131,7 @@ impl Partition {
                 self.set_leader(Some(leader));
             }
         } else if has_reported(&leader) && awaited.iter().any(has_reported) {
-            self.elect_longest(|node| node == leader || awaited.contains(&node));
+            self.elect_longest(nodes, |node| node == leader || awaited.contains(&node));
         }
     }
 
@@ -141,7 +142,7 @@ impl Partition {
         let can_compare = self.reported_log_end(leader).is_some();
         Some(
             self.changed(|state| {
-                state.elect_longest(|node| node == leader || can_compare);
+                state.elect_longest(nodes, |node| node == leader || can_compare);
                 state.note_unclean_election(nodes);
             })
             .checked(self, nodes),
@@ -156,27 +157,34 @@ impl Partition {
         }
     }
 
+    /// Call this before the last-known replica with the longest log is elected. They may all have lost
+    /// committed records that a replica outside the comparison still has. The election is not unclean,
+    /// so it is recorded with the present epoch, which has no leader and no records.
+    pub(super) fn note_last_known_election(&mut self, nodes: &Nodes) {
+        if nodes.level() >= ClusterLevel::RisingBounds
+            && self.last_known.len() < self.replicas.len()
+        {
+            self.verification.unclean_epoch = Some(self.leader_epoch);
+        }
+    }
+
     /// Elects the replica with the longest reported log among those for which `counts` returns true, and marks all of them with that log end as
     /// verified. In a tie an eligible replica wins, and then the first replica.
-    fn elect_longest(&mut self, counts: impl Fn(NodeId) -> bool) {
-        let mut compared = self.replicas.clone();
-        compared.retain(|node| counts(*node));
-        let rank = |node: &NodeId| (self.reported_log_end(*node), self.is_eligible(*node));
-        // `compared` can be empty, because a metadata record may have set a leader that is not one of the replicas.
-        let Some(winner) = compared.iter().copied().rev().max_by_key(rank) else {
+    fn elect_longest(&mut self, nodes: &Nodes, counts: impl Fn(NodeId) -> bool) {
+        // There may be none, because a metadata record may have set a leader that is not one of the replicas.
+        let Some(winner) = self.longest_log(nodes, &counts, |node| self.is_eligible(node)) else {
             return;
         };
-        let winner = self.longer_empty_log(winner, counts).unwrap_or(winner);
         let end = self.reported_log_end(winner);
-        compared.retain(|node| self.reported_log_end(*node) == end);
-        for node in compared {
+        let mut equal = self.replicas.clone();
+        equal.retain(|node| counts(*node) && self.reported_log_end(*node) == end);
+        for node in equal {
             self.set_verified(node, true);
         }
-        if let Some(end) = end {
-            self.log_start = self.log_start.min(end.offset);
-            self.bounds.limit_compacted_end(end.offset);
-        }
         self.replace_leader(winner);
+        if let Some(end) = end {
+            self.accept_log(Candidate { node: winner, end }, nodes);
+        }
     }
 
     /// Drops the parts of `self.verification` that a change of the partition has made obsolete, such as entries for replicas that are not eligible.

@@ -1,4 +1,5 @@
-//! This broker's partition replicas and their roles: leader or follower. `replication` adds the rules of the stream between them.
+//! This broker's partition replicas and their roles: leader or follower. `replication` adds the rules of the stream between them,
+//! and `recovery` decides which role a replica takes and which records it may delete.
 //!
 //! Owns: the rules for when a batch may be acknowledged and shown to consumers, and for which followers are in sync.
 //! Must never know: sockets, clocks, files or other cores. A waiting request is an opaque token that this module returns to the caller.
@@ -13,6 +14,7 @@ pub mod followers;
 pub mod high_watermark;
 pub mod leader;
 pub mod pending_acks;
+pub mod recovery;
 mod released_names;
 pub mod replica;
 pub mod replication;

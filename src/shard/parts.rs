@@ -14,6 +14,7 @@ use crate::lifecycle::deleter::ReplicaDeleter;
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::moving::mover::Mover;
 use crate::lifecycle::roles::Roles;
+use crate::lifecycle::truncations::Truncations;
 use crate::lifecycle::truncator::Truncator;
 use crate::log_dirs::LogDirs;
 use crate::read::lookups::Lookups;
@@ -23,7 +24,6 @@ use crate::read::remote_cursors::RemoteCursors;
 use crate::remote::objects::RemoteObjects;
 use crate::replication::follower::fetcher::FetcherParts;
 use crate::replication::follower::fetchers::ReplicaFetchers;
-use crate::replication::follower::truncations::Truncations;
 use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::replication::repair::repairer::Repairer;
@@ -33,6 +33,7 @@ use crate::shares::host::ShareHost;
 use crate::tiering::schedule::Tiering;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::transactions::host::TransactionHost;
+use crate::unavailable::UnavailableReplicas;
 use crate::upkeep::cleaner::Cleaner;
 use crate::upkeep::eviction::Evictor;
 use crate::upkeep::remover::Remover;
@@ -75,6 +76,7 @@ pub struct Parts {
     pub follower_connections: Rc<FollowerConnections>,
     pub fetchers: Rc<ReplicaFetchers>,
     pub review: Rc<IsrReview>,
+    pub unavailable: UnavailableReplicas,
     /// `None` without a remote store.
     pub tiering: Option<Rc<Tiering>>,
 }
@@ -127,7 +129,7 @@ impl Parts {
             &hosting,
             &deleter,
         );
-        let truncations = Truncations::new(&context, roles.resets(), &table, &hosting, &truncator);
+        let truncations = Truncations::new(&context, &roles, &table, &hosting, &truncator);
         let repairer = Repairer::new(&context, &table, &swapper, &transaction_calls, &remote);
         let supplier = Supplier::new(&context, &table);
         let follower_connections = FollowerConnections::new(&context, &table, &replies);
@@ -176,6 +178,7 @@ impl Parts {
             follower_connections,
             fetchers,
             review,
+            unavailable: UnavailableReplicas::default(),
             tiering,
         })
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use super::one_world::one_world;
 use super::perf_layers::perf_layers;
 use super::public_api::inner_crates_only;
+use super::recovery_decisions::recovery_decisions;
 use super::scanner::{Token, named_paths, root_modules, tokens};
 
 /// Modules that share a crate, whose order Cargo cannot enforce. Each may import the rest of its crate, but none of the others in its list.
@@ -112,6 +113,7 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
     let rules = [
         upper_modules,
         shard_folders,
+        recovery_decisions,
         main_only_calls_cli,
         inner_crates_only,
         perf_layers,

@@ -11,6 +11,8 @@ from test_power_loss import elect_unclean
 BROKERS, CONTROLLER = (1, 2), 3
 UNCLEAN = "unclean.leader.election.enable=true"
 OFFSET_OUT_OF_RANGE = 1
+# The newest level at which an election lowers the log start offset.
+LOWERING_LEVEL = "cluster.level.pin=8"
 
 
 def set_aside(topic: Replicated, node: int) -> bytes:
@@ -74,7 +76,8 @@ def test_the_delay_of_the_unclean_election_ends_and_the_lost_records_are_set_asi
     await_log_line(topic, "leading after an unclean election")
     cluster.script("restart", 2)
     topic.await_isr(*BROKERS)
-    assert topic.stored(2) == list("ab")
+    assert topic.latest(1) == (0, 4)
+    assert "e" not in topic.stored(2)
     assert set_aside(topic, 2)
 
 
@@ -112,7 +115,7 @@ def test_a_log_without_its_first_records_is_set_aside_only_if_the_unclean_leader
 
 def lower_the_log_start(start_cluster, *configs: str, has_new_epoch: bool = False) -> Replicated:
     """Broker 1 has won an unclean election with the offsets 0 to 2. Broker 2 is down, and its log starts at offset 6."""
-    cluster = start_cluster(2, controllers=1)
+    cluster = start_cluster(2, [LOWERING_LEVEL], controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", UNCLEAN, *configs])
     topic.confirm(1, "abc")
     cluster.script("stop", 1)
@@ -198,8 +201,8 @@ def test_a_replica_that_has_lost_records_at_reused_offsets_asks_for_no_unclean_e
     assert [topic.stored(node)[-1] for node in BROKERS] == ["W", "W"]
 
 
-def test_deleted_records_do_not_return_after_two_unclean_elections(start_cluster):
-    cluster = start_cluster(3, controllers=1)
+def test_deleted_records_do_not_return_after_two_unclean_elections_that_lower_the_log_start(start_cluster):
+    cluster = start_cluster(3, [LOWERING_LEVEL], controllers=1)
     topic = Replicated(cluster, "t", (2, 1, 3), ["min.insync.replicas=1", UNCLEAN])
     for values, stopped, remaining in (("ab", 1, (2, 3)), ("cde", 3, (2,))):
         topic.confirm(2, values)

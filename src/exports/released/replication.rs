@@ -1,7 +1,7 @@
 //! The released paths below `corelog::replication`.
 
 pub mod divergence {
-    pub use corelog_partition::replication::divergence::{
+    pub use corelog_partition::recovery::divergence::{
         Verdict, contains, judge, truncation_offset as cut_at,
     };
 }

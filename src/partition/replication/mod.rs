@@ -1,11 +1,10 @@
 //! The rules for streaming batches from a leader's log to a follower's log. `shard::replication` moves the bytes according to these rules.
 //!
-//! Owns: the state machines at both ends of a subscription (a follower's standing request for one partition's batches) and of a connection,
-//! and the search for the offset where two logs diverge.
+//! Owns: the state machines at both ends of a subscription (a follower's standing request for one partition's batches) and of a connection.
 //!
 //! ```text
 //!                  leader                                 follower
-//! a subscription   divergence, send_state, gapless        receive_state, run_check
+//! a subscription   send_state, gapless                    receive_state, run_check
 //! a connection     window, receipts, probes, liveness     reports
 //! ```
 //!
@@ -13,7 +12,6 @@
 //! Runs on: the leader's shard and the follower's shard. No function here waits.
 //! After a crash: no state survives, and followers subscribe again.
 
-pub mod divergence;
 pub mod gapless;
 pub mod liveness;
 pub mod probes;

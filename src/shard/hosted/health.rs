@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{Loss, Partition};
+use corelog_partition::recovery::facts::Damage;
 
 /// How long a follower waits after a replication failure before it subscribes to its leader again.
 const BACKOFF: Duration = Duration::from_millis(500);
@@ -26,20 +26,6 @@ pub struct Health {
     /// The last back-off, if a full disk caused it and nothing was appended since.
     full_disk_backoff: Cell<Option<Duration>>,
     is_truncating: Cell<bool>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct Damage {
-    pub from: Offset,
-    /// The leader epoch in which the damage was found. A leader of this or an earlier epoch may still rely on the replica's acknowledgements.
-    pub found_in: LeaderEpoch,
-}
-
-impl Damage {
-    /// Whether the controller or a leader still assumes that the replica on `me` is intact.
-    pub fn is_counted_on(self, state: &Partition, me: NodeId) -> bool {
-        state.counts_on(me, Loss::Everything) || state.leader_epoch <= self.found_in
-    }
 }
 
 impl Health {
@@ -134,6 +120,7 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_base::model::LeaderEpoch;
 
     #[test]
     fn retention_cancels_a_repair_only_when_it_has_deleted_all_known_damage() {

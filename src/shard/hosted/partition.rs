@@ -7,7 +7,7 @@ use crate::command::{PartitionError, ReadClient};
 use crate::context::ShardContext;
 use crate::hosted::damaged_segments::DamagedSegments;
 use crate::hosted::deferred_syncs::DeferredSyncs;
-use crate::hosted::health::{Damage, Health};
+use crate::hosted::health::Health;
 use crate::hosted::parked::ParkedBatches;
 use crate::hosted::remote_end::ResetState;
 use crate::hosted::replication::Replication;
@@ -17,6 +17,7 @@ use crate::hosted::streams::Streams;
 use crate::hosted::switch::Switch;
 use crate::hosted::token::AppendToken;
 use crate::hosted::uploads::Uploads;
+use crate::hosted::waits::Waits;
 use crate::hosted::write_events::PartitionEvents;
 use crate::log_dirs::LogDirIndex;
 use crate::long_poll::DataWaiter;
@@ -27,6 +28,8 @@ use corelog_base::model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_partition::follower::Follower;
 use corelog_partition::leader::{Leader, Progress};
+use corelog_partition::recovery::facts::Damage;
+use corelog_partition::recovery::standing;
 use corelog_partition::replica::{NotLeader, Replica};
 use corelog_storage::log::{Log, LogId, SegmentKey};
 use corelog_storage::producers::producer_state::ProducerState;
@@ -47,6 +50,7 @@ pub struct HostedPartition {
     replication: Replication,
     streams: Streams,
     health: Health,
+    waits: Waits,
     damaged_segments: DamagedSegments,
     deferred_syncs: DeferredSyncs,
     sealed_files: SealedFiles,
@@ -82,6 +86,7 @@ impl HostedPartition {
                 replication: Replication::default(),
                 streams: Streams::new(setup.id),
                 health: Health::default(),
+                waits: Waits::default(),
                 damaged_segments: DamagedSegments::default(),
                 deferred_syncs: DeferredSyncs::default(),
                 sealed_files: SealedFiles::default(),
@@ -186,6 +191,10 @@ impl HostedPartition {
 
     pub fn health(&self) -> &Health {
         &self.health
+    }
+
+    pub fn waits(&self) -> &Waits {
+        &self.waits
     }
 
     pub(super) fn damaged_segments(&self) -> &DamagedSegments {
@@ -293,10 +302,8 @@ impl HostedPartition {
 
     pub fn has_eligible_peer(&self, context: &ShardContext) -> bool {
         let image = context.newest_image();
-        image.partition(self.partition).is_some_and(|state| {
-            let mut others = state.replicas.iter().filter(|node| **node != context.me());
-            others.any(|node| state.is_eligible(*node))
-        })
+        (image.partition(self.partition))
+            .is_some_and(|state| standing::has_eligible_peer(state, context.me()))
     }
 
     /// Completes when `is_so` returns true. It is evaluated each time `changes` fires. Fails if the partition becomes unusable.
@@ -342,12 +349,5 @@ impl HostedPartition {
 
     pub fn log_id(&self) -> LogId {
         self.log_id
-    }
-
-    /// Whether this follower has dropped batches because its disk was full, and the disk guard (the free space check) would still refuse them.
-    pub fn awaits_room(&self) -> bool {
-        self.health.has_hit_full_disk()
-            && !self.writer.log_dir().room().takes(true)
-            && self.follower().is_some()
     }
 }

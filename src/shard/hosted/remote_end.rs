@@ -1,5 +1,5 @@
-//! Compares a replica's log with the partition's remote log, which is authoritative. A replica that lacks the remote log's last record must
-//! not lead. It may *reset*: empty its local log and continue after a remote segment, with the epochs and producer state stored there.
+//! Relates a replica's local log to the partition's remote log: which reads go to the remote store, and the state of a *reset*, which empties
+//! the local log and continues it after a remote segment.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use corelog_base::model::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{MetadataImage, Partition, RemotePointer};
+use corelog_metadata::{MetadataImage, RemotePointer};
 
 /// How long a leader delays deleting uploaded local segments while a follower rebuilds its log from the remote store (a reset). Otherwise
 /// the leader's local log start offset could move past the follower again before each reset completes.
@@ -30,14 +30,6 @@ pub fn remote_log_with(
     remote_log(image, id).filter(|pointer| (pointer.start..pointer.end).contains(&offset))
 }
 
-/// A reset that a replica needs: it must replace its local log with the state in the remote store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WantedReset {
-    pub pointer: RemotePointer,
-    /// The new local log starts where a remote segment ends, at or above this offset.
-    pub from: Offset,
-}
-
 #[derive(Debug, Default)]
 pub struct ResetState {
     /// A leader epoch, and the offset from which that leader can send records. It has deleted earlier ones locally, or cannot read them.
@@ -52,6 +44,12 @@ pub struct ResetState {
 impl ResetState {
     pub fn on_leader_evicted(&self, epoch: LeaderEpoch, local_start: Offset) {
         self.leader_local_start.set(Some((epoch, local_start)));
+    }
+
+    /// The offset from which the leader of `epoch` can send records, if it has refused to send earlier ones.
+    pub fn leader_local_start(&self, epoch: LeaderEpoch) -> Option<Offset> {
+        let (sender, local_start) = self.leader_local_start.get()?;
+        (sender == epoch).then_some(local_start)
     }
 
     /// Forgets the local start offset that the leader last sent, because the follower subscribes again and will get a new answer.
@@ -103,7 +101,7 @@ impl HostedPartition {
     /// another replica or from the remote store.
     pub fn report_read_damage(&self, read: Range<Offset>, context: &ShardContext) -> bool {
         let is_elsewhere = self.report_unreadable(read.end, context);
-        if self.repair_state(read.end).is_some() {
+        if is_elsewhere && self.repair_state(read.end).is_some() {
             // Without the store, the client waits for the repair. It never skips the records.
             self.fall_back_to_store(read, &context.newest_image());
             return true;
@@ -155,7 +153,7 @@ impl HostedPartition {
                 .unwrap_or(local_start)
     }
 
-    fn is_in_store(&self, offsets: Range<Offset>, context: &ShardContext) -> bool {
+    pub(super) fn is_in_store(&self, offsets: Range<Offset>, context: &ShardContext) -> bool {
         remote_log_with(&context.newest_image(), self.id(), offsets.start)
             .is_some_and(|pointer| offsets.end <= pointer.end)
     }
@@ -169,49 +167,5 @@ impl HostedPartition {
         let log_end = self.replica().log().end().offset;
         offset >= self.uploads().end_at_discard(discard, log_end)
             || remote_log(image, self.id()).is_some_and(|pointer| offset < pointer.end)
-    }
-
-    /// Whether the local log cannot continue the remote log: it ends before the remote log does, has a different record at the remote log's last
-    /// offset, or has lost the records that follow that offset.
-    pub fn lacks_remote_end(&self, pointer: &RemotePointer, state: &Partition) -> bool {
-        let replica = self.replica();
-        let log = replica.log();
-        if pointer.is_empty() {
-            return log.end().offset < pointer.start;
-        }
-        if log.end().offset < pointer.end {
-            return true;
-        }
-        // Do not compare epochs for a partition with one replica. It cannot diverge, and its epochs may be wrong: recovery from damage (salvage)
-        // has to guess the epochs of lost batches.
-        if !state.is_replicated() {
-            return false;
-        }
-        if log.start() < pointer.end {
-            let last_epoch = log.epochs().epoch_of(pointer.end.plus(-1));
-            return last_epoch.is_some_and(|epoch| epoch != pointer.last_epoch);
-        }
-        let damage = self.health().damage();
-        state.log_start < pointer.end
-            && pointer.end < log.start()
-            && damage.is_some_and(|damage| damage.from <= pointer.end)
-    }
-
-    /// The reset from the remote store that the replica on `me` needs, if any. A follower resets only if its leader cannot send the next records.
-    pub fn wanted_reset(&self, image: &MetadataImage, me: NodeId) -> Option<WantedReset> {
-        let pointer = *image.remote_pointer(self.id())?;
-        let state = image.partition(self.id())?;
-        self.check_usable().ok()?;
-        if state.leader == Some(me) {
-            let must_reset = self.leader_epoch().is_err() && self.lacks_remote_end(&pointer, state);
-            let from = pointer.end;
-            return must_reset.then_some(WantedReset { pointer, from });
-        }
-        let (epoch, from) = self.reset().leader_local_start.get()?;
-        let is_wanted = self.follower()?.epoch() == epoch
-            && !pointer.is_empty()
-            && pointer.start.max(state.log_start) < from
-            && from <= pointer.end;
-        is_wanted.then_some(WantedReset { pointer, from })
     }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use crate::hosted::local_starts::LocalStarts;
 use corelog_base::model::{BrokerEpoch, ImageVersion, LeaderEpoch, NodeId, Offset, TimestampMs};
-use corelog_metadata::Partition;
+use corelog_metadata::{LogEnd, Partition};
 
 /// Identifies a leader's process by node id and broker epoch. The leader epoch is left out, because the high watermark of one process does
 /// not fall when it continues in a new leader epoch.
@@ -26,6 +26,7 @@ pub struct Replication {
     wanted_start: Cell<Offset>,
     compacted_end: Cell<Offset>,
     last_subscribed_epoch: Cell<Option<LeaderEpoch>>,
+    leader_epoch_end: Cell<Option<LogEnd>>,
     last_heard: Cell<Option<(LeaderProcess, Offset)>>,
     leader_damage: Cell<Option<LeaderDamage>>,
     local_starts: LocalStarts,
@@ -88,8 +89,18 @@ impl Replication {
         self.last_subscribed_epoch.get()
     }
 
-    pub fn set_last_subscribed_epoch(&self, epoch: LeaderEpoch) {
+    pub fn on_subscribed(&self, epoch: LeaderEpoch) {
         self.last_subscribed_epoch.set(Some(epoch));
+        self.leader_epoch_end.take();
+    }
+
+    /// Where an epoch of this log ends in the leader's log. Valid until the role ends or the log grows.
+    pub fn leader_epoch_end(&self) -> Option<LogEnd> {
+        self.leader_epoch_end.get()
+    }
+
+    pub fn set_leader_epoch_end(&self, end: LogEnd) {
+        self.leader_epoch_end.set(Some(end));
     }
 
     /// The high watermark that `leader` last sent. `None` if another leader has sent one since.
@@ -109,5 +120,6 @@ impl Replication {
     pub fn on_role_ended(&self) {
         self.local_starts.clear();
         self.wanted_start.take();
+        self.leader_epoch_end.take();
     }
 }

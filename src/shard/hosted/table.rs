@@ -9,11 +9,11 @@ use std::rc::Rc;
 use rustc_hash::FxHashMap;
 
 use crate::command::{PartitionError, ReadClient};
-use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::topic_traffic::TrafficTable;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_metadata::Loss;
+use corelog_partition::recovery::facts::Damage;
 
 #[derive(Default)]
 pub struct PartitionTable {

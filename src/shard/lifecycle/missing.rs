@@ -21,10 +21,11 @@ use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::log_dirs::{GivenUp, LogDirs};
 use corelog_base::config::BrokerConfig;
-use corelog_base::model::{BrokerEpoch, NodeId, TopicName, TopicPartition};
+use corelog_base::model::{BrokerEpoch, TopicName, TopicPartition};
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, fs, parallel};
-use corelog_metadata::{Ending, Loss, MetadataImage, Partition};
+use corelog_metadata::{Ending, MetadataImage, Partition};
+use corelog_partition::recovery::standing::{self, MissingLog, Release, shows_log_elsewhere};
 use corelog_storage::checkpoint::PartitionCheckpoint;
 use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_storage::local_start::LOCAL_START_FILE;
@@ -38,14 +39,6 @@ const NAMED_MAX: usize = 8;
 /// For how many session timeouts the metadata must show a log on another broker. After a restart of all brokers, it names leaders that do not
 /// run until their sessions expire, and those may return without the log too.
 const SESSIONS_AWAITED: u64 = 2;
-
-/// Why a replica whose log is missing may be created again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Release {
-    NeverCreated,
-    LogElsewhere,
-    GivenUp,
-}
 
 /// Finds the replicas whose logs are missing at a start, and keeps them offline. Does blocking I/O.
 pub fn hold_at_start(
@@ -156,13 +149,6 @@ pub(crate) fn has_log_elsewhere(
     })
 }
 
-/// Whether another replica leads, or has reported for an election a log that the partition counts on.
-fn shows_log_elsewhere(state: &Partition, node: NodeId) -> bool {
-    let mut candidates = state.candidates.iter().filter(|other| other.node != node);
-    state.leader.is_some_and(|leader| leader != node)
-        || candidates.any(|other| state.counts_on(other.node, Loss::Everything))
-}
-
 /// Lets the shard create those of its missing replicas again that need not wait any longer. Returns them. They stay pending until they are opened.
 pub(super) async fn release_due(
     context: &ShardContext,
@@ -198,14 +184,11 @@ pub(super) async fn release_due(
         }
         for (id, release) in releases {
             let open_reason = match release {
-                Release::NeverCreated => OpenReason::UnfinishedCreation,
+                Release::NeverCreated | Release::ReplacedUncleanly => {
+                    OpenReason::UnfinishedCreation
+                }
                 Release::LogElsewhere => {
-                    // After an unclean election, the old copy may have committed records that the leader lacks.
-                    if (image.partition(id))
-                        .is_some_and(|state| state.unclean_election_epoch().is_none())
-                    {
-                        log_dirs.outdate_unlisted_copy(id);
-                    }
+                    log_dirs.outdate_unlisted_copy(id);
                     OpenReason::UnfinishedCreation
                 }
                 Release::GivenUp => {
@@ -229,14 +212,10 @@ fn release_of(
     id: TopicPartition,
 ) -> Option<Release> {
     let (state, node) = (image.partition(id)?, context.me());
-    if context.log_dirs().is_uncreated(id) {
-        Some(Release::NeverCreated)
-    } else if state.leader == Some(node) && image.nodes().is_replica_offline(node, id) {
-        // Only an operator's unclean election makes an offline replica the leader.
-        Some(Release::GivenUp)
-    } else if has_log_elsewhere(context, id, state) && !state.counts_on(node, Loss::Everything) {
-        Some(Release::LogElsewhere)
-    } else {
-        None
-    }
+    let missing = MissingLog {
+        was_never_created: context.log_dirs().is_uncreated(id),
+        is_offline: image.nodes().is_replica_offline(node, id),
+        is_log_elsewhere: has_log_elsewhere(context, id, state),
+    };
+    standing::release(missing, state, node)
 }

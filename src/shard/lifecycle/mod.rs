@@ -23,4 +23,5 @@ pub mod recovered_set;
 mod replica_config;
 pub(super) mod roles;
 pub(super) mod test_role;
+pub(super) mod truncations;
 pub(super) mod truncator;

@@ -30,8 +30,9 @@ use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
 use corelog_io::planted::Planted;
 use corelog_io::reached::Reached;
-use corelog_io::{dir, fs};
-use corelog_metadata::{Loss, MetadataImage, Partition, Topic, has_deleted_all_before};
+use corelog_io::{bad_sectors, dir, fs};
+use corelog_metadata::{MetadataImage, Partition, Topic};
+use corelog_partition::recovery::{bounds, standing};
 use corelog_storage::caching_mark;
 use corelog_storage::cleaner;
 use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
@@ -144,11 +145,13 @@ impl OpenError {
             .is_some_and(|error| error.shortage().is_some())
     }
 
-    /// Whether startup may continue without this partition: the cause is a resource shortage, a foreign directory or a long recovery.
+    /// Whether startup may continue without this partition: the cause is a resource shortage, a foreign directory, a long recovery
+    /// or a file with too many bad sectors.
     #[doc(hidden)]
     pub fn allows_startup(&self) -> bool {
         self.is_shortage()
             || is_postponed(self)
+            || self.file_error().is_some_and(bad_sectors::is_beyond_limit)
             || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
@@ -225,7 +228,7 @@ impl PartitionToOpen {
     /// Whether the cluster relies on this replica's records, so that the replica could be elected leader.
     pub fn is_counted_on(&self) -> bool {
         let state = self.state();
-        state.is_replicated() && state.counts_on(self.node, Loss::Everything)
+        state.is_replicated() && standing::is_counted_on(state, self.node)
     }
 
     pub(super) fn state(&self) -> &Partition {
@@ -292,20 +295,16 @@ impl PartitionToOpen {
     /// Returns the expected log start offset if a replicated log starts above it, and so has lost its first segments. Without this comparison,
     /// only the first recovery after the loss could detect it.
     fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
-        let state = self.state();
-        let start = match self.open_reason {
-            OpenReason::Truncation { start, .. } => start.max(state.log_start),
+        let raised_to = match self.open_reason {
+            OpenReason::Truncation { start, .. } => start,
             OpenReason::Creation
             | OpenReason::Start
             | OpenReason::UnfinishedCreation
-            | OpenReason::GivenUp => state.log_start,
+            | OpenReason::GivenUp => Offset::ZERO,
         };
-        let own = recovered.log_start_offset;
-        // An election may have lowered the log start offset into records that this replica has deleted.
-        let is_deleted = (recovered.leader_epochs.epoch_of(own))
-            .is_some_and(|epoch| has_deleted_all_before(&state.bounds, own, epoch));
-        (state.is_replicated() && state.has_log_start() && start < own && !is_deleted)
-            .then_some(start)
+        let start = recovered.log_start_offset;
+        let epoch = recovered.leader_epochs.epoch_of(start);
+        bounds::missing_from(self.state(), start, epoch, raised_to)
     }
 
     /// If a reassignment has just added this replica, removes what an earlier replica of the partition has left on this broker.
@@ -318,7 +317,7 @@ impl PartitionToOpen {
     ) -> Result<(), OpenError> {
         // Only a new replica may lack its directory. If a replica that has been in sync has none, it has lost its log.
         let may_be_new = matches!(self.open_reason, OpenReason::Creation)
-            || !self.state().counts_on(self.node, Loss::Everything);
+            || !standing::is_counted_on(self.state(), self.node);
         if !may_be_new || !directory.awaits_creation()? {
             return Ok(());
         }

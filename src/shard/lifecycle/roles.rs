@@ -19,9 +19,12 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
-use corelog_metadata::{Partition, is_too_short_to_lead};
+use corelog_metadata::Partition;
 use corelog_partition::follower::Follower;
 use corelog_partition::leader::Leadership;
+use corelog_partition::recovery::standing::is_elected_uncleanly;
+use corelog_partition::recovery::step::{Action, Role};
+use corelog_partition::recovery::wait::Wait;
 
 /// The longest that a former leader delays its errors to waiting clients. The delay ends early once the new leader has accepted it as a follower.
 const NEW_LEADER_GRACE: Duration = Duration::from_millis(50);
@@ -34,6 +37,7 @@ pub struct Roles {
     transactions: Rc<TransactionHost>,
     new_roles: Rc<PartitionQueue>,
     resets: Rc<PartitionQueue>,
+    skips: PartitionQueue,
 }
 
 impl Roles {
@@ -52,6 +56,7 @@ impl Roles {
             transactions: transactions.clone(),
             new_roles: Rc::default(),
             resets: Rc::default(),
+            skips: PartitionQueue::default(),
         })
     }
 
@@ -63,6 +68,11 @@ impl Roles {
     /// The queue of tiered partitions that may need a reset, which empties the local log and continues it at the end of the remote log.
     pub fn resets(&self) -> &Rc<PartitionQueue> {
         &self.resets
+    }
+
+    /// The queue of elected replicas whose logs must skip forward before they lead.
+    pub fn skips(&self) -> &PartitionQueue {
+        &self.skips
     }
 
     /// Makes the replica leader or follower, as the newest metadata image says. If the topic is deleted in that image, the replica becomes neither.
@@ -87,31 +97,10 @@ impl Roles {
         partition
             .replication()
             .set_allows_unclean_election(partition.config().unclean_leader_election);
-        match state
-            .leader
-            .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
-        {
-            Some(leader) if leader == self.context.me() => {
-                let end = partition.replica().log().end().offset;
-                if self.must_reset(partition, state) {
-                    self.resign(partition, &PartitionError::NotLeader);
-                } else if is_too_short_to_lead(state, end) {
-                    tracing::warn!(
-                        topic = %partition.topic(), partition = %partition.id().partition, %end,
-                        log_start = %state.log_start, compacted_end = %state.bounds.compacted_end(),
-                        "the elected replica has lost committed records; asking for a new election"
-                    );
-                    self.resign(partition, &PartitionError::NotLeader);
-                } else {
-                    self.lead(partition, state);
-                }
-            }
-            // Do not follow a leader that may have lost committed records in a crash (unverified): that could truncate the only intact logs.
-            Some(leader) if state.is_replicated() && !state.has_unverified_leader() => {
-                self.follow(partition, Follower::new(leader, state.leader_epoch))
-            }
-            _ => self.resign(partition, &PartitionError::NotLeader),
-        }
+        partition
+            .waits()
+            .on_metadata(state, self.context.clock().monotonic());
+        self.begin_step(partition, state);
         partition.writer().on_role_changed();
         if !state.isr.contains(&self.context.me()) {
             // No commit asks this replica now, and it may rejoin before the marker arrives.
@@ -128,18 +117,31 @@ impl Roles {
         eviction::drop_unstored_prefix(partition, &self.context, &self.retention);
     }
 
-    /// Whether this replica must be reset to the end of the remote log before it may lead. A leader that lacks records of the remote store
-    /// would assign their offsets to other records.
-    fn must_reset(&self, partition: &HostedPartition, state: &Partition) -> bool {
-        let image = self.context.newest_image();
-        let pointer = image.remote_pointer(partition.id());
-        let Some(pointer) = pointer.filter(|_| partition.leader_epoch() != Ok(state.leader_epoch))
-        else {
-            return false;
-        };
-        // Queue the partition for `Resets` even if it needs no reset: its log may still lack the markers of transactions in the remote log.
-        self.resets.enqueue(partition.id());
-        partition.lacks_remote_end(pointer, state)
+    /// Takes the role of the replica's next step, and queues the work that must precede leading.
+    fn begin_step(&self, partition: &Rc<HostedPartition>, state: &Partition) {
+        let (id, step) = (partition.id(), partition.next_step(state, &self.context));
+        if state.leader == Some(self.context.me())
+            && partition.leader_epoch() != Ok(state.leader_epoch)
+            && self.context.newest_image().remote_pointer(id).is_some()
+        {
+            // Even a log that needs no reset may lack the markers of transactions in the remote log.
+            self.resets.enqueue(id);
+        }
+        match step.action {
+            Action::Skip(_) => self.skips.enqueue(id),
+            Action::Wait(reason @ Wait::ForNewElection) => {
+                let end = partition.replica().log().end().offset;
+                tracing::warn!(topic = %partition.topic(), partition = %id.partition, %end, "{reason}");
+            }
+            _ => {}
+        }
+        match step.role {
+            Role::Leader | Role::ReadOnlyLeader => self.lead(partition, state),
+            Role::FollowerOf(leader) => {
+                self.follow(partition, Follower::new(leader, state.leader_epoch))
+            }
+            Role::None => self.resign(partition, &PartitionError::NotLeader),
+        }
     }
 
     fn follow(&self, partition: &Rc<HostedPartition>, role: Follower) {
@@ -195,7 +197,7 @@ impl Roles {
         if !continues {
             self.groups.on_elected(partition);
             self.transactions.on_elected(partition);
-            if state.unclean_election_epoch() == Some(state.leader_epoch) {
+            if is_elected_uncleanly(state) {
                 let metrics = self.context.metrics();
                 metrics.count(Counter::UncleanLeaderElections, 1);
                 tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, "leading after an unclean election; acknowledged records that this replica lacks are lost");
@@ -377,15 +379,17 @@ mod tests {
     }
 
     #[test]
-    fn the_log_start_offset_from_before_a_shrink_deletes_no_later_record() {
+    fn a_lost_log_continues_at_the_log_start_offset_from_before_a_shrink() {
         TestShard::run(async |shard| {
             // Start with an empty log, as if the replica had lost its directory.
             let (shard, partition) = killed_while_shrinking(shard, 0, &[]).await;
+            shard.pass(1).await;
+            let partition = shard.parts.table.get(partition.id()).unwrap();
             for _ in 0..3 {
                 shard.produce(&partition, 10).await.unwrap();
                 shard.parts.roles.follow_image(&partition);
             }
-            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1, 2]);
+            assert_eq!(shard.offsets(&partition, 2).await.unwrap(), [2, 3, 4]);
         });
     }
 

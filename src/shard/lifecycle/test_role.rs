@@ -15,6 +15,8 @@ use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::roles::Roles;
 use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::NodeId;
+use corelog_metadata::LogEnd;
+use corelog_partition::recovery::removal::{self, Cause};
 use corelog_storage::recovery::truncation::TruncationError;
 
 /// The longest time for which a replica keeps this role.
@@ -85,7 +87,16 @@ impl TestRole {
         let end_of = |it: &HostedPartition| it.replica().log().end().offset;
         let committed = partition.replica().high_watermark();
         let to = committed.plus(random::up_to(end_of(partition).since(committed) as u64) as i64);
-        match self.truncator.truncate_to(partition, to, &lock).await {
+        let epoch = partition.replica().log_end().epoch;
+        let cause = Cause::Diverged(LogEnd { epoch, offset: to });
+        let removal = partition.decide(&self.context, |facts, metadata| {
+            removal::plan(cause, facts, metadata)
+        });
+        let truncated = match removal.filter(|_| to < end_of(partition)) {
+            Some(removal) => self.truncator.remove(partition, removal, &lock).await,
+            None => Ok(to),
+        };
+        match truncated {
             Ok(end) => {
                 assert!(
                     (committed..=to).contains(&end),

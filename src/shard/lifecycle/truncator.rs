@@ -1,4 +1,4 @@
-//! Truncates the end of a partition's log.
+//! Changes the files of a partition's log as `truncations` orders: removes records, or fills a gap.
 //!
 //! ```text
 //! the replica has no replication subscription to a leader, so nothing more is appended
@@ -17,7 +17,6 @@ use std::rc::Rc;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
-use crate::hosted::health::Damage;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::closed::Closed;
@@ -25,9 +24,9 @@ use crate::lifecycle::hosting::Hosting;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::fifo_lock::FifoLockGuard;
-use corelog_metadata::{LogEnd, deleted_ends};
-use corelog_partition::replication::divergence;
-use corelog_storage::local_start::LocalStart;
+use corelog_partition::recovery::facts::Damage;
+use corelog_partition::recovery::removal::{Remainder, Removal};
+use corelog_storage::recovery::gap::Gap;
 use corelog_storage::recovery::truncation;
 use corelog_storage::recovery::truncation::{
     KnownFiles, Removed, TruncationError, TruncationRules,
@@ -45,9 +44,10 @@ pub enum NotTruncated {
     Failed(#[from] TruncationError),
 }
 
-/// The local records that a truncation keeps.
+/// The local records that remain after a change of the files.
 #[derive(Clone, Copy)]
 enum Kept {
+    All,
     Below(Offset),
     /// The log start offset may rise up to this offset.
     Nothing(Offset),
@@ -72,73 +72,85 @@ impl Truncator {
         })
     }
 
-    /// Durably truncates the log to `to`, or to the nearest possible offset below it, and returns the new log end offset. If records were
-    /// removed, the partition table has a new `HostedPartition`, or the partition is pending (not open). `lock` comes from [`Hosting::lock`].
-    /// Panics on a leader.
-    pub async fn truncate_to(
+    /// Durably performs `removal`, and returns the new log end offset. Unless nothing was to be removed, the partition table has a new
+    /// `HostedPartition`, or the partition is pending (not open). `lock` comes from [`Hosting::lock`]. Panics on a leader.
+    pub async fn remove(
         &self,
         partition: &Rc<HostedPartition>,
-        to: Offset,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        self.truncate_within(partition, to, None, lock).await
-    }
-
-    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`. In a repair, the leader has verified only that it can
-    /// resend the records from that offset on.
-    pub async fn truncate_within(
-        &self,
-        partition: &Rc<HostedPartition>,
-        to: Offset,
-        verified_from: Option<Offset>,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        self.truncate(partition, to, verified_from, Removed::Discard, lock)
-            .await
-    }
-
-    /// Like `truncate_to`, but keeps the removed records in `__set_aside/`. If `to` is `None`, all records are removed and the log restarts at 0.
-    pub async fn set_aside_from(
-        &self,
-        partition: &Rc<HostedPartition>,
-        to: Option<Offset>,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        if let Some(to) = to {
-            return self
-                .truncate(partition, to, None, Removed::SetAside, lock)
-                .await;
-        }
-        let id = partition.id();
-        self.close_and_truncate(
-            partition,
-            Kept::Nothing(Offset::ZERO),
-            lock,
-            move |dir, _| {
-                truncation::set_segments_aside(dir, Offset::ZERO)?;
-                truncation::start_over(dir, id, Offset::ZERO)
-            },
-        )
-        .await
-    }
-
-    async fn truncate(
-        &self,
-        partition: &Rc<HostedPartition>,
-        to: Offset,
-        verified_from: Option<Offset>,
-        removed: Removed,
+        removal: Removal,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
         assert!(
             partition.leader_epoch().is_err(),
             "a leader never truncates"
         );
+        let (id, start) = (partition.id(), partition.replica().log().start());
+        tracing::debug!(topic = %partition.topic(), partition = %id.partition, proofs = ?removal.proofs, set_aside_from = ?removal.set_aside_from, "removing records");
+        let saved_from = (removal.set_aside_from).map(|from| partition.segment_around(from).start);
+        let new_start = match &removal.remainder {
+            &Remainder::Below { to, floor } => {
+                return self.truncate(partition, to, floor, saved_from, lock).await;
+            }
+            Remainder::NothingAt(at) => *at,
+            Remainder::Evicted => start,
+            Remainder::Reset(state) => state.log_start,
+        };
+        let empty = move |dir: &Path, _: &KnownFiles| {
+            if let Some(from) = saved_from {
+                truncation::set_segments_aside(dir, from)?;
+            }
+            match removal.remainder {
+                Remainder::Reset(state) => truncation::reset(dir, &state),
+                Remainder::Evicted => truncation::remove_local_records(dir, id, start),
+                _ => truncation::start_over(dir, id, new_start),
+            }
+        };
+        self.close_and_change(partition, Kept::Nothing(new_start), lock, empty)
+            .await
+    }
+
+    /// Appends empty batches of `epoch` up to the offset `to`. Otherwise like `remove`.
+    pub async fn fill_gap(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        epoch: LeaderEpoch,
+        lock: &FifoLockGuard,
+    ) -> Result<Offset, NotTruncated> {
+        let gap = {
+            let (replica, now) = (partition.replica(), self.context.clock().now());
+            Gap::new(replica.log().end(), to, epoch, replica.producers(), now)
+        };
+        let fill = move |dir: &Path, _: &KnownFiles| Ok(gap.fill(dir)?);
+        self.close_and_change(partition, Kept::All, lock, fill)
+            .await
+    }
+
+    /// Deletes the records from `to` on, without a proof.
+    #[cfg(test)]
+    pub async fn truncate_to(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        lock: &FifoLockGuard,
+    ) -> Result<Offset, NotTruncated> {
+        self.truncate(partition, to, None, None, lock).await
+    }
+
+    /// Truncates to `to`, or to the nearest possible offset below it. Sets aside what it removes from the segment `saved_from` on.
+    async fn truncate(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        verified_from: Option<Offset>,
+        saved_from: Option<Offset>,
+        lock: &FifoLockGuard,
+    ) -> Result<Offset, NotTruncated> {
         let end = partition.replica().log().end().offset;
         if to >= end {
             return Ok(end);
         }
-        if removed == Removed::Discard
+        if saved_from.is_none()
             && verified_from.is_none()
             && let Some(end) = self.truncate_tail(partition, to, lock).await?
         {
@@ -150,130 +162,22 @@ impl Truncator {
             is_compacted: config.cleanup_policy.compact,
             verified_from,
         };
-        self.close_and_truncate(partition, Kept::Below(to), lock, move |dir, known| {
+        self.close_and_change(partition, Kept::Below(to), lock, move |dir, known| {
+            let removed = match saved_from {
+                None => Removed::Discard,
+                Some(segment) if segment <= to => Removed::SetAside,
+                Some(segment) => {
+                    truncation::set_segments_aside(dir, segment)?;
+                    Removed::Discard
+                }
+            };
             truncation::truncate_known(dir, known, to, producers, rules, removed)
         })
         .await
     }
 
-    /// Whether an unclean election has lowered the log start offset below this log, to the end of
-    /// the winner's log. Even if this log counts as damaged, the leader has none of its records.
-    pub fn starts_above_elected_log(&self, partition: &HostedPartition) -> bool {
-        let (replica, image) = (partition.replica(), self.context.newest_image());
-        image.partition(partition.id()).is_some_and(|state| {
-            state.unclean_election_epoch() > Some(replica.log_end().epoch)
-                && deleted_ends(&state.bounds).any(|end| end.offset > state.log_start)
-                && replica.log().start() > state.log_start
-        })
-    }
-
-    /// Like `truncate_to`, but removes all records and restarts the log at offset `at`.
-    pub async fn start_over(
-        &self,
-        partition: &Rc<HostedPartition>,
-        at: Offset,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        let id = partition.id();
-        self.close_and_truncate(partition, Kept::Nothing(at), lock, move |dir, _| {
-            truncation::start_over(dir, id, at)
-        })
-        .await
-    }
-
-    /// Removes all local records, like `truncate_to` at the local log start offset, but without reading the segments.
-    pub async fn remove_local_records(
-        &self,
-        partition: &Rc<HostedPartition>,
-        removed: Removed,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        let (id, start) = (partition.id(), partition.replica().log().start());
-        self.close_and_truncate(
-            partition,
-            Kept::Nothing(Offset::ZERO),
-            lock,
-            move |dir, _| {
-                if removed == Removed::SetAside {
-                    truncation::set_segments_aside(dir, Offset::ZERO)?;
-                }
-                truncation::remove_local_records(dir, id, start)
-            },
-        )
-        .await
-    }
-
-    /// Empties the log and continues it from `start`, the state at the end of a remote segment. `evicted` says whether the local records below
-    /// that end are deleted or kept in `__set_aside/`. Other segments with committed records that the remote store lacks are kept there too.
-    pub async fn reset(
-        &self,
-        partition: &Rc<HostedPartition>,
-        start: LocalStart,
-        evicted: Removed,
-        lock: &FifoLockGuard,
-    ) -> Result<Offset, NotTruncated> {
-        // The repair of a damaged follower keeps no old segments, because the leader has verified that it can resend the records after `start`.
-        let is_repair = partition.follower().is_some()
-            && partition.health().damage().is_some()
-            && start.offset < partition.replica().log().end().offset
-            && !self.starts_above_elected_log(partition);
-        let set_aside_from = match evicted {
-            Removed::SetAside => Some(Offset::ZERO),
-            Removed::Discard if is_repair => None,
-            Removed::Discard => self.first_unstored_segment(partition, &start),
-        };
-        let reset = self.close_and_truncate(
-            partition,
-            Kept::Nothing(start.log_start),
-            lock,
-            move |dir, _| {
-                if let Some(from) = set_aside_from {
-                    truncation::set_segments_aside(dir, from)?;
-                }
-                truncation::reset(dir, &start)
-            },
-        );
-        let end = reset.await?;
-        if let Some(reopened) = self.table.get(partition.id()) {
-            reopened.health().forget_damage_below(end);
-        }
-        self.context.metrics().count(Counter::RemoteResets, 1);
-        tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, %end, "reset a log to continue after evicted records");
-        Ok(end)
-    }
-
-    /// The base offset of the first segment with possibly committed records that the remote log lacks. `remote` is the state at the remote log's end.
-    fn first_unstored_segment(
-        &self,
-        partition: &HostedPartition,
-        remote: &LocalStart,
-    ) -> Option<Offset> {
-        let (replica, image) = (partition.replica(), self.context.newest_image());
-        let (log, end) = (replica.log(), replica.log_end());
-        let is_stored_up_to = |offset: Offset| {
-            let epoch = log
-                .epochs()
-                .epoch_of(offset.plus(-1))
-                .unwrap_or(LeaderEpoch::UNKNOWN);
-            let stored = remote.log_start..remote.offset;
-            divergence::contains(&remote.epochs, stored, LogEnd { epoch, offset })
-        };
-        // After an unclean election any record counts as committed, because the high watermark lags after a crash and may not cover them all.
-        let unclean_epoch = image.partition(partition.id())?.unclean_election_epoch();
-        let committed_end = if unclean_epoch > Some(end.epoch) {
-            end.offset
-        } else {
-            replica.high_watermark()
-        };
-        let last_stored = log
-            .base_offsets()
-            .take_while(|base| is_stored_up_to(*base))
-            .last();
-        (!is_stored_up_to(committed_end)).then(|| last_stored.unwrap_or(log.base()))
-    }
-
     /// Closes the partition, runs `truncate_files` on its directory and reopens it.
-    async fn close_and_truncate(
+    async fn close_and_change(
         &self,
         partition: &Rc<HostedPartition>,
         kept: Kept,
@@ -290,22 +194,18 @@ impl Truncator {
         }
         self.check_unchanged(partition, epoch)?;
         let (id, damage) = (partition.id(), partition.health().damage());
-        let agreed = self
-            .context
-            .newest_image()
-            .partition(id)
-            .map(|it| it.log_start);
         let (start, known) = match kept {
             Kept::Below(to) => (
                 Offset::ZERO,
                 Closed::of(partition).map(|known| (known, known.bases_from(to))),
             ),
             Kept::Nothing(start) => (start, None),
+            Kept::All => (Offset::ZERO, None),
         };
         let (known, tail) = known.unzip();
-        let start = start
-            .max(partition.replica().log().start())
-            .max(agreed.unwrap_or(start));
+        let image = self.context.newest_image();
+        let agreed = image.partition(id).map_or(start, |state| state.log_start);
+        let start = start.max(partition.replica().log().start()).max(agreed);
         let open_reason = |damage| OpenReason::Truncation { start, damage };
         self.table
             .set_pending(id, open_reason(damage), PartitionError::NotLeader);
@@ -348,6 +248,12 @@ impl Truncator {
         )
     }
 
+    fn is_elected(&self, partition: &HostedPartition) -> bool {
+        let image = self.context.newest_image();
+        (image.partition(partition.id()))
+            .is_some_and(|state| state.leader == Some(self.context.me()))
+    }
+
     /// Fails if the leadership has changed: the new leader, which may be this replica, may need records that the truncation would remove.
     fn check_unchanged(
         &self,
@@ -366,6 +272,9 @@ impl Truncator {
         let end = partition.replica().log().end().offset;
         let (topic, index) = (partition.topic(), partition.id().partition);
         match truncated {
+            Ok(to) if self.is_elected(partition) && to > end => {
+                tracing::warn!(%topic, partition = %index, from = %end, %to, "the elected replica's log was too short; it continues at a later offset");
+            }
             Ok(to) => {
                 self.context.metrics().count(Counter::LogTruncations, 1);
                 tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");

@@ -16,7 +16,8 @@ use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_io::blocking;
 use corelog_io::file_error::FileError;
-use corelog_metadata::{Loss, Partition};
+use corelog_metadata::Partition;
+use corelog_partition::recovery::standing;
 use corelog_writer::Removals;
 use corelog_writer::disk_guard::Room;
 use corelog_writer::log_dir::LogDir;
@@ -82,7 +83,7 @@ impl<'a> Placing<'a> {
             topic,
             id,
             assignment_epoch: state.assignment_epoch(node).map_or(0, |epoch| epoch.0),
-            is_counted_on: state.counts_on(node, Loss::Everything),
+            is_counted_on: standing::is_counted_on(state, node),
             was_never_served: false,
             move_count: 0,
         }

@@ -20,6 +20,7 @@ use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, Topi
 use corelog_io::clock::Monotonic;
 use corelog_io::executor::{self, Task};
 use corelog_io::semaphore::Semaphore;
+use corelog_metadata::lowered_bounds;
 use corelog_partition::replica::AcceptsCopies;
 use corelog_storage::log::History;
 use corelog_storage::log::SegmentKey;
@@ -177,10 +178,9 @@ impl Lookups {
             .then(|| partition.replica().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
-            // Only an unverified leader's log can end below the log start offset. If no replica has the deleted records either, the election
-            // lowers that offset, and a consumer that started there would skip new records.
             OffsetAt::Earliest | OffsetAt::EarliestLocal
                 if !is_debugging
+                    && lowered_bounds::may_be_lowered(self.context.newest_image().level())
                     && self.log_start(partition) > partition.replica().log().end().offset =>
             {
                 return Err(PartitionError::OffsetNotAvailable.into());

@@ -7,7 +7,7 @@
 //! throttle   decides which replication throttles apply
 //! repair     finds damage, and repairs it
 //! leader     the connections from followers: sends batches and counts acknowledgements
-//! follower   the connections to leaders: subscribes, appends, acknowledges and truncates
+//! follower   the connections to leaders: subscribes, appends and acknowledges
 //! resets     replaces a log that lacks the end of the remote log with the state in the store
 //! isr        ISR changes, leadership transfers and elections, as requests to the controller
 //! ```

@@ -1,4 +1,4 @@
-//! Resets replicas of tiered partitions: empties the local log, and continues it at the end of a remote segment. `hosted::remote_end` decides
+//! Resets replicas of tiered partitions: empties the local log, and continues it at the end of a remote segment. `next_step` decides
 //! which replicas need a reset.
 //!
 //! ```text
@@ -19,22 +19,22 @@ use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
-use crate::hosted::remote_end::{WantedReset, remote_log};
+use crate::hosted::remote_end::remote_log;
 use crate::hosted::table::PartitionTable;
+use crate::lifecycle::truncations::Truncations;
 use crate::partition_queue::PartitionQueue;
 use crate::remote::evidence::find_data;
 use crate::remote::recovery::Recovery;
 use crate::replication::decided_transactions;
-use crate::replication::follower::truncations::Truncations;
 use crate::write::intake::Intake;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_metadata::RemotePointer;
+use corelog_partition::recovery::step::{Action, WantedReset};
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::producers::producer_snapshot::{self, SnapshotDamage};
 use corelog_storage::producers::producer_state::ProducerState;
-use corelog_storage::recovery::truncation::Removed;
 use corelog_tiering::{Manifest, Object, SegmentEntry, Store, StoreError};
 
 const ROUND: Duration = Duration::from_secs(1);
@@ -126,8 +126,12 @@ impl Resets {
 
     fn wanted_reset(&self, partition: &HostedPartition) -> Option<WantedReset> {
         let is_possible = !self.context.is_stopping() && !partition.health().is_truncating();
-        let wanted = partition.wanted_reset(&self.context.newest_image(), self.context.me());
-        wanted.filter(|_| is_possible)
+        match partition.next_action(&self.context)? {
+            Action::Reset(wanted) if is_possible && partition.leader_epoch().is_err() => {
+                Some(wanted)
+            }
+            _ => None,
+        }
     }
 
     async fn attempt(self: Rc<Self>, partition: Rc<HostedPartition>) {
@@ -157,7 +161,7 @@ impl Resets {
         if pointer.is_empty() {
             if wanted.is_some() {
                 let start = LocalStart::without_state(partition.id(), pointer.start..pointer.start);
-                self.truncations.reset(partition, start, Removed::Discard);
+                self.truncations.reset(partition, start, true);
             }
             return Ok(());
         }
@@ -204,8 +208,8 @@ impl Resets {
             start => start?,
         };
         let dropped = partition.local_offsets_in(start.log_start..start.offset);
-        let evicted = match self.find_copies(partition, &manifest, dropped).await {
-            Ok(()) => Removed::Discard,
+        let is_found = match self.find_copies(partition, &manifest, dropped).await {
+            Ok(()) => true,
             // A remote object is lost, so keep the local segments. If the remote log's start has moved, retention may explain the missing object.
             Err(error)
                 if error.is_lost()
@@ -214,7 +218,7 @@ impl Resets {
                         .is_some_and(|now| now.pointer.start == pointer.start) =>
             {
                 tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, %error, "the remote store lacks records of this replica; setting its segments aside");
-                Removed::SetAside
+                false
             }
             Err(error) => return Err(error.into()),
         };
@@ -222,7 +226,7 @@ impl Resets {
             .wanted_reset(partition)
             .is_some_and(|now| now.from == from)
         {
-            self.truncations.reset(partition, start, evicted);
+            self.truncations.reset(partition, start, is_found);
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use corelog_base::config::{Overrides, ThrottleSide};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{ImageVersion, MetadataImage};
+use corelog_partition::recovery::standing;
 use corelog_writer::ThrottleClaim;
 
 /// How long a partition's ingest is measured before it affects the rank, and before a warning.
@@ -191,7 +192,7 @@ impl Throttles {
             self.partition.partition,
         );
         let state = topic.partition(index)?;
-        if state.is_eligible(self.follower) || state.last_known.contains(&self.follower) {
+        if standing::is_counted_on(state, self.follower) {
             return None;
         }
         let overrides = &topic.overrides;

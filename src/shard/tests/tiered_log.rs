@@ -9,6 +9,7 @@ use crate::upkeep::sealed_state;
 use corelog_base::model::{NodeId, TimestampMs};
 use corelog_io::fs;
 use corelog_metadata::{RemotePointer, RemoteRecord};
+use corelog_partition::recovery::step::Action;
 use corelog_storage::producers::producer_snapshot;
 use corelog_tiering::{Manifest, SegmentIndexBuilder, StoreFaults, TopicDescription, fresh_id};
 
@@ -333,8 +334,7 @@ fn a_follower_resets_only_if_its_current_leader_lacks_the_next_records() {
                 ..uploaded
             })
             .await;
-            let wanted = partition.wanted_reset(&context.newest_image(), TestShard::NODE);
-            wanted.is_some()
+            matches!(partition.next_action(context), Some(Action::Reset(_)))
         };
         assert!(!is_wanted(8, 1 << 40).await);
         assert!(!is_wanted(16, 1 << 40).await);

@@ -20,8 +20,8 @@ use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_io::clock::Monotonic;
-use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
+use corelog_partition::recovery::bounds::tombstones_removable_below;
 use corelog_storage::cleaner::checkpoint;
 use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use corelog_storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
@@ -32,6 +32,7 @@ use corelog_storage::cleaner::segment_source::SegmentSource;
 use corelog_storage::cleaner::transaction_filter::TransactionFilter;
 use corelog_storage::log::LogId;
 use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_storage::segment::segment_name::SegmentFileName;
 use corelog_writer::Background;
 
 /// How long the cleaner skips a log after its compaction has failed.
@@ -289,6 +290,18 @@ impl Cleaner {
                 if error.is_device_failure() {
                     partition.writer().log_dir().fail(&error);
                 }
+                // Scrubbing finds the damage of the other replicas.
+                if let CleaningError::Corrupt { path, .. } = &error
+                    && partition.is_only_replica(&self.context)
+                    && let Some(name) = path
+                        .file_name()
+                        .and_then(|name| SegmentFileName::parse(name.to_str()?))
+                {
+                    let first = name
+                        .base_offset
+                        .max(partition.replica().log().local_start());
+                    partition.report_unreadable(first, &self.context);
+                }
                 self.postpone_cleaning(partition, CLEANING_RETRY_MS);
             }
         }
@@ -433,19 +446,11 @@ impl Cleaner {
     }
 
     /// The offset below which a pass that starts now may remove tombstones and markers.
-    ///
-    /// A tombstone may be removed only after every replica has compacted away the records that it deletes. Otherwise a follower could copy such a
-    /// record from one leader and miss the tombstone on the next leader. This replica counts too, because its old segments are readable during the
-    /// pass. Nothing is removed while a replica is out of sync, because it may have copied a transaction's batches and not yet the marker.
     fn removable_below(&self, partition: &HostedPartition, first_dirty: Offset) -> Offset {
-        match self.context.newest_image().partition(partition.id()) {
-            None => Offset::ZERO,
-            Some(state) if state.isr.len() < state.replicas.len() => Offset::ZERO,
-            Some(state) if state.is_replicated() && !Planted::LaggingCleanerIgnored.is_here() => {
-                first_dirty.min(state.bounds.compacted_end())
-            }
-            Some(_) => first_dirty,
-        }
+        let image = self.context.newest_image();
+        (image.partition(partition.id())).map_or(Offset::ZERO, |state| {
+            tombstones_removable_below(state, first_dirty)
+        })
     }
 
     /// Counts a piece of compaction work, waits for the disk scheduler, and fails if the compaction may not continue.

@@ -18,6 +18,7 @@ use crate::upkeep::sealed_state::{self, StateError};
 use corelog_base::metrics::Deletion;
 use corelog_base::model::Offset;
 use corelog_io::planted::Planted;
+use corelog_partition::recovery::bounds;
 use corelog_storage::local_start::LocalStart;
 use corelog_storage::segment::sealed_segment::SealedSegment;
 use corelog_writer::disk_guard::Room;
@@ -33,13 +34,13 @@ pub fn evictable_end(partition: &HostedPartition, context: &ShardContext) -> Off
         return partition.replica().high_watermark();
     }
     let (image, id) = (context.newest_image(), partition.id());
-    let Some((pointer, state)) = remote_log(&image, id).zip(image.partition(id)) else {
+    let Some(pointer) = remote_log(&image, id) else {
         return Offset::ZERO;
     };
     // Evict nothing unless the local log agrees with the remote log. A follower that the leader has accepted needs no check: its log is a prefix of
     // the leader's log, which agrees with the remote log.
     let is_accepted = partition.follower().is_some_and(|role| role.is_accepted());
-    if !is_accepted && partition.lacks_remote_end(&pointer, state) {
+    if !is_accepted && partition.decide(context, bounds::lacks_remote_end) != Some(false) {
         return Offset::ZERO;
     }
     let held_from = partition

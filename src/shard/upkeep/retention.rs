@@ -27,7 +27,8 @@ use crate::upkeep::{deletion_reserve, single_start};
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{LogEnd, Partition, deleted_ends};
+use corelog_metadata::Partition;
+use corelog_partition::recovery::bounds;
 use corelog_partition::replica::AcceptsCopies;
 
 use corelog_storage::log::LogId;
@@ -266,22 +267,14 @@ impl Retention {
         self.context.reviews().enqueue(partition.id());
     }
 
-    /// Adopts the log start offset of a replicated partition. After an unclean election, a follower first waits until the leader has checked its
-    /// log: even records below its high watermark may differ from the leader's, and must then be set aside. A damaged replica, or one that is
-    /// short of space, does not wait, because the deletion may be what lets it replicate again.
+    /// Adopts the log start offset of a replicated partition.
     pub(crate) fn follow_metadata_start(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) {
-        let awaits_check = state.unclean_election_epoch()
-            > Some(partition.replica().log_end().epoch)
-            && partition.leader_epoch().is_err()
-            && !partition.follower().is_some_and(|role| role.is_accepted())
-            && partition.health().damage().is_none()
-            && partition.writer().log_dir().room() == Room::Free;
-        if !awaits_check {
-            self.follow_start(partition, state.log_start);
+        if let Some(start) = partition.decide_in(state, &self.context, bounds::start_to_adopt) {
+            self.follow_start(partition, start);
         }
     }
 
@@ -323,16 +316,7 @@ impl Retention {
         if partition.leader_epoch().is_err() {
             return;
         }
-        // Also use `log_start`: below cluster level (metadata version) 4 there is no `deleted_end`, so nothing else records a deletion from before
-        // the partition shrank to one replica.
-        let at_shrink = state
-            .last_removal_epoch()
-            .filter(|_| !state.is_replicated())
-            .map(|epoch| LogEnd {
-                epoch,
-                offset: state.log_start,
-            });
-        for deleted in at_shrink.into_iter().chain(deleted_ends(&state.bounds)) {
+        for deleted in bounds::deletions_to_restore(state) {
             let replica = partition.replica();
             let end = replica.end_of_epoch(deleted.epoch, state.leader_epoch);
             drop(replica);

@@ -6,10 +6,12 @@
 use std::time::Duration;
 
 use crate::context::ShardContext;
+use crate::hosted::observe::metadata_of;
 use crate::hosted::partition::HostedPartition;
 use corelog_controller::ControllerCommand;
 use corelog_io::executor;
-use corelog_metadata::{ClusterLevel, PartitionRequest, RequestedChange};
+use corelog_metadata::PartitionRequest;
+use corelog_partition::recovery::bounds;
 use corelog_writer::disk_guard::Room;
 
 /// How long `send` waits for the controller. After a timeout the caller continues, and the next retention check repeats the request.
@@ -27,16 +29,13 @@ pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Pa
     }
     let (image, from) = (context.newest_image(), context.me());
     let leader_epoch = replica.leader().ok()?.epoch();
-    let bounds = image.partition(partition.id())?.bounds;
-    let broker_epoch = image.nodes().serving_epoch(from)?;
-    let is_due =
-        image.level() >= ClusterLevel::DiskFaults && bounds.lacks_start(start, leader_epoch);
-    is_due.then_some(PartitionRequest {
+    let metadata = metadata_of(&image, partition.id(), image.partition(partition.id())?);
+    Some(PartitionRequest {
         partition: partition.id(),
         from,
-        broker_epoch,
+        broker_epoch: image.nodes().serving_epoch(from)?,
         leader_epoch,
-        wish: RequestedChange::RaiseStart(start),
+        wish: bounds::start_request_of_only_replica(metadata, start, leader_epoch)?,
     })
 }
 

@@ -6,6 +6,7 @@
 //! After a crash during recovery: the next start reaches the same result.
 
 pub(super) mod crash;
+pub mod gap;
 pub mod long_scans;
 pub mod recover;
 pub(super) mod recovered;

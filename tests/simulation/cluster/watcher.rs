@@ -6,7 +6,7 @@ use std::sync::Arc;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_controller::ClusterView;
 use corelog_metadata::{
-    BrokerFault, DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition,
+    BrokerFault, ClusterLevel, DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition,
 };
 
 use super::upgrade::check_level;
@@ -150,7 +150,15 @@ fn check_copies(
             .topic_by_id(id.topic)
             .and_then(|topic| topic.overrides.get("unclean.leader.election.enable"))
             .is_some_and(|value| value == "true");
+    // An only replica does not maintain the bounds, so a partition that has been one may start anew.
+    let keeps_bounds = before.level() >= ClusterLevel::RisingBounds && was.history == is.history;
     let rules = [
+        (
+            !keeps_bounds
+                || is.log_start >= was.log_start
+                    && is.bounds.compacted_end() >= was.bounds.compacted_end(),
+            "a bound falls",
+        ),
         (
             !is.has_unverified_leader() || !is.awaited_replicas().is_empty(),
             "an unverified leader waits for no replica",

@@ -49,6 +49,7 @@ mod resets;
 mod self_healing;
 mod several_disks;
 mod shares;
+mod short_winners;
 mod side_topic;
 mod silent_damage;
 mod single_broker;

@@ -24,6 +24,7 @@ use corelog_io::fifo_lock::FifoLockGuard;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_metadata::{PartitionRequest, RequestedChange};
+use corelog_partition::recovery::standing::has_writable_leader;
 use corelog_partition::replica::KeepsLossMarks;
 use corelog_storage::directory::partition_directory::PartitionDirectory;
 use corelog_storage::high_watermarks::StoredHighWatermark;
@@ -79,7 +80,7 @@ impl Switcher {
         let is_steady = (partition.replica().leader())
             .is_ok_and(|leader| leader.leadership_transfer().is_none())
             && state.successor.is_none()
-            && !state.has_unverified_leader()
+            && has_writable_leader(state)
             && self.context.holds_lease();
         let Some(broker_epoch) = image.nodes().serving_epoch(me).filter(|_| is_steady) else {
             return false;

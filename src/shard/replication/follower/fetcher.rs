@@ -11,13 +11,13 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
+use crate::lifecycle::truncations::Truncations;
 use crate::partition_queue::PartitionQueue;
 use crate::placement;
 use crate::replication::follower::held_acks::HeldAcks;
 use crate::replication::follower::inbox::Inbox;
 use crate::replication::follower::inherited_losses::{self, InheritedLosses};
-use crate::replication::follower::subscription::{self, Subscription};
-use crate::replication::follower::truncations::Truncations;
+use crate::replication::follower::subscription::Subscription;
 use crate::transaction_calls::calls::TransactionCalls;
 use crate::write::intake::Intake;
 use corelog_base::model::{
@@ -26,6 +26,7 @@ use corelog_base::model::{
 use corelog_io::planted::Planted;
 use corelog_io::{archive, executor};
 use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_partition::recovery::step::Action;
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
 use corelog_peer::replication_message::{
@@ -303,11 +304,9 @@ impl ReplicaFetcher {
     }
 
     fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
-        if !subscription::is_ready(&partition, &self.context)
-            || subscription::awaits_reset(&partition, &self.context)
-        {
+        let Action::Subscribe(purpose) = partition.next_action(&self.context)? else {
             return None;
-        }
+        };
         if inherited_losses::lacks_marks(&partition, &self.context) {
             self.losses.request(partition.id());
             return None;
@@ -325,7 +324,7 @@ impl ReplicaFetcher {
         }
         let count = &self.parts.ticket_count;
         let number = count.replace(count.get() + 1);
-        Some(Subscription::new(&self.context, partition, number))
+        Some(Subscription::new(&self.context, partition, purpose, number))
     }
 
     async fn receive(self: Rc<Self>, inflow: Inflow) -> UntilEnd {
@@ -381,16 +380,25 @@ impl ReplicaFetcher {
     }
 
     fn on_truncation(&self, ticket: Ticket, truncation: Cut) {
-        if let Some(partition) = self.with(ticket, |subscription| subscription.partition().clone())
-        {
-            let ended = self.members.borrow_mut().insert(ticket.partition, None);
-            ended
-                .flatten()
-                .expect("the subscription was just found")
-                .end(&self.parts.replies);
-            self.parts
-                .truncations
-                .on_leader_request(&partition, truncation);
+        let Some((partition, is_answer)) = self.with(ticket, |subscription| {
+            (
+                subscription.partition().clone(),
+                subscription.asks_for_epoch_end(),
+            )
+        }) else {
+            return;
+        };
+        let ended = self.members.borrow_mut().insert(ticket.partition, None);
+        ended
+            .flatten()
+            .expect("the subscription was just found")
+            .end(&self.parts.replies);
+        match truncation {
+            Cut::Diverged(end) if is_answer => {
+                partition.replication().set_leader_epoch_end(end);
+                self.due.enqueue(ticket.partition);
+            }
+            _ => (self.parts.truncations).on_leader_request(&partition, truncation),
         }
     }
 
@@ -489,6 +497,8 @@ mod tests {
                 leader,
             );
             fetcher.add(&partition);
+            let end = partition.replica().log_end();
+            partition.replication().set_leader_epoch_end(end);
             let asked_from = || {
                 fetcher.on_heartbeat();
                 std::iter::from_fn(|| fetcher.due.take()).find_map(|id| {

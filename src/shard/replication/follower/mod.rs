@@ -8,7 +8,6 @@
 //!     held_acks      acknowledgements that wait for the follower's throttle
 //!     inbox          reads batches from the socket
 //!       partial_run    receives a large run of batches in place, part by part
-//! truncations    truncates logs as their leaders instruct
 //! ```
 //!
 //! Owns: this shard's subscriptions, and the batches that have arrived only in part.
@@ -23,4 +22,3 @@ mod inbox;
 pub(super) mod inherited_losses;
 mod partial_run;
 mod subscription;
-pub mod truncations;

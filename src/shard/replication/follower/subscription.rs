@@ -7,15 +7,16 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replication::LeaderProcess;
 use crate::hosted::replies::Replies;
-use crate::replication::follower::truncations::Truncations;
 use crate::replication::throttle::{ThrottledRun, Throttles};
 use corelog_base::config::ThrottleSide;
-use corelog_base::model::{FilePosition, LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{FilePosition, NodeId, Offset};
 use corelog_io::planted::Planted;
-use corelog_metadata::{ClusterLevel, LogEnd, Loss, Partition};
+use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_partition::recovery::divergence;
+use corelog_partition::recovery::step::Subscribe;
 use corelog_partition::replication::receive_state::ReceiveState;
 use corelog_partition::replication::run_check::RunCheck;
-use corelog_peer::replication_message::{FromFollower, Position, Span, Ticket};
+use corelog_peer::replication_message::{FromFollower, Position, Ticket};
 use corelog_writer::ThrottleClaim;
 
 pub struct Subscription {
@@ -25,7 +26,7 @@ pub struct Subscription {
     /// The partition's failure count and damaged offset when it subscribed. A change of either ends the subscription.
     failure_count: u64,
     damaged_at: Option<Offset>,
-    start: Start,
+    purpose: Subscribe,
     /// The compacted and evicted offsets last reported to the leader. `None` until the leader has accepted the subscription, because it ignores
     /// earlier reports.
     reported: Option<Upkeep>,
@@ -40,45 +41,6 @@ struct Upkeep {
     evicted_end: Option<Offset>,
 }
 
-/// Whether a follower may subscribe to its leader now. All batches received so far must be durable. Otherwise a follower with a stalled disk
-/// would be sent another full flow-control window of batches with each subscription.
-pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
-    let (replica, health) = (partition.replica(), partition.health());
-    let (end, image) = (replica.log().end().offset, context.newest_image());
-    let Some(state) = image.partition(partition.id()) else {
-        return false;
-    };
-    // A follower with a full disk subscribes only in three cases, in which that could free space. First: its retention stops at its own high
-    // watermark, which advances only while it is subscribed.
-    let (log, high_watermark) = (replica.log(), replica.high_watermark());
-    let can_delete_more = high_watermark < state.log_start && log.start() < end;
-    // Second: the leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
-    let is_pinned =
-        high_watermark == state.log_start && log.base() < high_watermark && high_watermark < end;
-    // Third: a leader deletes nothing above its own high watermark, and learns of the follower's higher one only from a subscription.
-    let may_know_more = log.base() < high_watermark
-        && replica.follower().is_some_and(|role| {
-            let leader = process_of(role.leader(), context);
-            partition.replication().high_watermark_of(leader) < Some(high_watermark)
-        });
-    let could_free_space = can_delete_more || is_pinned || may_know_more;
-    replica.follower().is_some()
-        && health.is_ready(context.clock().monotonic())
-        && (could_free_space || !partition.awaits_room())
-        && !health
-            .damage()
-            .is_some_and(|damage| damage.is_counted_on(state, context.me()))
-        && partition.check_usable().is_ok()
-        && replica.durable_end() >= end
-        && partition.parked().first_extent().is_none()
-}
-
-/// Whether the follower can continue only after its log is reset to the end of a segment in the remote store.
-pub fn awaits_reset(partition: &HostedPartition, context: &ShardContext) -> bool {
-    let wanted = partition.wanted_reset(&context.newest_image(), context.me());
-    wanted.is_some()
-}
-
 fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
     let image = context.newest_image();
     (
@@ -87,60 +49,14 @@ fn process_of(leader: NodeId, context: &ShardContext) -> LeaderProcess {
     )
 }
 
-/// Whether this follower must replicate its log again from the start, because the leader of `epoch` may have compacted away a tombstone or a
-/// transaction marker that the follower's records need. That can happen only if its log ends below the offset that all replicas have
-/// compacted: it is being rebuilt or added, or its disk is back at an earlier state. There are two cases:
-///
-/// - It has replicated half of a transaction from another leader. That leader was less compacted, and this one may have removed the marker.
-/// - It has records from before this broker's start. They may come from a restored disk snapshot, and so lack any number of tombstones.
-fn may_miss_tombstone_or_marker(
-    partition: &HostedPartition,
-    epoch: LeaderEpoch,
-    context: &ShardContext,
-) -> bool {
-    let (replica, image) = (partition.replica(), context.newest_image());
-    let last_subscribed_epoch = partition.replication().last_subscribed_epoch();
-    let has_open_transaction = replica.producers().transactions().open_transactions().len() > 0;
-    let has_earlier_records = last_subscribed_epoch.is_none()
-        && replica.log().base() < replica.log().end().offset
-        && !Planted::RestoredReplicaContinues.is_here();
-    (has_earlier_records || has_open_transaction && last_subscribed_epoch != Some(epoch))
-        && image
-            .partition(partition.id())
-            .is_some_and(|state| replica.log().end().offset < state.bounds.compacted_end())
-}
-
-/// What an undamaged follower does with its log when it subscribes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Start {
-    Continue,
-    /// See `may_miss_tombstone_or_marker`.
-    CopyAgain,
-    /// The log must be copied again, but the replica could still be elected, so it withdraws first.
-    /// Before that it sends its position, because a leader with an even shorter log must yield.
-    Withdraw,
-}
-
-impl Start {
-    fn of(partition: &HostedPartition, epoch: LeaderEpoch, context: &ShardContext) -> Self {
-        let is_counted_on = |state: &Partition| state.counts_on(context.me(), Loss::Everything);
-        if !may_miss_tombstone_or_marker(partition, epoch, context) {
-            Self::Continue
-        } else if context
-            .newest_image()
-            .partition(partition.id())
-            .is_some_and(is_counted_on)
-        {
-            Self::Withdraw
-        } else {
-            Self::CopyAgain
-        }
-    }
-}
-
 impl Subscription {
     /// Panics unless the replica is a follower.
-    pub fn new(context: &ShardContext, partition: Rc<HostedPartition>, number: u64) -> Self {
+    pub fn new(
+        context: &ShardContext,
+        partition: Rc<HostedPartition>,
+        purpose: Subscribe,
+        number: u64,
+    ) -> Self {
         let role = partition.follower().expect("only a follower subscribes");
         let ticket = Ticket {
             partition: partition.id(),
@@ -150,18 +66,15 @@ impl Subscription {
         partition.reset().on_subscribing();
         let end = partition.replica().log_end();
         let damaged_at = partition.health().damage().map(|damage| damage.from);
-        let start = Start::of(&partition, role.epoch(), context);
-        if damaged_at.is_none() && start == Start::Continue {
-            partition
-                .replication()
-                .set_last_subscribed_epoch(role.epoch());
+        if purpose == Subscribe::Records {
+            partition.replication().on_subscribed(role.epoch());
         }
         Self {
             state: ReceiveState::new(ticket, end),
             leader: process_of(role.leader(), context),
             failure_count: partition.health().failure_count(),
             damaged_at,
-            start,
+            purpose,
             reported: None,
             throttles: Throttles::new(ticket.partition, role.leader(), context.me()),
             partition,
@@ -189,7 +102,7 @@ impl Subscription {
 
     /// Whether the follower must append nothing, and call [`Self::withdraw`] once its leader accepts it.
     pub fn must_withdraw(&self) -> bool {
-        self.start == Start::Withdraw
+        self.purpose == Subscribe::CheckThenWithdraw
     }
 
     /// Marks the whole log as damaged, which ends this subscription.
@@ -203,21 +116,22 @@ impl Subscription {
         partition.report_damage(from, context);
     }
 
-    /// Builds the subscribe request for the leader. A damaged replica asks for a repair instead of batches. So does a replica that must
-    /// replicate its whole log again, so that it deletes only records that the leader has verified it can resend.
+    /// Whether the leader's `Cut::Diverged` only answers a question, and orders no truncation.
+    pub fn asks_for_epoch_end(&self) -> bool {
+        matches!(self.purpose, Subscribe::EpochEnd(_))
+    }
+
+    /// The first item for the leader.
     pub fn request(&self) -> FromFollower {
-        match self.damaged_at {
-            None if self.start == Start::CopyAgain => FromFollower::AskRefill(Span {
-                from: self.partition.replica().log().base(),
-                end: self.state.received().offset,
-            }),
-            None => FromFollower::Subscribe(Position {
-                end: self.state.received(),
-                high_watermark: self.partition.replica().high_watermark(),
-            }),
-            Some(offset) => {
-                FromFollower::AskRefill(Truncations::span_of_damage(&self.partition, offset))
+        match self.purpose {
+            Subscribe::Records | Subscribe::CheckThenWithdraw => {
+                FromFollower::Subscribe(Position {
+                    end: self.state.received(),
+                    high_watermark: self.partition.replica().high_watermark(),
+                })
             }
+            Subscribe::EpochEnd(epoch) => FromFollower::Subscribe(divergence::past_end_of(epoch)),
+            Subscribe::Repair(span) => FromFollower::AskRefill(span),
         }
     }
 

@@ -1,30 +1,30 @@
-//! Checks each replicated partition on demand and every `ROUND`. The check fails pending acks that can no longer succeed, and decides which
-//! partition change to request from the controller.
+//! Checks each replicated partition on demand and every `ROUND`. The check fails pending acks that can no longer succeed, and sends the
+//! replica's request to the controller: the one of `next_step`, or a leader's change of the ISR or the bounds.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::command::PartitionError;
 use crate::context::ShardContext;
+use crate::hosted::observe::metadata_of;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::missing;
 use crate::replication::follower::inherited_losses::note_missed_batches;
 use crate::replication::isr::alter_partition::AlterPartitionQueue;
-use crate::replication::isr::leaderless::LeaderlessPartitions;
 use crate::replication::isr::transfers::LeadershipTransfers;
-use crate::replication::isr::unverified::UnverifiedLeaders;
 use crate::replication::isr::{reassignments, short_replicas};
 use crate::replication::leader::connections::FollowerConnections;
 use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
-use corelog_base::model::{Offset, TopicPartition};
+use corelog_base::model::TopicPartition;
 use corelog_io::executor;
-use corelog_metadata::{
-    ClusterLevel, Loss, Nodes, Partition, RequestedChange, is_too_short_to_lead,
-};
+use corelog_metadata::{Loss, MetadataImage, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
+use corelog_partition::recovery::step::{self, Action, Role};
+use corelog_partition::recovery::wait::Wait;
+use corelog_partition::recovery::{bounds, standing};
 
 const ROUND: Duration = Duration::from_millis(250);
 
@@ -33,8 +33,6 @@ pub struct IsrReview {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     retention: Rc<Retention>,
-    leaderless: LeaderlessPartitions,
-    unverified: UnverifiedLeaders,
     follower_connections: Rc<FollowerConnections>,
     alter_partition: Rc<AlterPartitionQueue>,
     transfers: Rc<LeadershipTransfers>,
@@ -53,8 +51,6 @@ impl IsrReview {
             table: table.clone(),
             replies: replies.clone(),
             retention: retention.clone(),
-            leaderless: LeaderlessPartitions::default(),
-            unverified: UnverifiedLeaders::default(),
             follower_connections: follower_connections.clone(),
             alter_partition: AlterPartitionQueue::new(context),
             transfers: LeadershipTransfers::new(context, table, follower_connections),
@@ -85,8 +81,6 @@ impl IsrReview {
             self.transfers.balance();
             self.retention
                 .set_follower_short_of_space(self.follower_connections.is_any_short_of_space());
-            self.leaderless.forget_filled(&self.context.newest_image());
-            self.unverified.forget_ended(&self.context);
             let mut replicated = self.table.all();
             replicated.retain(|it| it.replication().is_replicated());
 
@@ -113,80 +107,62 @@ impl IsrReview {
             return;
         };
         let (nodes, me) = (image.nodes(), self.context.me());
-        let is_dispensable = state.can_do_without(me, nodes);
-        let (requested_change, loss) = match self.table.get(id) {
-            Some(partition) => {
-                self.retention.follow_metadata_start(&partition, state);
-                // Forget damage below the local log start offset. The exception is a log that starts above the log start offset in the
-                // metadata: its first segments are missing, and that damage must stay on record.
-                let start = partition.replica().log().start();
-                if start <= state.log_start {
-                    let local_start = partition.replica().log().local_start();
-                    partition.health().forget_damage_below(local_start);
-                }
-                let requested_change = match state.leader {
-                    None => {
-                        self.leaderless
-                            .requested_change(&partition, state, nodes, &self.context)
-                    }
-                    Some(_) if state.has_unverified_leader() => {
-                        self.unverified
-                            .requested_change(&partition, state, &self.context)
-                    }
-                    Some(leader) if leader == me => self
-                        .report_of_short_log(&partition, state, is_dispensable)
-                        .or_else(|| self.lead(&partition, state, nodes)),
-                    Some(_) => None,
-                };
-                if matches!(requested_change, Some(RequestedChange::Stand(_)))
-                    && !state.counts_on(me, Loss::Everything)
-                {
-                    note_missed_batches(&partition, &self.context.newest_image());
-                }
-                // If the leader may have lost records in a crash (unverified), the controller first compares the replicas' log ends. A replica
-                // with damage or a full disk withdraws only after that, because its log may be the longer one.
-                let is_compared = state.has_unverified_leader() && partition.check_usable().is_ok();
-                let loss = self
-                    .loss(&partition, state)
-                    .filter(|_| !is_compared)
-                    .filter(|_| is_dispensable && self.transfers.may_withdraw(&partition));
-                (requested_change, loss)
+        let request = match self.table.get(id) {
+            Some(partition) => self.review_open(&partition, state, &image),
+            None => {
+                let (loss, is_offline) = (
+                    self.loss_of_pending(id, state),
+                    nodes.is_replica_offline(me, id),
+                );
+                step::request_of_closed(me, loss, is_offline, metadata_of(&image, id, state))
             }
-            None => match self.loss_of_pending(id, state) {
-                loss if !state.counts_on(me, loss) => (None, None),
-                // The controller treats an offline replica like one on a fenced broker, which can only withdraw.
-                Loss::Everything if nodes.is_replica_offline(me, id) => {
-                    (None, Some(Loss::Everything))
-                }
-                Loss::Everything => (Some(RequestedChange::Forfeit), None),
-                loss => (None, is_dispensable.then_some(loss)),
-            },
         };
-        let withdrawal = loss.map(RequestedChange::Withdraw);
-        self.alter_partition
-            .set(id, state, nodes, withdrawal.or(requested_change));
+        self.alter_partition.set(id, state, nodes, request);
     }
 
-    /// The request for a new election, if this elected replica's log is too short to lead. A reset
-    /// from the remote store comes first, because it may extend the log.
-    fn report_of_short_log(
+    fn review_open(
         &self,
-        partition: &HostedPartition,
+        partition: &Rc<HostedPartition>,
         state: &Partition,
-        is_dispensable: bool,
+        image: &MetadataImage,
     ) -> Option<RequestedChange> {
-        let end = partition.replica().log_end();
-        let is_due = is_too_short_to_lead(state, end.offset)
-            && partition.check_usable().is_ok()
-            && partition
-                .wanted_reset(&self.context.newest_image(), self.context.me())
-                .is_none();
-        // Both have the same effect, but a controller of 0.3.0 or earlier grants only the withdrawal.
-        is_due.then_some(if is_dispensable {
-            RequestedChange::Withdraw(Loss::Something)
-        } else {
-            RequestedChange::Stand(end)
-        })
+        let context = &self.context;
+        self.retention.follow_metadata_start(partition, state);
+        if let Some(start) = partition.decide_in(state, context, bounds::damage_deleted_below) {
+            partition.health().forget_damage_below(start);
+        }
+        let step = partition.next_step(state, context);
+        self.log_lasting_wait(partition, state, step.action);
+        if step.action == Action::Wait(Wait::ForDisk) {
+            partition.streams().notify();
+        }
+        let as_leader = (step.role == Role::Leader)
+            .then(|| self.lead(partition, state, image.nodes()))
+            .flatten();
+        match step.request {
+            Some(RequestedChange::Withdraw(_)) if !self.transfers.may_withdraw(partition) => {
+                as_leader
+            }
+            Some(RequestedChange::Stand(_)) if !standing::is_counted_on(state, context.me()) => {
+                note_missed_batches(partition, image);
+                step.request
+            }
+            request => request.or(as_leader),
+        }
+    }
+
+    fn log_lasting_wait(&self, partition: &HostedPartition, state: &Partition, action: Action) {
+        let reason = match action {
+            Action::Wait(reason) if reason.concerns_one_partition() => Some(reason),
+            _ => None,
+        };
+        if let Some(reason) = partition
+            .waits()
+            .on_step(reason, self.context.clock().monotonic())
+        {
+            let awaited = Vec::from_iter(standing::awaited(state).iter().map(|node| node.0));
+            tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, ?awaited, "{reason}");
+        }
     }
 
     /// How much data a replica that is not open may have lost. A missing log counts as lost only once another replica has the records.
@@ -197,25 +173,6 @@ impl IsrReview {
             return Loss::Everything;
         }
         self.table.loss_of_pending(id)
-    }
-
-    /// How much data this replica may have lost, if it is damaged or cannot write and so must withdraw from the ISR, the ELR or `last_known`.
-    /// `None` if the replica is healthy, or if the controller and the leader no longer rely on it.
-    fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
-        if let Some(damage) = partition.health().damage() {
-            // Report a total loss, because the repair may start by emptying the log.
-            return damage
-                .is_counted_on(state, self.context.me())
-                .then_some(Loss::Everything);
-        }
-        let is_usable = partition.check_usable().is_ok();
-        if !is_usable {
-            partition.streams().notify();
-        }
-        let is_stuck = !is_usable
-            || partition.health().is_full(self.context.clock().monotonic())
-            || partition.awaits_room();
-        (is_stuck && state.is_eligible(self.context.me())).then_some(Loss::Something)
     }
 
     pub(crate) fn lead(
@@ -258,23 +215,15 @@ impl IsrReview {
                 start.max(partition.replica().log().start()),
             ));
         }
-        // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every
-        // replica would appear damaged at its next startup.
-        let own_start = partition
-            .health()
-            .damage()
-            .is_none()
-            .then(|| partition.replica().log().start());
-        let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
-        // Report the log start offset again if it was stored at a lower cluster level, which did not record it in `deleted_end`.
-        let is_unrecorded =
-            has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
-        let start = own_start
-            .max(Some(partition.replication().wanted_start()))
-            .max(short_replicas::lost_end(partition, &self.context))
-            .filter(|it| *it > state.log_start)
-            .or(is_unrecorded.then_some(state.log_start));
-        let has_compacted = has_bounds && compacted_end > state.bounds.compacted_end();
+        let wanted_start = (partition.replication().wanted_start())
+            .max(short_replicas::lost_end(partition, &self.context).unwrap_or_default());
+        let (raised_start, raised_compacted_end) =
+            partition.decide_in(state, &self.context, |facts, metadata| {
+                (
+                    bounds::start_request(facts, metadata, wanted_start),
+                    bounds::compacted_end_request(metadata, compacted_end),
+                )
+            });
         let transfer = self.transfers.requested_change(partition, state);
         let is_steady = change.is_none()
             && !must_sync_first
@@ -290,13 +239,13 @@ impl IsrReview {
         }
         transfer
             .or(change.map(RequestedChange::ChangeIsr))
-            .or(start.map(RequestedChange::RaiseStart))
+            .or(raised_start)
             .or_else(|| {
                 reassignments::completion(partition, state)
                     .filter(|_| !must_sync_first)
                     .filter(|_| !short_replicas::needs_followers(partition, &self.context))
             })
-            .or(has_compacted.then_some(RequestedChange::RaiseCompactedEnd(compacted_end)))
+            .or(raised_compacted_end)
     }
 
     fn fail_pending_acks(&self, partition: &HostedPartition) {
@@ -371,7 +320,11 @@ impl IsrReview {
                 );
             }
         }
+        let unverified = replicated
+            .iter()
+            .filter(|partition| partition.is_unverified_leader());
         for (gauge, value) in [
+            (Gauge::UnverifiedPartitions, unverified.count() as u64),
             (Gauge::UnderReplicatedPartitions, short_count),
             (Gauge::UnderMinIsrPartitions, too_short_count),
             (Gauge::FollowerLagOffsetsMax, lag_count),

@@ -26,7 +26,7 @@ use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
 use corelog_metadata::{ClusterLevel, LogEnd};
 use corelog_partition::followers::SubscriptionId;
-use corelog_partition::replication::divergence::{self, Verdict};
+use corelog_partition::recovery::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
 use corelog_partition::replication::window::PriorityClass;
 use corelog_peer::Identity;

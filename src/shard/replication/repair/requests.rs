@@ -10,6 +10,8 @@ use crate::hosted::partition::HostedPartition;
 use crate::replication::backlog::{self, Unreadable};
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_partition::recovery::bounds;
+use corelog_partition::recovery::facts::{Facts, Metadata};
 use corelog_peer::replication_message::{Cut, Span, Ticket};
 
 #[derive(Default)]
@@ -67,6 +69,15 @@ impl RepairRequests {
         } = *self.asked.borrow().get(&id).ok_or(Unreadable::Retry)?;
         if partition.leader_epoch() != Ok(ticket.leader_epoch) {
             return Err(Unreadable::Retry);
+        }
+        let has_lost_start = |facts: &Facts<'_>, metadata: Metadata<'_>| {
+            bounds::has_lost_start(facts, metadata, span.from)
+        };
+        if partition.decide(context, has_lost_start) == Some(true) {
+            // The follower may have the last copy of the earlier records, so it gets no proof.
+            self.cancel(id);
+            let start = backlog::first_offset(partition);
+            return Ok(Checked::Wholly(ticket, Cut::StartOver(start)));
         }
         let from = sound_to.max(backlog::first_offset(partition));
         if from >= span.end.min(partition.replica().log().end().offset) {

@@ -12,6 +12,7 @@ use crate::hosted::table::PartitionTable;
 use crate::replication::backlog::{self, Unreadable};
 use corelog_base::model::Offset;
 use corelog_io::blocking;
+use corelog_partition::recovery::bounds;
 use corelog_peer::shard_call::{REPAIR_PIECE_BYTES_MAX, RepairPiece, RepairRead};
 use corelog_storage::cleaner;
 use corelog_storage::log::LogId;
@@ -103,13 +104,12 @@ pub(super) async fn may_be_compacted(
     partition: &HostedPartition,
     context: &ShardContext,
 ) -> Result<bool, Unreadable> {
-    let compacted_end = context
-        .newest_image()
-        .partition(partition.id())
-        .map(|state| state.bounds.compacted_end());
+    let image = context.newest_image();
     if partition.config().cleanup_policy.compact
         || partition.health().is_known_compacted()
-        || compacted_end > Some(Offset::ZERO)
+        || image
+            .partition(partition.id())
+            .is_some_and(bounds::was_compacted)
     {
         return Ok(true);
     }

@@ -1,8 +1,8 @@
 //! The only in-sync replica loses records below its log start offset, and has no replica to compare
-//! logs with. New records reuse those offsets, and the earlier deletion must not remove them.
+//! logs with. Its log must continue at that offset, and the earlier deletion must not remove new records.
 //!
-//! Then an unclean election lowers the log start offset, and the new leader deletes records too. The former leader must
-//! set its records aside.
+//! Then a replica whose log ends below the log start offset wins an unclean election, and deletes
+//! records too. The former leader must set its records aside.
 
 use std::rc::Rc;
 
@@ -81,6 +81,10 @@ impl Scenario {
         self.load.journals.borrow_mut().forget();
         self.serve_without(down, |load| async move {
             let first_new = produce(&load, TOPIC, NEW_PRODUCER, 0).await;
+            assert_eq!(
+                first_new, RECORD_COUNT,
+                "a deleted offset is assigned again"
+            );
             for sequence in 1..RECORD_COUNT {
                 produce(&load, TOPIC, NEW_PRODUCER, sequence).await;
                 think(500).await;
@@ -108,8 +112,10 @@ impl Scenario {
         self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
         self.stage.kill(former.0 as usize);
         self.serve_without(former, |load| async move {
-            let reused = produce(&load, TOPIC, NEW_PRODUCER, RECORD_COUNT).await;
-            delete_before(&load, reused + 1).await;
+            let start = read(&load, TOPIC, &[]).await;
+            assert_eq!(start, 2 * RECORD_COUNT + 2, "the log start offset falls");
+            assert_eq!(produce(&load, TOPIC, OLD_PRODUCER, 0).await, start);
+            delete_before(&load, start + 1).await;
         })?;
         self.heal()?;
         if self.set_aside_count(former) == saved_count {
@@ -133,7 +139,7 @@ impl Scenario {
         })
     }
 
-    fn serve_without<F: Future<Output = ()> + 'static>(
+    pub(super) fn serve_without<F: Future<Output = ()> + 'static>(
         &mut self,
         down: NodeId,
         client: impl FnOnce(Rc<Load>) -> F + 'static,

@@ -5,7 +5,7 @@ use rand::RngExt;
 
 use super::{
     Scenario, bad_sectors, lasting_faults, lost_deletion, only_replica, self_healing,
-    stored_retries, tombstones,
+    short_winners, stored_retries, tombstones,
 };
 use crate::copies::consumer::Consumer;
 use crate::copies::disks::WHOLE_TOPICS;
@@ -97,6 +97,9 @@ impl Scenario {
         }
         if lost_deletion::is_used(seed, planted) {
             self.without_moves(Self::lose_deleted_records)?;
+        }
+        if short_winners::are_used(seed, planted) {
+            self.without_moves(Self::elect_short_logs)?;
         }
         self.heal()?;
         self.expect_removed_replicas_deleted()

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use corelog_base::model::Offset;
+use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::planted::Planted;
 use corelog_metadata::LogEnd;
 use corelog_peer::replication_message::{Cut, Position};
@@ -73,8 +73,25 @@ pub fn truncation_offset(
     log: Range<Offset>,
     common: LogEnd,
 ) -> Option<Offset> {
-    let own = epochs.end_offset_for(common.epoch, log.end).end_offset;
-    Some(own.min(common.offset)).filter(|it| log.contains(it))
+    Some(own_end_of(epochs, log.end, common)).filter(|offset| log.contains(offset))
+}
+
+/// The offset from which a follower's log, which ends at `end`, is known to differ from the leader's.
+pub(super) fn own_end_of(epochs: &LeaderEpochs, end: Offset, common: LogEnd) -> Offset {
+    let own = epochs.end_offset_for(common.epoch, end).end_offset;
+    own.min(common.offset)
+}
+
+/// A position that asks a leader where `epoch` ends in its log. No log reaches that offset, so
+/// [`judge`] answers with `Cut::Diverged` and that end, in every release.
+pub fn past_end_of(epoch: LeaderEpoch) -> Position {
+    Position {
+        end: LogEnd {
+            epoch,
+            offset: Offset(i64::MAX),
+        },
+        high_watermark: Offset::ZERO,
+    }
 }
 
 /// Whether `log`, whose epochs are `epochs`, has every record of another log that ends at `other`, except for records that were deleted.
@@ -88,7 +105,6 @@ pub fn contains(epochs: &LeaderEpochs, log: Range<Offset>, other: LogEnd) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::model::LeaderEpoch;
 
     fn epochs(starts: &[(i32, i64)]) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::default();

@@ -6,9 +6,10 @@ The archives in tests/releases hold this state, so never change what is written 
 
 from __future__ import annotations
 
+import contextlib
 import pathlib
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness.live_files import find
@@ -138,8 +139,8 @@ def write_losses(cluster: LocalCluster, binary: str) -> None:
     for value in ("the victim", "intact"):
         send(damaged, DAMAGED, value.ljust(LARGE_BYTES, "."))
     write_batches(cluster, SHORTENED, 1, SURVIVING_VALUES)
-    commit(cluster, GROUP_WITHOUT_EPOCH, leader_epoch=-1)
-    commit(cluster, GROUP_WITH_EPOCH, leader_epoch=0)
+    commit(cluster, GROUP_WITHOUT_EPOCH, TopicPartition(SHORTENED, 0, LOST_END))
+    commit(cluster, GROUP_WITH_EPOCH, TopicPartition(SHORTENED, 0, LOST_END, leader_epoch=0))
     begin_deferred_transaction(cluster, UNSYNCED)
     cluster.script("kill", LOSING_NODE)
     (segment,) = find(cluster.path(LOSING_NODE, ""), f"*/{DAMAGED}-0/*.log")
@@ -148,17 +149,33 @@ def write_losses(cluster: LocalCluster, binary: str) -> None:
         file.write(b"garbage")
     cluster.script("restart", LOSING_NODE, "--binary", under_new_boot_id(binary, cluster.folder))
     write_batches(cluster, SHORTENED, 1, LATER_VALUES)
-    commit(cluster, GROUP_AFTER_LOSS, leader_epoch=-1)
+    commit(cluster, GROUP_AFTER_LOSS, TopicPartition(SHORTENED, 0, LOST_END))
     # After this clean stop, only the marks show the losses.
     cluster.script("restart", LOSING_NODE)
     cluster.await_whole()
     check_groups(cluster)
 
 
-def commit(cluster: LocalCluster, group: str, leader_epoch: int) -> None:
+def commit(cluster: LocalCluster, group: str, offset: TopicPartition) -> None:
+    # A fetch of offsets waits for the coordinator, and a commit does not.
+    committed_offset(cluster, group, offset.topic)
     consumer = Consumer(as_super_user(cluster) | {"group.id": group})
-    consumer.commit(offsets=[TopicPartition(SHORTENED, 0, LOST_END, leader_epoch=leader_epoch)], asynchronous=False)
+    consumer.commit(offsets=[offset], asynchronous=False)
     consumer.close()
+
+
+def committed_offset(cluster: LocalCluster, group: str, topic: str) -> int:
+    def fetch() -> list[TopicPartition]:
+        with contextlib.closing(Consumer(as_super_user(cluster) | {"group.id": group})) as consumer:
+            try:
+                return consumer.committed([TopicPartition(topic, 0)], WAIT_S)
+            except KafkaException as error:
+                # librdkafka does not retry this, which a new or moving coordinator can cause.
+                if error.args[0].code() != KafkaError.NOT_COORDINATOR:
+                    raise
+                return []
+
+    return int(until(f"{group} has a coordinator", fetch)[0].offset)
 
 
 def check_groups(cluster: LocalCluster) -> None:
@@ -166,10 +183,8 @@ def check_groups(cluster: LocalCluster) -> None:
     assert consume(cluster, SHORTENED) == SURVIVING_VALUES + LATER_VALUES, f"{SHORTENED} has other records"
     expected = {GROUP_WITHOUT_EPOCH: len(SURVIVING_VALUES), GROUP_WITH_EPOCH: len(SURVIVING_VALUES), GROUP_AFTER_LOSS: LOST_END}
     for group, offset in expected.items():
-        consumer = Consumer(as_super_user(cluster) | {"group.id": group})
-        (committed,) = consumer.committed([TopicPartition(SHORTENED, 0)], WAIT_S)
-        consumer.close()
-        assert committed.offset == offset, f"{group} continues at {committed.offset} instead of {offset}"
+        committed = committed_offset(cluster, group, SHORTENED)
+        assert committed == offset, f"{group} continues at {committed} instead of {offset}"
 
 
 def try_commit(cluster: LocalCluster, transactional_id: str) -> int:

@@ -10,13 +10,13 @@ import json
 import pathlib
 import subprocess
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import KafkaError, Producer, TopicPartition
 
 from harness.live_files import find
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 
 from .features import NODES, as_super_user, consume, produce
-from .level_7 import begin_transaction, end_offset, send
+from .level_7 import begin_transaction, commit, committed_offset, end_offset, send
 
 MIRRORED, STATE = TOPICS = ("mirrored", "__corelog_mirror")
 GROUP = "mirrored-readers"
@@ -62,7 +62,7 @@ def expect_files(binary: str, folder: pathlib.Path) -> None:
 def check(cluster: LocalCluster, source: LocalCluster, binary: str, round_number: int = 1) -> None:
     """The topic refuses producers, and the mirror of `binary` continues where the last one stopped. Rounds count from 1."""
     assert produce(as_super_user(cluster), MIRRORED, "refused") == KafkaError.POLICY_VIOLATION
-    assert committed_offset(cluster) == FIRST_ROUND_OFFSET + round_number
+    assert committed_offset(cluster, GROUP, MIRRORED) == FIRST_ROUND_OFFSET + round_number
     status = subprocess.run([binary, "mirror", "status", "--json", "-b", cluster.bootstrap], stdout=subprocess.PIPE, check=False)
     assert [row["topic"] for row in json.loads(status.stdout)["partitions"]] == [MIRRORED], status.stdout
     copy_round(cluster, source, binary, round_number)
@@ -72,26 +72,16 @@ def copy_round(cluster: LocalCluster, source: LocalCluster, binary: str, round_n
     """Adds a record and a commit to the source, and runs a mirror until both are copied."""
     end = FIRST_ROUND_OFFSET + round_number + 1
     assert produce(as_super_user(source), MIRRORED, f"round {round_number}") is None
-    committed_offset(source)
-    consumer = Consumer(as_super_user(source) | {"group.id": GROUP})
-    consumer.commit(offsets=[TopicPartition(MIRRORED, 0, end)], asynchronous=False)
-    consumer.close()
+    commit(source, GROUP, TopicPartition(MIRRORED, 0, end))
     command = [str(binary), "mirror", "run", "--source", source.bootstrap, "--topics", MIRRORED, "-b", cluster.bootstrap]
     with subprocess.Popen(command) as mirror:
         try:
-            until("the record and the commit are copied", lambda: mirror.poll() is not None or committed_offset(cluster) == end)
+            until("the commit is copied", lambda: mirror.poll() is not None or committed_offset(cluster, GROUP, MIRRORED) == end)
         finally:
             mirror.terminate()
     assert mirror.returncode == 0, f"the mirror exited with {mirror.returncode}"
     assert consume(cluster, MIRRORED, isolation="read_committed") == [f"round {number}" for number in range(round_number + 1)]
     assert end_offset(cluster, MIRRORED) == end
-
-
-def committed_offset(cluster: LocalCluster) -> int:
-    consumer = Consumer(as_super_user(cluster) | {"group.id": GROUP})
-    (committed,) = consumer.committed([TopicPartition(MIRRORED, 0)], WAIT_S)
-    consumer.close()
-    return committed.offset
 
 
 def promote(cluster: LocalCluster, source: LocalCluster, binary: str) -> None:

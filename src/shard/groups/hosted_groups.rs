@@ -2,12 +2,14 @@
 //! coordinator: it answers pending requests, queues records for the log, and sets the timer to the next deadline.
 
 mod jobs;
+mod late_commits;
 mod offset_fetch;
 mod transactions;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::{Rc, Weak};
 
+use self::late_commits::{Commit, QueuedCommits};
 use crate::command::GroupReply;
 use crate::context::ShardContext;
 use crate::coordinators::batches::{StateBatch, VerifiedProducer};
@@ -57,6 +59,7 @@ pub struct HostedGroups {
     has_deletions: Cell<bool>,
     /// The writes to append at the end of this event-loop iteration.
     writes: RefCell<Vec<QueuedWrite>>,
+    queued_commits: RefCell<QueuedCommits>,
     /// The number of `run_in_slices` calls in progress.
     sliced_count: Cell<usize>,
     usage: Usage,
@@ -85,6 +88,7 @@ impl HostedGroups {
             ),
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
+            queued_commits: RefCell::default(),
             sliced_count: Cell::new(0),
             usage: context.budgets().groups.usage(),
         });
@@ -309,14 +313,18 @@ impl HostedCoordinator for HostedGroups {
     }
 
     fn execute(self: &Rc<Self>, request: GroupRequest, slot: ReplySlot<GroupReply>) {
-        if let GroupRequest::Commit(CommitRequest {
-            transaction: Some(transaction),
-            ..
-        }) = &request
-        {
-            let committing = self.clone().commit_in(transaction.clone(), request, slot);
-            executor::spawn_local(committing).detach();
-            return;
+        if let GroupRequest::Commit(request) = request {
+            return match request.transaction.clone() {
+                Some(transaction) => {
+                    executor::spawn_local(self.clone().commit_in(transaction, request, slot))
+                        .detach()
+                }
+                None => self.commit(Commit {
+                    request,
+                    producer: None,
+                    slot,
+                }),
+            };
         }
         let unasked = self.unasked_partitions(&request);
         if !unasked.is_empty() {

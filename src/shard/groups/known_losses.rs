@@ -1,8 +1,8 @@
-//! Caches what partitions have lost in crashes, so that OffsetFetch asks each leader only once per leader epoch.
+//! Caches what partitions have lost in crashes, so that a shard asks each leader only once per leader epoch.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,12 +12,14 @@ use futures_lite::{FutureExt, future};
 use crate::context::ShardContext;
 use crate::transaction_calls::calls::TransactionCalls;
 use corelog_base::model::losses::{LOST_TAILS_MAX, Losses, LostTail};
-use corelog_base::model::{LeaderEpoch, TopicPartition};
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_coordinator::group::LossReports;
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
+use corelog_metadata::ClusterLevel;
+use corelog_partition::recovery::standing::has_writable_leader;
 
-/// How long OffsetFetch waits for the leaders. See `UNSTABLE_MAX` for the offsets of the silent ones.
+/// How long OffsetFetch or an offset commit waits for the leaders. See `UNSTABLE_MAX` for the offsets of the silent ones.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The pause before a leader is asked again. It may not know yet that it leads.
@@ -45,7 +47,12 @@ pub struct KnownLosses {
     calls: TransactionCalls,
     /// At most one entry for each partition of the cluster.
     partitions: RefCell<BTreeMap<TopicPartition, Known>>,
+    /// Empty outside `with_high_watermarks`, because an older high watermark proves nothing about a commit.
+    high_watermarks: RefCell<HighWatermarks>,
 }
+
+/// Each with the leader epoch in which it was asked for.
+pub type HighWatermarks = BTreeMap<TopicPartition, (LeaderEpoch, Offset)>;
 
 impl KnownLosses {
     pub fn new(context: &Rc<ShardContext>, calls: &TransactionCalls) -> Self {
@@ -53,6 +60,7 @@ impl KnownLosses {
             context: context.clone(),
             calls: calls.clone(),
             partitions: RefCell::default(),
+            high_watermarks: RefCell::default(),
         }
     }
 
@@ -125,7 +133,7 @@ impl KnownLosses {
                 if let Some(earlier) = self.losses(id) {
                     losses.tails.extend(&earlier.tails);
                     // The sort is stable, so the new report of a tail replaces the earlier one.
-                    let key = |tail: &LostTail| Reverse((tail.found_at, tail.epoch));
+                    let key = |tail: &LostTail| Reverse(tail.epoch);
                     losses.tails.sort_by_key(key);
                     losses.tails.dedup_by_key(|tail| key(tail));
                     losses.tails.truncate(LOST_TAILS_MAX);
@@ -145,6 +153,37 @@ impl KnownLosses {
         }
     }
 
+    /// Asks the leaders that have reported their losses in the current epoch. Waits for at most `WAIT_MAX`.
+    pub async fn ask_high_watermarks(&self, ids: BTreeSet<TopicPartition>) -> HighWatermarks {
+        let reported = ids.into_iter().filter_map(|id| {
+            let epoch = self.leader_epoch(id)?;
+            (self.partitions.borrow().get(&id)?.asked == Some((epoch, None))).then_some((id, epoch))
+        });
+        let (mut unanswered, mut found) = (Vec::from_iter(reported), HighWatermarks::new());
+        let asking = async {
+            loop {
+                let ids: Vec<_> = unanswered.iter().map(|(id, _)| *id).collect();
+                let offsets = self.calls.high_watermarks(&ids).await;
+                let answers = unanswered.iter().zip(offsets);
+                found.extend(answers.filter_map(|(&(id, epoch), end)| Some((id, (epoch, end?)))));
+                unanswered.retain(|(id, _)| !found.contains_key(id));
+                if unanswered.is_empty() {
+                    return;
+                }
+                executor::sleep(RETRY_PAUSE).await;
+            }
+        };
+        let _late = executor::timeout(WAIT_MAX, asking).await;
+        found
+    }
+
+    /// Shows `found` to the coordinator while `commit` runs.
+    pub fn with_high_watermarks(&self, found: HighWatermarks, commit: impl FnOnce()) {
+        self.high_watermarks.replace(found);
+        commit();
+        self.high_watermarks.take();
+    }
+
     pub fn forget_deleted_topics(&self) {
         let image = self.context.committed_image();
         let mut partitions = self.partitions.borrow_mut();
@@ -160,8 +199,17 @@ impl LossReports for KnownLosses {
     fn leader_epoch(&self, id: TopicPartition) -> Option<LeaderEpoch> {
         let image = self.context.committed_image();
         let state = image.partition(id)?;
-        let is_closed = state.leader.is_none() || state.has_unverified_leader();
+        let is_closed = !has_writable_leader(state);
         Some(LeaderEpoch(state.leader_epoch.0 - i32::from(is_closed)))
+    }
+
+    fn high_watermark(&self, id: TopicPartition) -> Option<Offset> {
+        let (epoch, offset) = *self.high_watermarks.borrow().get(&id)?;
+        (self.leader_epoch(id) == Some(epoch)).then_some(offset)
+    }
+
+    fn may_tag_expire_time(&self) -> bool {
+        self.context.committed_image().level() >= ClusterLevel::RisingBounds
     }
 
     fn awaits_report(&self, id: TopicPartition) -> bool {

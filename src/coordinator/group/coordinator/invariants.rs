@@ -83,7 +83,7 @@ mod tests {
             commit_time: TimestampMs(0),
             expire_time: TimestampMs::NONE,
             topic_id: TopicId::ZERO,
-            accepted_in: LeaderEpoch::FIRST,
+            accepted_in: None,
         };
         let topic = TopicName::new("t").unwrap();
         coordinator.apply_to(id.clone(), |group| {

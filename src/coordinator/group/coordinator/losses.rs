@@ -1,12 +1,13 @@
-//! Connects OffsetFetch to what the partitions' leaders have reported about lost records.
+//! Connects offset commits and OffsetFetch to what the partitions' leaders have reported about lost records.
 
 use std::fmt::Debug;
 use std::rc::Rc;
 
 use super::Coordinator;
-use crate::group::request::FetchOffsetsRequest;
+use crate::group::id::Generation;
+use crate::group::request::{CommitRequest, FetchOffsetsRequest, OffsetToCommit};
 use corelog_base::model::losses::Losses;
-use corelog_base::model::{LeaderEpoch, TopicPartition};
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 
 pub trait LossReports: Debug {
     /// What the partition's log has lost, if its leader has reported that.
@@ -17,6 +18,12 @@ pub trait LossReports: Debug {
 
     /// Whether consumers should wait for the report of a partition whose leader is missing or silent.
     fn awaits_report(&self, partition: TopicPartition) -> bool;
+
+    /// The partition's high watermark, if its leader was asked after the current commit had arrived.
+    fn high_watermark(&self, partition: TopicPartition) -> Option<Offset>;
+
+    /// Whether all nodes can read an offset record that has both an expire time and the epoch at its commit.
+    fn may_tag_expire_time(&self) -> bool;
 }
 
 /// Extends the released `Coordinator`.
@@ -25,6 +32,10 @@ pub trait RewindsOffsets {
 
     /// The partitions for which `request` would return an offset.
     fn committed_partitions(&self, request: &FetchOffsetsRequest) -> Vec<TopicPartition>;
+
+    /// The offsets of `request` that can follow records of an earlier leader epoch: a consumer commits them, and the group has not committed
+    /// in the current epoch yet.
+    fn possibly_late<'a>(&self, request: &'a CommitRequest) -> Vec<&'a OffsetToCommit>;
 }
 
 impl<T> RewindsOffsets for Coordinator<T> {
@@ -48,5 +59,22 @@ impl<T> RewindsOffsets for Coordinator<T> {
                 partition: fetched.partition,
             })
             .collect()
+    }
+
+    fn possibly_late<'a>(&self, request: &'a CommitRequest) -> Vec<&'a OffsetToCommit> {
+        let group = self.groups.get(&request.group);
+        let is_consumer = request.generation != Generation::NONE || request.transaction.is_some();
+        let is_possibly_late = |wanted: &&OffsetToCommit| {
+            let (topic, partition) = (wanted.topic_id, wanted.partition);
+            let current = (self.losses.as_ref())
+                .and_then(|reports| reports.leader_epoch(TopicPartition { topic, partition }));
+            // A tool commits without a leader epoch, and may set any offset.
+            (is_consumer || wanted.leader_epoch.is_known())
+                && current.is_some_and(|current| {
+                    wanted.leader_epoch.max(LeaderEpoch::FIRST) < current
+                        && !group.is_some_and(|group| group.has_committed_since(wanted, current))
+                })
+        };
+        request.offsets.iter().filter(is_possibly_late).collect()
     }
 }

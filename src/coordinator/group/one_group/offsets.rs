@@ -101,9 +101,11 @@ impl<T> Group<T> {
             if checked.is_ok() {
                 self.offsets
                     .begin(&wanted.topic, wanted.topic_id, wanted.partition, producer);
-                let accepted_in = epoch_at_commit(&wanted, context.losses);
+                let accepted_in = context
+                    .losses
+                    .and_then(|reports| epoch_at_commit(&wanted, reports));
                 let stored = StoredOffset {
-                    accepted_in: accepted_in.unwrap_or(LeaderEpoch::FIRST),
+                    accepted_in,
                     offset: wanted.offset,
                     leader_epoch: wanted.leader_epoch,
                     metadata: wanted.metadata.into(),
@@ -111,7 +113,12 @@ impl<T> Group<T> {
                     expire_time,
                     topic_id: wanted.topic_id,
                 };
-                records.push(self.offset_record(&wanted.topic, wanted.partition, &stored));
+                records.push(self.offset_record(
+                    &wanted.topic,
+                    wanted.partition,
+                    &stored,
+                    context.losses,
+                ));
                 offsets.push(CommittingOffset {
                     index,
                     topic: wanted.topic,
@@ -155,6 +162,14 @@ impl<T> Group<T> {
             return Err(GroupError::CommitTooLarge);
         }
         Ok(())
+    }
+
+    /// Whether the partition's committed offset was accepted in `epoch` or later.
+    pub fn has_committed_since(&self, wanted: &OffsetToCommit, epoch: LeaderEpoch) -> bool {
+        let (stored, _) = self
+            .offsets
+            .get_with_stability(&wanted.topic, wanted.partition);
+        stored.is_some_and(|stored| stored.accepted_in >= Some(epoch))
     }
 
     pub fn fetch(
@@ -267,8 +282,14 @@ impl<T> Group<T> {
         topic: &TopicName,
         partition: PartitionIndex,
         stored: &StoredOffset,
+        reports: Option<&dyn LossReports>,
     ) -> GroupRecord {
-        let value = stored.value();
+        let mut value = stored.value();
+        if value.expire_time != TimestampMs::NONE
+            && !reports.is_some_and(LossReports::may_tag_expire_time)
+        {
+            value.accepted_in = None;
+        }
         GroupRecord {
             key: encode_offset_key(self.id(), topic, partition),
             value: Some(value.encode()),
@@ -289,14 +310,20 @@ impl<T> Group<T> {
     }
 }
 
-/// `None` for a commit with a leader epoch of its own.
-fn epoch_at_commit(
-    wanted: &OffsetToCommit,
-    reports: Option<&dyn LossReports>,
-) -> Option<LeaderEpoch> {
+/// An offset beyond the high watermark cannot follow records of the current epoch, so its commit is late: it refers to lost records.
+fn epoch_at_commit(wanted: &OffsetToCommit, reports: &dyn LossReports) -> Option<LeaderEpoch> {
     let (topic, partition) = (wanted.topic_id, wanted.partition);
-    let reports = reports.filter(|_| !wanted.leader_epoch.is_known())?;
-    reports.leader_epoch(TopicPartition { topic, partition })
+    let id = TopicPartition { topic, partition };
+    let beyond = reports
+        .high_watermark(id)
+        .filter(|end| *end < wanted.offset);
+    beyond
+        .and_then(|_| {
+            reports
+                .losses(id)?
+                .lost_epoch(wanted.offset, wanted.leader_epoch)
+        })
+        .or_else(|| reports.leader_epoch(id))
 }
 
 fn fetched(

@@ -12,11 +12,12 @@ use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
 /// 1      offset i64                      metadata string           commit time i64   expire time i64
 /// 2      offset i64                      metadata string           commit time i64
 /// 3      offset i64   leader epoch i32   metadata string           commit time i64
-/// 4      offset i64   leader epoch i32   metadata compact string   commit time i64   tagged: 0 = topic id, 16 bytes; 10000 = `accepted_in`, i32
+/// 4      offset i64   leader epoch i32   metadata compact string   commit time i64   tagged: 0 = topic id, 16 bytes; 10000 = `accepted_in`, i32;
+///                                                                                    10001 = expire time, i64
 /// ```
 ///
-/// Corelog writes version 4, as Kafka 4.4 does, with the topic id if it is known. If the client sets its own retention time, Corelog writes
-/// version 1, the only version with an expire time.
+/// Corelog writes version 4, as Kafka 4.4 does, with the topic id if it is known. An expire time without `accepted_in` is written as version 1,
+/// which Kafka and release 0.4.0 understand.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetValue<'a> {
     pub offset: Offset,
@@ -26,25 +27,31 @@ pub struct OffsetValue<'a> {
     /// If `NONE`, `offsets.retention.minutes` decides when the offset expires.
     pub expire_time: TimestampMs,
     pub topic_id: TopicId,
-    /// For a commit without a leader epoch: the partition's epoch when the coordinator accepted it. `FIRST` if that is not recorded.
-    pub accepted_in: LeaderEpoch,
+    /// The newest leader epoch in which the group can have read the records before `offset`. The coordinator sets it, because a client's
+    /// `leader_epoch` can be missing or outdated.
+    pub accepted_in: Option<LeaderEpoch>,
 }
 
 const WITH_EXPIRE_TIME: i16 = 1;
 const WITH_LEADER_EPOCH: i16 = 3;
 const FLEXIBLE: i16 = 4;
 const TOPIC_ID_TAG: u32 = 0;
-/// Corelog's own tag, far from those that Kafka may add.
+/// Corelog's own tags, far from those that Kafka may add.
 const ACCEPTED_IN_TAG: u32 = 10_000;
+const EXPIRE_TIME_TAG: u32 = 10_001;
 
 impl<'a> OffsetValue<'a> {
-    /// The topic id, if `encode` cannot store it: a value with an expire time is written as version 1, which has no topic id field.
+    fn needs_version_1(&self) -> bool {
+        self.expire_time != TimestampMs::NONE && self.accepted_in.is_none()
+    }
+
+    /// The topic id, if `encode` cannot store it: version 1 has no topic id field.
     pub fn omitted_topic_id(&self) -> Option<TopicId> {
-        (self.expire_time != TimestampMs::NONE).then_some(self.topic_id)
+        self.needs_version_1().then_some(self.topic_id)
     }
 
     pub fn encode(&self) -> Bytes {
-        if self.expire_time != TimestampMs::NONE {
+        if self.needs_version_1() {
             let mut writer = FieldWriter::new(WITH_EXPIRE_TIME, 26 + self.metadata.len());
             writer.i64(self.offset.0);
             writer.string(self.metadata);
@@ -57,8 +64,9 @@ impl<'a> OffsetValue<'a> {
         writer.i32(self.leader_epoch.0);
         writer.compact_string(self.metadata);
         writer.i64(self.commit_time.0);
-        let (topic_id, accepted_in) =
-            (self.topic_id.0.as_bytes(), self.accepted_in.0.to_be_bytes());
+        let topic_id = self.topic_id.0.as_bytes();
+        let accepted_in = self.accepted_in.map(|epoch| epoch.0.to_be_bytes());
+        let expire_time = self.expire_time.0.to_be_bytes();
         writer.tagged_fields(&[
             (
                 TOPIC_ID_TAG,
@@ -66,7 +74,11 @@ impl<'a> OffsetValue<'a> {
             ),
             (
                 ACCEPTED_IN_TAG,
-                (self.accepted_in > LeaderEpoch::FIRST).then_some(&accepted_in[..]),
+                accepted_in.as_ref().map(|bytes| &bytes[..]),
+            ),
+            (
+                EXPIRE_TIME_TAG,
+                (self.expire_time != TimestampMs::NONE).then_some(&expire_time[..]),
             ),
         ]);
         writer.finish()
@@ -88,16 +100,18 @@ impl<'a> OffsetValue<'a> {
         };
         let metadata = reader.string("metadata")?;
         let commit_time = TimestampMs(reader.i64("commit time")?);
-        let expire_time = match version == WITH_EXPIRE_TIME {
+        let mut expire_time = match version == WITH_EXPIRE_TIME {
             true => TimestampMs(reader.i64("expire time")?),
             false => TimestampMs::NONE,
         };
-        let (mut topic_id, mut accepted_in) = (TopicId::ZERO, LeaderEpoch::FIRST);
+        let (mut topic_id, mut accepted_in) = (TopicId::ZERO, None);
         reader.tagged_fields(|tag, mut field| {
             if tag == TOPIC_ID_TAG {
                 topic_id = TopicId(field.uuid("topic id")?);
             } else if tag == ACCEPTED_IN_TAG {
-                accepted_in = LeaderEpoch(field.i32("leader epoch at the commit")?);
+                accepted_in = Some(LeaderEpoch(field.i32("leader epoch at the commit")?));
+            } else if tag == EXPIRE_TIME_TAG {
+                expire_time = TimestampMs(field.i64("expire time")?);
             }
             Ok(())
         })?;
@@ -126,19 +140,24 @@ mod tests {
             commit_time: TimestampMs(0x0304),
             expire_time: TimestampMs::NONE,
             topic_id: TopicId::ZERO,
-            accepted_in: LeaderEpoch::FIRST,
+            accepted_in: None,
         }
     }
 
     #[test]
     fn the_epoch_at_the_commit_is_a_tagged_field() {
         let stamped = OffsetValue {
-            accepted_in: LeaderEpoch(7),
+            accepted_in: Some(LeaderEpoch(7)),
             ..value()
         };
         let bytes = stamped.encode();
         assert!(bytes.ends_with(b"\x01\x90\x4e\x04\0\0\0\x07"));
-        assert_eq!(OffsetValue::decode(&bytes), Ok(stamped));
+        assert_eq!(OffsetValue::decode(&bytes), Ok(stamped.clone()));
+        let expiring = OffsetValue {
+            expire_time: TimestampMs(9),
+            ..stamped
+        };
+        assert_eq!(OffsetValue::decode(&expiring.encode()), Ok(expiring));
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod deleted_topics;
 mod fake_cluster;
 mod joining;
 mod limits;
+mod lost_records;
 mod restarting;
 mod schedule;
 mod share_groups;

@@ -3,13 +3,14 @@
 use std::rc::Rc;
 
 use super::HostedGroups;
+use super::late_commits::Commit;
 use crate::command::{AppendReply, GroupReply, MarkerItem, PartitionError};
 use crate::coordinators::batches::VerifiedProducer;
 use crate::coordinators::state_writer::append_marker;
 use crate::groups::batch::LogWrite;
 use crate::reply_group::ReplySlot;
 use crate::verification::{VerifyRefusal, VerifyRequest};
-use corelog_coordinator::group::{GroupError, GroupRequest, OffsetTransaction};
+use corelog_coordinator::group::{CommitRequest, GroupError, OffsetTransaction};
 use corelog_partition::replica::ProducerRefusal;
 
 impl HostedGroups {
@@ -18,11 +19,15 @@ impl HostedGroups {
     pub(super) async fn commit_in(
         self: Rc<Self>,
         transaction: OffsetTransaction,
-        request: GroupRequest,
+        request: CommitRequest,
         slot: ReplySlot<GroupReply>,
     ) {
         match self.verify(transaction).await {
-            Ok(producer) => self.execute_for(Some(producer), request, slot),
+            Ok(producer) => self.commit(Commit {
+                request,
+                producer: Some(producer),
+                slot,
+            }),
             Err(error) => self.context.router().fill(slot, Err(error)),
         }
     }

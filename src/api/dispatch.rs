@@ -29,6 +29,7 @@ use crate::topics::{
     alter_partition_reassignments, create_partitions, create_topics, delete_topics,
     describe_topic_partitions, elect_leaders, list_partition_reassignments,
 };
+use crate::transactions::producer_client::ProducerClient;
 use crate::transactions::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
 };
@@ -145,6 +146,7 @@ pub fn dispatch(
             }
         }
     }
+    let producer_client = || ProducerClient::of(&client_id);
     match id.key {
         ApiKey::Produce => {
             let request = Produce::decode(&body.bytes, id.version).ok_or_else(|| DecodeError {
@@ -152,7 +154,9 @@ pub fn dispatch(
                 version: id.version,
                 reason: "a field is incomplete, or a string is not UTF-8".into(),
             })?;
-            shared(produce::start(context, id, request))
+            let client =
+                (request.transactional_id).map_or(ProducerClient::Other, |_| producer_client());
+            shared(produce::start(context, id, client, request))
         }
         ApiKey::Fetch => Ok(Dispatch {
             reply: fetch::dispatch(context, replies, id, body.decode()?),
@@ -192,7 +196,12 @@ pub fn dispatch(
         }
         ApiKey::WriteTxnMarkers => shared(write_txn_markers::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetCommit => shared(offset_commit::dispatch(context, id, body.decode()?)),
-        ApiKey::TxnOffsetCommit => shared(txn_offset_commit::dispatch(context, id, body.decode()?)),
+        ApiKey::TxnOffsetCommit => shared(txn_offset_commit::dispatch(
+            context,
+            id,
+            producer_client(),
+            body.decode()?,
+        )),
         ApiKey::OffsetFetch => shared(offset_fetch::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetDelete => shared(offset_delete::dispatch(context, id, body.decode()?)),
         ApiKey::JoinGroup => waiting(join_group::dispatch(
@@ -225,11 +234,21 @@ pub fn dispatch(
         )),
         ApiKey::ListGroups => shared(list_groups::dispatch(context, id, body.decode()?)),
         ApiKey::DeleteGroups => shared(delete_groups::dispatch(context, id, body.decode()?)),
-        ApiKey::AddPartitionsToTxn => {
-            shared(add_partitions_to_txn::dispatch(context, id, body.decode()?))
-        }
-        ApiKey::AddOffsetsToTxn => body.answer(context, add_offsets_to_txn::handle),
-        ApiKey::EndTxn => shared(end_txn::dispatch(context, id, body.decode()?)),
+        ApiKey::AddPartitionsToTxn => shared(add_partitions_to_txn::dispatch(
+            context,
+            id,
+            producer_client(),
+            body.decode()?,
+        )),
+        ApiKey::AddOffsetsToTxn => body.answer(context, |context, request, version| {
+            add_offsets_to_txn::handle(context, producer_client(), request, version)
+        }),
+        ApiKey::EndTxn => shared(end_txn::dispatch(
+            context,
+            id,
+            producer_client(),
+            body.decode()?,
+        )),
         ApiKey::DescribeTransactions => {
             shared(describe_transactions::dispatch(context, id, body.decode()?))
         }

@@ -120,6 +120,7 @@ pub fn recover_all(
                         .with_remote_log(image)
                 })
         })
+        .map(|to_open| opening::under_config(to_open, config))
         .map(opening::without_long_scan)
         .collect();
     for (index, log_dir) in log_dirs.in_use() {

@@ -2,9 +2,10 @@
 //! stay. Their names hold all the data, so they need no disk block and no sync of their own:
 //!
 //! ```text
-//! damage-<time>.loss          batches of a transaction may have been lost or aborted
+//! damage-<time>.loss          the log had damage, so batches of a transaction may have been lost or aborted
+//! ordered-<time>.loss         the two marks below cover the damage of that time, so no clock has to order it
 //! tail-<time>-<epoch>.loss    the newest records may have been lost, up to this leader epoch
-//! unsynced-<version>.loss     transactions that began before this metadata version may have lost unsynced batches
+//! unsynced-<version>.loss     transactions that began before this metadata version may have lost batches
 //! deferring-<id>.loss         no loss yet: the replica defers the syncs of transactions, so a power loss needs the mark above
 //! ```
 //!
@@ -27,6 +28,7 @@ pub enum LossMark {
     Unsynced(ImageVersion),
     /// Has the `page_cache::id`, so the mark itself shows a power loss, even if the start after it could not open the replica.
     DefersSyncs(u128),
+    Ordered(TimestampMs),
 }
 
 impl LossMark {
@@ -44,13 +46,10 @@ impl LossMark {
         atomic_file::remove(&dir.join(self.file_name())).map(drop)
     }
 
-    /// Returns the marks in `dir`, and removes the files of outdated ones.
-    pub fn load(dir: &Path) -> Result<Vec<Self>, FileError> {
-        let mut marks = Self::list(dir)?;
-        for outdated in Self::take_outdated(&mut marks) {
-            outdated.remove(dir)?;
-        }
-        Ok(marks)
+    /// Takes the outdated ones from `marks`, and removes their files.
+    pub fn remove_outdated(dir: &Path, marks: &mut Vec<Self>) -> Result<(), FileError> {
+        let outdated = Self::take_outdated(marks);
+        outdated.into_iter().try_for_each(|mark| mark.remove(dir))
     }
 
     /// Makes `marks` the only marks in `dir`, and syncs the new ones.
@@ -65,7 +64,7 @@ impl LossMark {
         outdated.try_for_each(|mark| mark.remove(dir))
     }
 
-    fn list(dir: &Path) -> Result<Vec<Self>, FileError> {
+    pub fn list(dir: &Path) -> Result<Vec<Self>, FileError> {
         let mut marks = Vec::new();
         for entry in fs::read_dir(dir).map_err(FileError::of("list", dir))? {
             let name = entry.map_err(FileError::of("list", dir))?.file_name();
@@ -79,6 +78,11 @@ impl LossMark {
         let (mut all, mut outdated) = (mem::take(marks), Vec::new());
         all.sort_unstable();
         all.dedup();
+        // The epoch tells which tails are the newest, because the clock may have been set back.
+        all.sort_by_key(|mark| match *mark {
+            Self::Tail(_, epoch) => Self::Tail(TimestampMs::NONE, epoch),
+            other => other,
+        });
         for kind in all
             .chunk_by(|left, right| mem::discriminant(left) == mem::discriminant(right))
             .rev()
@@ -98,6 +102,7 @@ impl LossMark {
     pub(crate) fn file_name(self) -> String {
         match self {
             Self::Damage(at) => format!("damage-{}{SUFFIX}", at.0),
+            Self::Ordered(at) => format!("ordered-{}{SUFFIX}", at.0),
             Self::Tail(at, epoch) => format!("tail-{}-{}{SUFFIX}", at.0, epoch.0),
             Self::Unsynced(before) => format!("unsynced-{}{SUFFIX}", before.0),
             Self::DefersSyncs(id) => format!("deferring-{id:x}{SUFFIX}"),
@@ -108,6 +113,7 @@ impl LossMark {
         let time = |text: &str| text.parse().ok().map(TimestampMs);
         match name.strip_suffix(SUFFIX)?.split_once('-')? {
             ("damage", at) => time(at).map(Self::Damage),
+            ("ordered", at) => time(at).map(Self::Ordered),
             ("deferring", id) => u128::from_str_radix(id, 16).ok().map(Self::DefersSyncs),
             ("unsynced", before) => Some(Self::Unsynced(ImageVersion(before.parse().ok()?))),
             ("tail", rest) => {
@@ -133,7 +139,16 @@ mod tests {
             mark.create(dir.path()).unwrap();
         }
         let expected: Vec<_> = (1..=newest).map(tail).chain([damage(10)]).collect();
-        assert_eq!(LossMark::load(dir.path()).unwrap(), expected);
+        let mut marks = LossMark::list(dir.path()).unwrap();
+        LossMark::remove_outdated(dir.path(), &mut marks).unwrap();
+        assert_eq!(marks, expected);
         assert_eq!(std::fs::read_dir(&dir).unwrap().count(), expected.len());
+    }
+
+    #[test]
+    fn the_tail_of_the_oldest_epoch_goes_first_although_the_clock_was_set_back() {
+        let tail = |epoch| LossMark::Tail(TimestampMs(100 - i64::from(epoch)), LeaderEpoch(epoch));
+        let mut marks = (0..=LOST_TAILS_MAX as i32).map(tail).collect();
+        assert_eq!(LossMark::take_outdated(&mut marks), [tail(0)]);
     }
 }

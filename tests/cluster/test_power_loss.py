@@ -12,39 +12,11 @@ from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
-from scenarios.disks import AS_ROOT, await_detached, shut_down
 from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
+from volumes import NEVER_SYNCED, SYNCED_S, Volume, restart
 
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
-# The records of such a topic stay in the ack buffer, so a remount loses them.
-NEVER_SYNCED = "flush.ms=3600000"
-# flush.ms, and then the time until the broker has stored how far it has synced.
-SYNCED_S = 4
-UNSTABLE_OFFSET_COMMIT, TRANSACTION_ABORTABLE = 88, 120
-
-
-class Volume:
-    def __init__(self, path):
-        self.path, self.image = path, path.with_suffix(".img")
-        path.mkdir()
-        run("truncate", "--size", "1G", self.image)
-        run("mkfs.ext4", "-q", "-E", f"root_owner={os.getuid()}:{os.getgid()}", self.image)
-        self.mount()
-
-    def mount(self):
-        run(*AS_ROOT, "mount", "-o", "loop,noatime", self.image, self.path)
-
-    def remove(self):
-        # Lazy, because the kernel closes the files of a killed process's io_uring in the background.
-        run(*AS_ROOT, "umount", "--lazy", self.path)
-        await_detached(self.image, self.path)
-
-    def drop_out(self, cluster, node):
-        os.kill(cluster.pids[node], signal.SIGKILL)
-        shut_down(self.path)
-        cluster.script("kill", node)
-        self.remove()
-        self.mount()
+UNKNOWN_PRODUCER_ID, UNSTABLE_OFFSET_COMMIT = 59, 88
 
 
 @pytest.fixture(scope="class")
@@ -53,20 +25,6 @@ def volume(folder):
     mounted = Volume(folder / "volume-1")
     yield mounted
     mounted.remove()
-
-
-def restart(cluster, *nodes):
-    for node in nodes:
-        cluster.script("restart", node, "--no-wait")
-    for node in nodes:
-        until(f"node {node} is ready", lambda node=node: is_ready(cluster, node))
-
-
-def is_ready(cluster, node):
-    try:
-        return bool(cluster.page(node, "/readyz"))
-    except OSError:
-        return False
 
 
 def expect_no_damage(cluster, volume):
@@ -186,20 +144,14 @@ class TestDeferredSyncs:
                 end = {name: state[name] for name in ("TransactionalId", "ProducerId", "ProducerEpoch")}
                 return wire.ask("EndTxn", {**end, "Committed": True}, 3)["ErrorCode"]
 
-            until("the commit is refused", lambda: first_attempt() == TRANSACTION_ABORTABLE)
+            until("the commit is refused", lambda: first_attempt() == UNKNOWN_PRODUCER_ID)
         with pytest.raises(KafkaException) as failure:
             producer.commit_transaction(WAIT_S)
         assert failure.value.args[0].txn_requires_abort()
         producer.abort_transaction(WAIT_S)
         assert [len(read_committed(cluster, name)) for name in ("debit", "credit")] == [debit_count, 2]
 
-        # The producer's sequence is ahead of the log, so it must abort once more, and then takes a new epoch.
-        producer.begin_transaction()
-        producer.produce("debit", b"refused")
-        with pytest.raises(KafkaException) as failure:
-            producer.commit_transaction(WAIT_S)
-        assert failure.value.args[0].txn_requires_abort()
-        producer.abort_transaction(WAIT_S)
+        # The producer has taken a new epoch, so the lost batches leave no gap in its sequences.
         debit_count += begin_large_transfer(volume, producer)
         producer.commit_transaction(WAIT_S)
         until("the next transaction is visible", lambda: len(read_committed(cluster, "debit")) == debit_count)
@@ -260,6 +212,13 @@ def test_a_replica_whose_second_volume_was_remounted_is_not_eligible(volume, sta
     assert not find(volume.path, "**/__set_aside")
 
 
+def expect_refusal(producer):
+    """The second code says that the coordinator has lost the producer too."""
+    with pytest.raises(KafkaException, match="UNKNOWN_PRODUCER_ID|INVALID_PRODUCER_ID_MAPPING") as failure:
+        producer.commit_transaction(WAIT_S)
+    assert failure.value.args[0].txn_requires_abort()
+
+
 def overwrite_debit(data):
     for path in [*data.glob("debit-0/*.log"), *data.glob("__journal/*")]:
         with path.open("r+b") as file:
@@ -293,13 +252,11 @@ def test_a_transaction_that_has_lost_a_batch_does_not_commit_and_the_next_one_do
     for _ in range(2):
         cluster.script("kill", brokers)
         restart(cluster, brokers)
-    with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
-        producer.commit_transaction(WAIT_S)
+    expect_refusal(producer)
     producer = begin_transfer(cluster)
-    if brokers == 1:
-        # The earlier loss does not count against this transaction. A loss on another broker still may, because of clock skew.
-        cluster.script("stop", 1)
-        restart(cluster, 1)
+    # The earlier loss does not count against this transaction.
+    cluster.script("stop", brokers)
+    restart(cluster, brokers)
     producer.commit_transaction(WAIT_S)
     expect_one_transfer(cluster)
 
@@ -317,8 +274,7 @@ def test_a_transaction_that_has_lost_a_batch_on_every_replica_does_not_commit(st
         cluster.script("kill", node)
         damage(cluster.path(node, "data"))
     restart(cluster, 2, 3)
-    with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
-        producer.commit_transaction(WAIT_S)
+    expect_refusal(producer)
     assert read_committed(cluster, "credit") == []
 
 
@@ -355,8 +311,7 @@ def test_a_follower_that_has_copied_a_damaged_log_fails_the_commit_as_leader(sta
     restart(cluster, 3, 2)
     debit.await_isr(2, 3)
     await_preferred_leader(debit, 2)
-    with pytest.raises(KafkaException, match="FENCED"):
-        producer.commit_transaction(WAIT_S)
+    expect_refusal(producer)
 
 
 @pytest.mark.long
@@ -378,8 +333,7 @@ def test_a_damaged_log_that_moves_beside_a_silent_leader_fails_the_commit(start_
     start_reassignment(cluster, "other", 3, range(8))
     reassign(cluster, "debit", 3)
     os.kill(cluster.pids[2], signal.SIGCONT)
-    with pytest.raises(KafkaException, match="FENCED"):
-        producer.commit_transaction(WAIT_S)
+    expect_refusal(producer)
 
 
 @pytest.mark.long
@@ -452,10 +406,11 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
     time.sleep(SYNCED_S)
     volume.drop_out(cluster, 1)
     restart(cluster, 1)
+    topic.await_isr(1)
+    commit(cluster, "late", 5, epoch=0)
     topic.confirm(1, "0123456")
     first_new = topic.shown(1).index("0")
     assert first_new < 5, "the remount has lost records"
-    commit(cluster, "late", 5, epoch=0)
     reassign(cluster, "t", 3)
     until("all know the new leader", lambda: all(topic.state(node).leader == 3 for node in (1, 2, 3)))
     assert committed(cluster, "late") == first_new
@@ -464,6 +419,24 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
     restart(cluster, 1, 2, 3)
     topic.await_isr(3)
     assert committed(cluster, "late") == first_new
+
+
+@pytest.mark.long
+def test_a_consumer_skips_no_new_record_after_a_late_commit_that_the_log_has_already_passed(volume, start_cluster):
+    """The broker cannot tell this commit from one of sarama that follows the new records. The consumer checks its leader epoch."""
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
+    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic.confirm(1, "abcde")
+    time.sleep(SYNCED_S)
+    volume.drop_out(cluster, 1)
+    restart(cluster, 1)
+    topic.confirm(1, "0123456")
+    assert topic.shown(1).index("0") < 5, "the remount has lost records"
+    commit(cluster, "late", 5, epoch=0)
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "late"})
+    consumer.assign([TopicPartition("t", 0)])
+    assert consumer.poll(WAIT_S).value() == b"0"
+    consumer.close()
 
 
 @pytest.mark.long

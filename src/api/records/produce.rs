@@ -12,6 +12,7 @@ use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
 use crate::owners::ByOwner;
 use crate::reply::{PendingReply, RequestId};
+use crate::transactions::producer_client::ProducerClient;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{TopicPartition, TransactionFlow, TransactionalId};
 use corelog_base::record::compression::Codec;
@@ -23,17 +24,22 @@ use corelog_shard::command::{AppendItem, AppendRequest, Command, ProducerTransac
 const ZSTD_FROM: i16 = 7;
 
 /// From this version on, the partition leader adds the partition to the transaction, and the producer sends no AddPartitionsToTxn (KIP-890).
-const TRANSACTION_V2_FROM: i16 = 12;
+pub(super) const TRANSACTION_V2_FROM: i16 = 12;
 
 /// `acks=all`: respond once every in-sync replica has the batch.
 const ACKS_ALL: i16 = -1;
 
 /// For a request that the `kafka-protocol` crate has decoded.
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) -> PendingReply {
-    start(context, id, Produce::from(&request))
+    start(context, id, ProducerClient::Other, Produce::from(&request))
 }
 
-pub(crate) fn start(context: &ApiContext, id: RequestId, request: Produce<'_>) -> PendingReply {
+pub(crate) fn start(
+    context: &ApiContext,
+    id: RequestId,
+    client: ProducerClient,
+    request: Produce<'_>,
+) -> PendingReply {
     context.shard.send_turns().on_produce();
     if request
         .topics
@@ -121,7 +127,9 @@ pub(crate) fn start(context: &ApiContext, id: RequestId, request: Produce<'_>) -
         asked
             .for_each(|index, answer| {
                 results.slots[index].answer =
-                    Some(answer.map_err(|error| Refusal::of_append(&error, id)));
+                    Some(answer.map_err(|error| {
+                        Refusal::of_append(&error, id).for_client(client, &error)
+                    }));
             })
             .await;
         respond(&context, id, acks, results)

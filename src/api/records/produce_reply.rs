@@ -12,12 +12,14 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::leader_hints::LeaderHints;
+use super::produce::TRANSACTION_V2_FROM;
 use super::produce_request::{FLEXIBLE_FROM, ProducedTopic, TOPIC_IDS_FROM};
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::Operation;
 use crate::owners::Few;
 use crate::reply::{Reply, RequestId};
+use crate::transactions::producer_client::ProducerClient;
 use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::varint;
@@ -279,11 +281,16 @@ fn partition_response(
             .with_log_append_time_ms(done.log_append_time.map_or(-1, |time| time.0))
             .with_log_start_offset(done.log_start.0),
         Err(refusal) => {
+            // Java repeats a batch that gets UNKNOWN_PRODUCER_ID and -1 until it times out. With 0 it aborts, and restarts at sequence 0. In
+            // the classic flow it can keep its epoch meanwhile, and its next batch would count as a duplicate.
+            let ends_retries =
+                refusal.error == ResponseError::UnknownProducerId && version >= TRANSACTION_V2_FROM;
+            let log_start = if ends_retries { 0 } else { -1 };
             let response = response
                 .with_error_code(refusal.error.code())
                 .with_base_offset(-1)
                 .with_log_append_time_ms(-1)
-                .with_log_start_offset(-1);
+                .with_log_start_offset(log_start);
             if version < RECORD_ERRORS_FROM {
                 return response;
             }
@@ -307,6 +314,17 @@ impl Refusal {
             record_indexes: error_code::record_indexes(error).to_vec(),
             message: error.to_string(),
         }
+    }
+
+    /// A refusal because of the topic stays as it is, since a new producer would get it too.
+    pub fn for_client(mut self, client: ProducerClient, cause: &PartitionError) -> Self {
+        if matches!(
+            cause,
+            PartitionError::Producer(_) | PartitionError::Unverified(_)
+        ) {
+            self.error = client.recoverable(self.error);
+        }
+        self
     }
 
     pub fn of(error: ResponseError) -> Self {

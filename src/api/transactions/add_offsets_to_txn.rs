@@ -3,6 +3,7 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
+use super::producer_client::ProducerClient;
 use super::transaction_coordinator::{ask, code_for, producer};
 use crate::context::ApiContext;
 use crate::{error_code, internal_topics};
@@ -15,16 +16,17 @@ const ABORTABLE_FROM: i16 = 4;
 
 pub async fn handle(
     context: ApiContext,
+    client: ProducerClient,
     request: AddOffsetsToTxnRequest,
     version: i16,
 ) -> AddOffsetsToTxnResponse {
     let error = add(&context, &request).await.err();
-    let code = error.map_or(0, |error| match error {
+    let code = error.map_or(0, |error| match client.recoverable(error) {
         // Send TRANSACTION_ABORTABLE instead: the Java client treats POLICY_VIOLATION as fatal here, and could not abort its transaction.
         ResponseError::PolicyViolation if version >= ABORTABLE_FROM => {
             ResponseError::TransactionAbortable.code()
         }
-        _ => code_for(error, version >= PRODUCER_FENCED_FROM),
+        error => code_for(error, version >= PRODUCER_FENCED_FROM),
     });
     AddOffsetsToTxnResponse::default().with_error_code(code)
 }

@@ -8,6 +8,7 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
+use super::producer_client::ProducerClient;
 use super::transaction_coordinator::{ask, code_for, producer};
 use crate::context::ApiContext;
 use crate::error_code;
@@ -23,6 +24,7 @@ const PRODUCER_FENCED_FROM: i16 = 2;
 pub fn dispatch(
     context: &ApiContext,
     id: RequestId,
+    client: ProducerClient,
     request: AddPartitionsToTxnRequest,
 ) -> PendingReply {
     let topics = request.v3_and_below_topics;
@@ -51,7 +53,10 @@ pub fn dispatch(
         let codes = found.iter().map(|found| {
             let error = found.err().or(common);
             error.map_or(0, |error| {
-                code_for(error, id.version >= PRODUCER_FENCED_FROM)
+                code_for(
+                    client.recoverable(error),
+                    id.version >= PRODUCER_FENCED_FROM,
+                )
             })
         });
         let response = respond(topics, codes.clone());

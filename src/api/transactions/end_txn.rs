@@ -2,8 +2,10 @@
 //!
 //! The response is sent once the decision to commit or abort is replicated in `__transaction_state`. The transaction markers are written later.
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as WireProducerId};
 
+use super::producer_client::{ProducerClient, refused_commit};
 use super::transaction_coordinator::{ask_for_producer, code_for, producer};
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
@@ -13,7 +15,12 @@ use corelog_coordinator::transaction::TransactionRequest;
 const PRODUCER_FENCED_FROM: i16 = 2;
 const EPOCH_BUMP_FROM: i16 = 5;
 
-pub fn dispatch(context: &ApiContext, id: RequestId, request: EndTxnRequest) -> PendingReply {
+pub fn dispatch(
+    context: &ApiContext,
+    id: RequestId,
+    client: ProducerClient,
+    request: EndTxnRequest,
+) -> PendingReply {
     let transactional_id = TransactionalId::new(&request.transactional_id);
     let producer = producer(request.producer_id, request.producer_epoch);
     let outcome = if request.committed {
@@ -41,6 +48,10 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: EndTxnRequest) -> 
                 .with_producer_epoch(next.epoch.0),
             Ok(_) => response,
             Err(error) => {
+                let error = client.recoverable(match error {
+                    ResponseError::TransactionAbortable => refused_commit(flow),
+                    other => other,
+                });
                 response.with_error_code(code_for(error, id.version >= PRODUCER_FENCED_FROM))
             }
         };

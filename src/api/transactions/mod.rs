@@ -7,6 +7,7 @@ pub(crate) mod describe_transactions;
 pub(crate) mod end_txn;
 pub mod init_producer_id;
 pub(crate) mod list_transactions;
+pub(crate) mod producer_client;
 pub(crate) mod transaction_coordinator;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;

@@ -80,7 +80,7 @@ pub fn ask_for_producer<R: Fn(Option<ProducerId>) -> TransactionRequest>(
             let unused_id = allocate_producer_id(&context).await?;
             reply = ask(&context, request(Some(unused_id))).await;
         }
-        // Only a commit gets this error, when its transaction has lost batches and was aborted. librdkafka treats the code as abortable too.
+        // Only a commit gets this error, when its transaction has lost batches and was aborted.
         if reply == Err(TransactionError::NotInTransaction) {
             return Err(ResponseError::TransactionAbortable);
         }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
+use super::producer_client::ProducerClient;
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
@@ -29,6 +30,7 @@ const V2_FLOW_FROM: i16 = 5;
 pub fn dispatch(
     context: &ApiContext,
     id: RequestId,
+    client: ProducerClient,
     request: TxnOffsetCommitRequest,
 ) -> PendingReply {
     let (mut response, offsets) = split_commit(context, &context.shard.committed_image(), &request);
@@ -38,7 +40,7 @@ pub fn dispatch(
     });
     Box::pin(async move {
         if let Some(answer) = answer {
-            fill(&mut response, answer.await, id.version);
+            fill(&mut response, answer.await, client, id.version);
         }
         let codes = codes(&response);
         Ok(Reply::of(&id, &response)?.with_error_codes(codes))
@@ -117,7 +119,12 @@ fn commit_of(
 }
 
 /// Copies the coordinator's results into the partitions that have no error yet.
-fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16) {
+fn fill(
+    response: &mut TxnOffsetCommitResponse,
+    reply: GroupReply,
+    client: ProducerClient,
+    version: i16,
+) {
     let mut is_over_limit = false;
     let partitions = response
         .topics
@@ -139,9 +146,11 @@ fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16)
             Err(GroupError::NotInTransaction | GroupError::CommitTooLarge)
                 if version >= ABORTABLE_FROM =>
             {
-                ResponseError::TransactionAbortable.code()
+                client
+                    .recoverable(ResponseError::TransactionAbortable)
+                    .code()
             }
-            Err(error) => error_code::of_group(error).code(),
+            Err(error) => client.recoverable(error_code::of_group(error)).code(),
         };
     }
     if is_over_limit {
@@ -170,6 +179,10 @@ mod tests {
 
     /// The error codes for partitions 0, 7 and 1 of a topic with two partitions.
     fn answered(reply: GroupReply, version: i16) -> Vec<i16> {
+        answered_to(ProducerClient::Other, reply, version)
+    }
+
+    fn answered_to(client: ProducerClient, reply: GroupReply, version: i16) -> Vec<i16> {
         let partitions = [0, 7, 1]
             .map(|index| TxnOffsetCommitRequestPartition::default().with_partition_index(index));
         let topic = TxnOffsetCommitRequestTopic::default()
@@ -179,7 +192,7 @@ mod tests {
         let context = TestContext::new().with_topic("t", 2);
         let (mut response, offsets) = split_commit(&context, &context.image(), &request);
         assert_eq!(offsets.len(), 2);
-        fill(&mut response, reply, version);
+        fill(&mut response, reply, client, version);
         codes(&read_back(&response, version))
     }
 
@@ -195,6 +208,19 @@ mod tests {
                 answered(Err(GroupError::ProducerFenced), version),
                 [47, 3, 47]
             );
+        }
+    }
+
+    #[test]
+    fn each_refusal_of_the_transaction_fences_kafka_streams() {
+        use GroupError::{CommitTooLarge, NotInTransaction, WrongProducerId};
+        for version in 0..=5 {
+            for error in [CommitTooLarge, NotInTransaction, WrongProducerId] {
+                assert_eq!(
+                    answered_to(ProducerClient::Streams, Err(error), version),
+                    [47, 3, 47]
+                );
+            }
         }
     }
 

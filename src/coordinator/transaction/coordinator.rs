@@ -73,8 +73,6 @@ struct Entry {
     /// A request to add partitions was refused by a limit since the state last changed. The producer will then send an abort, which must succeed
     /// even if the refused request was its first and no transaction is open.
     is_add_refused: bool,
-    /// This producer's latest transaction has lost batches, so a request to commit it counts as an abort.
-    refused_commit: Option<Producer>,
     /// The transaction is ongoing, and a broker may have restarted since it began. That holds for every one that was loaded from the log.
     spans_restart: bool,
     /// The time from which the id may be expired early to free memory, and its key in `Coordinator::idle`. `None` while a transaction is open.
@@ -330,7 +328,7 @@ impl<T> Coordinator<T> {
             TransactionRequest::List => unreachable!("a list names no id"),
         };
         if !was_ongoing && transaction.state == TransactionState::Ongoing {
-            (transaction.started_in, entry.refused_commit) = (self.image_version, None);
+            (transaction.started_in, transaction.refused_commit) = (self.image_version, None);
         }
         match step {
             Step::Unchanged(Err(TransactionError::Limit(_))) => entry.is_add_refused = true,
@@ -456,7 +454,6 @@ impl<T> Coordinator<T> {
             transaction,
             write: None,
             is_add_refused: false,
-            refused_commit: None,
             kept_until: None,
             partition_count: 0,
         };

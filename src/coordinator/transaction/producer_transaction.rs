@@ -35,6 +35,8 @@ pub struct ProducerTransaction {
     /// The coordinator's version of the metadata when the transaction began, which orders it against crashes without a clock. `None` unless
     /// the transaction is ongoing, and in the records of earlier releases.
     pub started_in: Option<ImageVersion>,
+    /// This producer's latest transaction may have lost batches, so a request to commit it counts as an abort.
+    pub refused_commit: Option<Producer>,
     pub updated: TimestampMs,
 }
 
@@ -96,6 +98,7 @@ impl ProducerTransaction {
             partitions: BTreeSet::new(),
             started: TimestampMs::NONE,
             started_in: None,
+            refused_commit: None,
             updated: wall,
         }
     }

@@ -8,6 +8,7 @@
 //!
 //! tags of the value  0 previous producer id i64 | 1 next producer id i64 | 2 transaction version i16 | 3 next epoch i16
 //!                    10000 previous epoch i16 | 10001 metadata version at the start u64
+//!                    10002 producer id i64 and epoch i16 of a refused commit
 //! tags of a topic    10000 topic id
 //! ```
 //!
@@ -38,6 +39,7 @@ const TRANSACTION_VERSION_TAG: u32 = 2;
 const NEXT_EPOCH_TAG: u32 = 3;
 const PREVIOUS_EPOCH_TAG: u32 = 10_000;
 const STARTED_IN_TAG: u32 = 10_001;
+const REFUSED_COMMIT_TAG: u32 = 10_002;
 const TOPIC_ID_TAG: u32 = 10_000;
 
 const TRANSACTION_VERSION_2: i16 = 2;
@@ -94,6 +96,13 @@ pub fn encode_value(
     let started_in = transaction
         .started_in
         .map(|version| version.0.to_be_bytes());
+    let refused_commit = (transaction.refused_commit).map(|refused| {
+        [
+            &refused.id.0.to_be_bytes()[..],
+            &refused.epoch.0.to_be_bytes(),
+        ]
+        .concat()
+    });
     value.tagged_fields(&[
         (PREVIOUS_ID_TAG, as_slice(&previous_id)),
         (NEXT_ID_TAG, as_slice(&next_id)),
@@ -101,6 +110,7 @@ pub fn encode_value(
         (NEXT_EPOCH_TAG, as_slice(&next_epoch)),
         (PREVIOUS_EPOCH_TAG, as_slice(&previous_epoch)),
         (STARTED_IN_TAG, as_slice(&started_in)),
+        (REFUSED_COMMIT_TAG, refused_commit.as_deref()),
     ]);
     value.finish()
 }
@@ -131,7 +141,7 @@ pub fn decode_value(
     let updated = TimestampMs(reader.i64("update time")?);
     let started = TimestampMs(reader.i64("start time")?);
     let (mut previous_id, mut previous_epoch, mut next_id) = (None, None, None);
-    let (mut flow, mut started_in) = (TransactionFlow::Classic, None);
+    let (mut flow, mut started_in, mut refused_commit) = (TransactionFlow::Classic, None, None);
     reader.tagged_fields(|tag, mut field| {
         match tag {
             PREVIOUS_ID_TAG => previous_id = Some(ProducerId(field.i64("previous id")?)),
@@ -140,6 +150,12 @@ pub fn decode_value(
             }
             STARTED_IN_TAG => {
                 started_in = Some(ImageVersion(field.i64("metadata version")? as u64))
+            }
+            REFUSED_COMMIT_TAG => {
+                refused_commit = Some(Producer {
+                    id: ProducerId(field.i64("refused id")?),
+                    epoch: ProducerEpoch(field.i16("refused epoch")?),
+                });
             }
             NEXT_ID_TAG => next_id = Some(ProducerId(field.i64("next id")?)),
             TRANSACTION_VERSION_TAG if field.i16("flow")? >= TRANSACTION_VERSION_2 => {
@@ -161,6 +177,7 @@ pub fn decode_value(
         partitions,
         started,
         started_in,
+        refused_commit,
         updated,
     };
     if !transaction.is_valid() {

@@ -39,15 +39,14 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
     fn inherit_losses(&mut self, losses: &Losses) -> bool {
         let own = self.loss_marks.clone();
         let has_tail = |tail: &LostTail| {
-            own.iter().any(|mark| match *mark {
-                LossMark::Tail(at, epoch) => epoch == tail.epoch && at >= tail.found_at,
-                LossMark::Damage(_) | LossMark::Unsynced(_) | LossMark::DefersSyncs(_) => false,
-            })
+            (own.iter())
+                .any(|mark| matches!(*mark, LossMark::Tail(_, epoch) if epoch == tail.epoch))
         };
         let tails = losses.tails.iter().filter(|tail| !has_tail(tail));
         let marks = &mut self.loss_marks;
         marks.extend(tails.map(|tail| LossMark::Tail(tail.found_at, tail.epoch)));
         marks.extend(losses.damaged_at.map(LossMark::Damage));
+        marks.extend(losses.damaged_at.map(LossMark::Ordered));
         marks.extend(losses.unsynced_before.map(LossMark::Unsynced));
         LossMark::take_outdated(marks);
         marks.iter().any(|mark| !own.contains(mark))
@@ -58,13 +57,18 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
         found_at: Option<TimestampMs>,
         unsynced_before: Option<ImageVersion>,
     ) -> bool {
-        let fails_commits =
-            |mark: &mut _| matches!(mark, LossMark::Damage(_) | LossMark::Unsynced(_));
+        let fails_commits = |mark: &mut _| {
+            matches!(
+                mark,
+                LossMark::Damage(_) | LossMark::Unsynced(_) | LossMark::Ordered(_)
+            )
+        };
         let mut own: Vec<_> = self.loss_marks.extract_if(.., fails_commits).collect();
         own.sort_unstable();
         let new = [
             found_at.map(LossMark::Damage),
             unsynced_before.map(LossMark::Unsynced),
+            found_at.map(LossMark::Ordered),
         ];
         self.loss_marks.extend(new.iter().flatten());
         own.iter().ne(new.iter().flatten())
@@ -78,7 +82,7 @@ impl<A, W: WaitsForBytes> KeepsLossMarks for Replica<A, W> {
                 LossMark::Unsynced(before) => {
                     losses.unsynced_before = losses.unsynced_before.max(Some(before));
                 }
-                LossMark::DefersSyncs(_) => {}
+                LossMark::DefersSyncs(_) | LossMark::Ordered(_) => {}
                 LossMark::Tail(found_at, epoch) => {
                     let end = self.end_of_epoch(epoch, current).map(|end| end.offset);
                     let end = end.filter(|end| epoch < current && *end >= Offset::ZERO);

@@ -44,6 +44,6 @@ pub enum ProducerRefusal {
     )]
     TooManyTransactions,
     /// UNKNOWN_PRODUCER_ID. librdkafka then aborts and takes a new epoch, whereas OUT_OF_ORDER_SEQUENCE_NUMBER would be fatal.
-    #[error("a power loss has taken the producer's batches before sequence {0}")]
+    #[error("a crash or damage has taken the producer's batches before sequence {0}")]
     SequenceLost(Sequence),
 }

@@ -16,7 +16,7 @@ use crate::lifecycle::long_recoveries::LongRecoveries;
 use crate::lifecycle::missing;
 use crate::lifecycle::open_batch::{Opened, open_all};
 use crate::lifecycle::opening::{
-    OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas,
+    OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas, under_config,
 };
 use crate::lifecycle::roles::Roles;
 use crate::upkeep::strays::{Strays, log_stray_directories};
@@ -177,7 +177,7 @@ impl Hosting {
             tracing::warn!(%error, "cannot store the locations of new replicas");
         }
         let wanted = wanted.into_iter().map(|it| {
-            let it = it.with_remote_log(&newest_image);
+            let it = under_config(it.with_remote_log(&newest_image), &config);
             // Take the topic config from the last fully applied metadata image and not from the newest, because later updates are diffs against
             // the applied one. A config value that existed only in a newer image would never be reverted.
             let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);

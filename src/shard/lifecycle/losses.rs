@@ -1,14 +1,33 @@
-//! Decides what a replica may have lost when the previous process ended, and marks that in its directory for the coordinators.
+//! Decides what a replica may have lost, and marks that in its directory for the coordinators. A leader epoch orders a loss against offset
+//! commits, and a version of the metadata orders it against transactions.
 
 use std::path::Path;
 
-use corelog_base::model::{ImageVersion, LeaderEpoch, NodeId};
+use corelog_base::model::{ImageVersion, LeaderEpoch, NodeId, TimestampMs};
 use corelog_io::clock::Clock;
 use corelog_io::file_error::FileError;
-use corelog_io::page_cache;
-use corelog_metadata::Partition;
+use corelog_io::{dir, page_cache};
+use corelog_metadata::{MetadataImage, Partition};
 use corelog_storage::loss_marks::LossMark;
 use corelog_storage::recovery::recover::LostEntries;
+
+/// The versions of the metadata before which a transaction can have lost batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Versions {
+    /// A crash precedes the broker's registration.
+    registered_in: ImageVersion,
+    /// Damage can also arise while the broker runs.
+    opened_in: ImageVersion,
+}
+
+impl Versions {
+    pub fn of(image: &MetadataImage, me: NodeId) -> Option<Self> {
+        Some(Self {
+            registered_in: ImageVersion(image.nodes().broker(me)?.epoch.0),
+            opened_in: image.version(),
+        })
+    }
+}
 
 /// What the first recovery of a replica after a start has found. Recovery itself marks the damage that it finds in the segments.
 pub(super) struct Findings {
@@ -21,59 +40,135 @@ pub(super) struct Findings {
     pub had_cached_writes: bool,
     /// `flush.messages=1`
     pub syncs_records: bool,
+    /// `transaction.flush.enable`
+    pub syncs_transactions: bool,
 }
 
 impl Findings {
-    pub fn marks(&self, state: &Partition, me: NodeId) -> Vec<LossMark> {
-        let now = || Clock::system().now();
-        let lost_unsynced = self.may_lack_unsynced && !self.syncs_records;
-        // If the replica opens only after its election, it has no record of that epoch yet.
-        let epoch = LeaderEpoch(state.leader_epoch.0 - i32::from(state.leader == Some(me)));
-        let lost_tail = lost_unsynced
+    fn may_lack_tail(&self) -> bool {
+        self.may_lack_unsynced && !self.syncs_records
             || self.lacks_records
             || self.is_cut_short
             || self.had_cached_writes
-            || self.lost_entries.is_some();
-        let lost_transactions = self.lacks_records
-            || (self.lost_entries).is_some_and(LostEntries::may_include_transactions);
-        let tail = (lost_tail && epoch.is_known()).then(|| LossMark::Tail(now(), epoch));
-        let damage = lost_transactions.then(|| LossMark::Damage(now()));
-        tail.into_iter().chain(damage).collect()
+            || self.lost_entries.is_some()
     }
 
-    /// Whether `mark` shows that the replica has deferred syncs, and may have lost those batches. Write caching never holds them.
-    fn may_lack_deferred(&self, mark: LossMark, directory: &Path) -> bool {
-        let LossMark::DefersSyncs(cache_id) = mark else {
-            return false;
+    fn has_damage(&self) -> bool {
+        self.lacks_records || (self.lost_entries).is_some_and(LostEntries::may_include_transactions)
+    }
+
+    /// Whether the replica has not synced each transactional batch, and may have lost some. Write caching never holds deferred batches.
+    fn may_lack_batches(&self, marks: &[LossMark], directory: &Path) -> bool {
+        let may_lack_deferred = |mark: &LossMark| {
+            matches!(*mark, LossMark::DefersSyncs(cache_id) if self.may_lack_unsynced
+                || self.is_cut_short
+                || self.lost_entries.is_some()
+                || !page_cache::has_survived(directory, cache_id))
         };
-        self.may_lack_unsynced
-            || self.is_cut_short
-            || self.lost_entries.is_some()
-            || !page_cache::has_survived(directory, cache_id)
+        !self.syncs_transactions && self.may_lack_tail() || marks.iter().any(may_lack_deferred)
     }
 }
 
-/// Adds `new` to the marks in `directory`, and returns them all. The caller must sync the directory. On a full disk, the new marks last only
-/// as long as the replica stays open. After a `start`, `new` also gets the mark for lost deferred syncs. Does blocking I/O.
+/// The marks of a replica that has just been recovered.
+pub(super) struct Marks {
+    pub all: Vec<LossMark>,
+    /// The caller must sync the directory.
+    pub has_new: bool,
+}
+
+/// The newest leader epoch that the replica's records can have. If the replica opens only after its election, it has no record of that
+/// epoch yet.
+pub(super) fn newest_epoch(state: &Partition, me: NodeId) -> LeaderEpoch {
+    LeaderEpoch(state.leader_epoch.0 - i32::from(state.leader == Some(me)))
+}
+
+/// Adds the marks for the findings of a `start`, and for damage that no earlier call has ordered. On a full disk, the new marks last only as
+/// long as the replica stays open. Does blocking I/O.
 pub(super) fn add_marks(
     directory: &Path,
-    new: &mut Vec<LossMark>,
-    start: Option<(&Findings, ImageVersion)>,
-) -> Result<Vec<LossMark>, FileError> {
-    let mut marks = LossMark::load(directory)?;
-    if let Some((findings, registered_in)) = start
-        && marks
-            .iter()
-            .any(|mark| findings.may_lack_deferred(*mark, directory))
-    {
-        new.push(LossMark::Unsynced(registered_in));
+    start: Option<&Findings>,
+    epoch: LeaderEpoch,
+    versions: Option<Versions>,
+) -> Result<Marks, FileError> {
+    let (mut stored, now) = (LossMark::list(directory)?, Clock::system().now());
+    let (mut new, mut damage) = (Vec::new(), unordered_damage(&stored));
+    // Damage that is not ordered yet must not be removed as outdated.
+    if damage.is_empty() {
+        LossMark::remove_outdated(directory, &mut stored)?;
     }
-    for mark in &*new {
+    if start.is_some_and(Findings::has_damage) {
+        new.push(LossMark::Damage(now));
+        damage.push(now);
+    }
+    if epoch.is_known() && (!damage.is_empty() || start.is_some_and(Findings::may_lack_tail)) {
+        new.push(LossMark::Tail(now, epoch));
+    }
+    let mut ordered = Vec::new();
+    if let Some(versions) = versions {
+        if !damage.is_empty() {
+            new.push(LossMark::Unsynced(versions.opened_in));
+            ordered.extend(damage.into_iter().map(LossMark::Ordered));
+        } else if start.is_some_and(|findings| findings.may_lack_batches(&stored, directory)) {
+            new.push(LossMark::Unsynced(versions.registered_in));
+        }
+    }
+    if create(&new, directory)? && !ordered.is_empty() {
+        dir::sync_dir(directory)?;
+        create(&ordered, directory)?;
+    }
+    let has_new = !new.is_empty();
+    stored.extend(new.into_iter().chain(ordered));
+    Ok(Marks {
+        all: stored,
+        has_new,
+    })
+}
+
+fn unordered_damage(marks: &[LossMark]) -> Vec<TimestampMs> {
+    let unordered = marks.iter().filter_map(|mark| match *mark {
+        LossMark::Damage(at) if !marks.contains(&LossMark::Ordered(at)) => Some(at),
+        _ => None,
+    });
+    unordered.collect()
+}
+
+/// Returns whether the disk had room for all.
+fn create(marks: &[LossMark], directory: &Path) -> Result<bool, FileError> {
+    for mark in marks {
         match mark.create(directory) {
-            Err(error) if error.is_disk_full() => {}
+            Err(error) if error.is_disk_full() => return Ok(false),
             created => created?,
         }
     }
-    marks.extend(&*new);
-    Ok(marks)
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damage_is_ordered_once_whatever_the_clock_says() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = |version| {
+            let (registered_in, opened_in) = (ImageVersion(version), ImageVersion(version));
+            let versions = Some(Versions {
+                registered_in,
+                opened_in,
+            });
+            let marks = add_marks(directory.path(), None, LeaderEpoch(3), versions).unwrap();
+            let unsynced = marks.all.into_iter().filter_map(|mark| match mark {
+                LossMark::Unsynced(before) => Some(before.0),
+                _ => None,
+            });
+            unsynced.max()
+        };
+        assert_eq!(open(5), None);
+        for (at, version) in [(2_000, 10), (1_000, 20), (3_000, 30)] {
+            LossMark::Damage(TimestampMs(at))
+                .create(directory.path())
+                .unwrap();
+            assert_eq!([open(version), open(version + 1)], [Some(version); 2]);
+        }
+    }
 }

@@ -20,12 +20,10 @@ use crate::lifecycle::losses::{self, Findings};
 use crate::lifecycle::replica_config::{log_settings, new_replica};
 use crate::log_dirs::Placing;
 use crate::placement;
-use corelog_base::config::{ConfigError, TopicConfig};
+use corelog_base::config::{BrokerConfig, ConfigError, TopicConfig};
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 
-use corelog_base::model::{
-    AssignmentEpoch, ImageVersion, LogMark, NodeId, Offset, TopicName, TopicPartition,
-};
+use corelog_base::model::{AssignmentEpoch, LogMark, NodeId, Offset, TopicName, TopicPartition};
 use corelog_io::event::Event;
 use corelog_io::file_error::FileError;
 use corelog_io::planted::Planted;
@@ -68,8 +66,8 @@ pub struct PartitionToOpen {
     pub(super) open_reason: OpenReason,
     /// The offsets that the remote store has.
     pub(super) remote: Option<Range<Offset>>,
-    /// The version of the metadata in which this broker has registered.
-    registered_in: Option<ImageVersion>,
+    versions: Option<losses::Versions>,
+    syncs_transactions: bool,
     pub(super) long_scans: LongScans,
     /// Set if the log may be reopened without a recovery.
     pub(super) closed: Option<Arc<(ClosedLog, Vec<LossMark>)>>,
@@ -79,6 +77,14 @@ pub struct PartitionToOpen {
 pub fn without_long_scan(to_open: PartitionToOpen) -> PartitionToOpen {
     PartitionToOpen {
         long_scans: LongScans::Postpone,
+        ..to_open
+    }
+}
+
+/// Without `transaction.flush.enable`, each loss counts against the open transactions.
+pub fn under_config(to_open: PartitionToOpen, config: &BrokerConfig) -> PartitionToOpen {
+    PartitionToOpen {
+        syncs_transactions: config.syncs_transactions(),
         ..to_open
     }
 }
@@ -205,7 +211,8 @@ impl PartitionToOpen {
             node,
             open_reason,
             remote: None,
-            registered_in: None,
+            versions: None,
+            syncs_transactions: true,
             long_scans: LongScans::Postpone,
             closed: None,
         }
@@ -216,11 +223,9 @@ impl PartitionToOpen {
     #[must_use]
     pub fn with_remote_log(self, image: &MetadataImage) -> Self {
         let remote = remote_log(image, self.partition).map(|pointer| pointer.start..pointer.end);
-        let broker = image.nodes().broker(self.node);
-        let registered_in = broker.map(|broker| ImageVersion(broker.epoch.0));
         Self {
             remote,
-            registered_in,
+            versions: losses::Versions::of(image, self.node),
             ..self
         }
     }
@@ -446,19 +451,20 @@ impl PartitionToOpen {
             is_cut_short: recovered.is_cut_short || recovered.log_end_offset < crash.synced_end(),
             had_cached_writes,
             syncs_records: config.flush_message_count == 1,
-        };
-        let mut new_marks = match self.open_reason {
-            OpenReason::Start | OpenReason::GivenUp => findings.marks(self.state(), self.node),
-            _ => Vec::new(),
+            syncs_transactions: self.syncs_transactions,
         };
         let is_start = matches!(self.open_reason, OpenReason::Start | OpenReason::GivenUp);
-        let start = is_start.then_some(&findings).zip(self.registered_in);
         let loss_marks = match (self.open_reason, known_marks) {
             (OpenReason::Creation, _) => Vec::new(),
             (_, Some(marks)) => marks.clone(),
-            _ => losses::add_marks(&directory, &mut new_marks, start)?,
+            _ => {
+                let epoch = losses::newest_epoch(self.state(), self.node);
+                let start = is_start.then_some(&findings);
+                let marks = losses::add_marks(&directory, start, epoch, self.versions)?;
+                recovered.is_unsynced |= marks.has_new;
+                marks.all
+            }
         };
-        recovered.is_unsynced |= !new_marks.is_empty();
         let known_damage = if self.state().is_replicated() && expected != Expected::Nothing {
             scrub_files::read_damage(&directory)
         } else {

@@ -1,8 +1,8 @@
 //! Asks the leaders of partitions what their logs have lost in crashes.
 
 use crate::transaction_calls::calls::TransactionCalls;
-use corelog_base::model::TopicPartition;
 use corelog_base::model::losses::Losses;
+use corelog_base::model::{ImageVersion, TopicPartition};
 use corelog_io::executor;
 use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::{Request, Response};
@@ -31,12 +31,28 @@ impl TransactionCalls {
                     continue;
                 };
                 all.push(match sent.response().await {
-                    Some(Response::Losses(losses)) => losses.map(|losses| *losses),
+                    Some(Response::Losses(losses)) => {
+                        losses.map(|losses| self.with_ordered_damage(*losses))
+                    }
                     _ => None,
                 });
             }
         }
         all
+    }
+
+    /// A leader of release 0.4.0 reports only the time of its damage. It has found the damage at a start, so no later than in the newest
+    /// registration of any broker.
+    fn with_ordered_damage(&self, mut losses: Losses) -> Losses {
+        let image = self.context().newest_image();
+        if losses.damaged_at.is_some() && image.level() < ClusterLevel::RisingBounds {
+            let registrations = image
+                .nodes()
+                .brokers()
+                .map(|broker| ImageVersion(broker.epoch.0));
+            losses.unsynced_before = losses.unsynced_before.max(registrations.max());
+        }
+        losses
     }
 
     /// Whether the partition's leader can be sent the requests of `ClusterLevel::LossReports`.

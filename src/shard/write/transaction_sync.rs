@@ -108,7 +108,7 @@ impl SyncChoice {
     }
 }
 
-/// Tells a gap that a loss of deferred batches has left from a batch that has overtaken another: the producer has written nothing since the loss.
+/// Tells a gap that a loss of batches has left from a batch that has overtaken another: the producer has written nothing since the loss.
 pub(super) fn explain_gap(
     why: ProducerRefusal,
     header: &RecordBatchHeader,
@@ -121,13 +121,11 @@ pub(super) fn explain_gap(
     if !header.attributes.is_transactional() || losses.unsynced_before.is_none() {
         return why;
     }
-    // Without a batch of the producer, only a log that has not grown since the loss explains the gap.
     let last_offset = replica
         .producers()
         .last_offsets()
-        .remove(&header.producer_id)
-        .unwrap_or(replica.log().end().offset.plus(-1));
-    if losses.tails.iter().any(|tail| last_offset < tail.end) {
+        .remove(&header.producer_id);
+    if (losses.tails.iter()).any(|tail| last_offset.is_none_or(|last| last < tail.end)) {
         ProducerRefusal::SequenceLost(given)
     } else {
         why

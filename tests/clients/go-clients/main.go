@@ -3,6 +3,8 @@
 //	go-clients kafka-go|sarama produce BOOTSTRAP TOPIC CODEC   reads "KEY VALUE", or "KEY" for a tombstone
 //	go-clients kafka-go|sarama consume BOOTSTRAP TOPIC         prints "OFFSET KEY VALUE" of partition 0 until it is killed
 //	go-clients kafka-go|sarama member BOOTSTRAP TOPIC GROUP    the same in a group; commits each record before it prints it
+//	go-clients sarama copy BOOTSTRAP TOPIC GROUP               the same, and copies each record to TOPIC-copy in a transaction
+//	go-clients sarama transfer BOOTSTRAP ID KAFKA_VERSION      runs the transactions that standard input describes
 package main
 
 import (
@@ -50,6 +52,10 @@ func main() {
 		chosen.consume()
 	case "member":
 		chosen.member(os.Args[5])
+	case "copy":
+		copyRecords(at, os.Args[5])
+	case "transfer":
+		transfer(at.brokers, os.Args[4], os.Args[5])
 	default:
 		log.Fatalf("unknown command %s", os.Args[2])
 	}

@@ -34,11 +34,11 @@ pub trait TracksRestarts<T> {
         partition: TopicPartition,
     ) -> Option<(TransactionalId, DescribedTransaction)>;
 
-    /// Makes the commit of the ongoing transaction abort it, and fail with `NotInTransaction`, also when it is repeated. The producer's own
-    /// abort is then a retry, so it can continue.
+    /// Makes the commit of the ongoing transaction abort it, and fail with `NotInTransaction`, also when it is repeated at a later
+    /// coordinator. The producer's own abort is then a retry, so it can continue.
     fn refuse_commit(&mut self, id: &TransactionalId);
 
-    /// Aborts an ongoing transaction of which a partition may have lost a part. Its producer is fenced as after a timeout.
+    /// Aborts an ongoing transaction of which an operator aborts a part. Its producer is fenced as after a timeout.
     fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T>;
 }
 
@@ -58,12 +58,14 @@ impl<T> Coordinator<T> {
         else {
             return None;
         };
-        (self.entries.get(id)?.refused_commit == Some(producer)).then(|| TransactionRequest::End {
-            id: id.clone(),
-            producer,
-            outcome: TransactionOutcome::Abort,
-            flow,
-            unused_id,
+        (self.entries.get(id)?.transaction.refused_commit == Some(producer)).then(|| {
+            TransactionRequest::End {
+                id: id.clone(),
+                producer,
+                outcome: TransactionOutcome::Abort,
+                flow,
+                unused_id,
+            }
         })
     }
 }
@@ -107,7 +109,7 @@ impl<T> TracksRestarts<T> for Coordinator<T> {
 
     fn refuse_commit(&mut self, id: &TransactionalId) {
         let entry = self.entries.get_mut(id).expect("an open id never expires");
-        entry.refused_commit = Some(entry.transaction.producer);
+        entry.transaction.refused_commit = Some(entry.transaction.producer);
     }
 
     fn abort_incomplete(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {

@@ -4,7 +4,7 @@ use super::stage::*;
 use crate::transaction::TransactionAnswer::Done;
 use crate::transaction::TransactionError::*;
 use crate::transaction::TransactionState::*;
-use crate::transaction::{PreparedTransaction, TransactionAnswer};
+use crate::transaction::{PreparedTransaction, TracksRestarts, TransactionAnswer};
 use corelog_base::model::TransactionFlow::{Classic, V2};
 use corelog_base::model::TransactionOutcome::{Abort, Commit};
 
@@ -120,4 +120,24 @@ fn a_v2_end_at_the_last_epoch_continues_with_a_new_producer_id() {
     let next = stage.send(add(producer(1, 0), 0, V2));
     assert_eq!(stage.complete().producer, producer(0, i16::MAX));
     assert_eq!(stage.answers[&next], Ok(Done));
+}
+
+#[test]
+fn a_later_coordinator_repeats_the_refusal_of_a_commit_and_the_producer_continues() {
+    for flow in [Classic, V2] {
+        let (mut stage, first) = Stage::ongoing(flow);
+        stage.coordinator.refuse_commit(&id());
+        assert_eq!(stage.ask(end(first, Commit, flow)), Err(NotInTransaction));
+        stage.reload();
+        assert_eq!(stage.ask(end(first, Commit, flow)), Err(NotInTransaction));
+        assert_eq!(stage.complete().outcome, Abort);
+        stage.reload();
+        assert_eq!(stage.ask(end(first, Commit, flow)), Err(NotInTransaction));
+        let Ok(TransactionAnswer::Producer(next)) = stage.ask(end(first, Abort, flow)) else {
+            panic!("the producer's own abort succeeds");
+        };
+        stage.ask(add(next, 0, flow)).unwrap();
+        stage.ask(end(next, Commit, flow)).unwrap();
+        assert_eq!(stage.complete().outcome, Commit);
+    }
 }

@@ -13,6 +13,7 @@ use corelog_base::model::{ProducerId, TimestampMs, TransactionFlow};
 fn prepared() -> ProducerTransaction {
     ProducerTransaction {
         started_in: None,
+        refused_commit: None,
         producer: producer(7, i16::MAX),
         previous: Some(producer(7, i16::MAX - 1)),
         next_id: Some(ProducerId(8)),

@@ -11,7 +11,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replication::LeaderDamage;
 use crate::partition_queue::PartitionQueue;
 use crate::transaction_calls::calls::TransactionCalls;
-use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use corelog_base::model::internal_topic::{TRANSACTION_STATE_TOPIC, is_internal};
 use corelog_base::model::losses::Losses;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
 use corelog_io::executor;
@@ -88,7 +88,7 @@ pub(super) fn lacks_marks(partition: &HostedPartition, context: &ShardContext) -
 }
 
 /// Call this before a replica that the high watermark has not waited for stands for election. Its log can be the longest that a power loss
-/// has left, and still lack batches of open transactions.
+/// has left, and still lack batches of open transactions. Internal topics never defer their syncs.
 pub fn note_missed_batches(partition: &Rc<HostedPartition>, image: &MetadataImage) {
     let losses = Losses {
         unsynced_before: Some(image.version()),
@@ -96,6 +96,7 @@ pub fn note_missed_batches(partition: &Rc<HostedPartition>, image: &MetadataImag
     };
     if image.level() >= ClusterLevel::LossReports
         && image.topic(TRANSACTION_STATE_TOPIC).is_some()
+        && !is_internal(partition.topic().as_str())
         && partition.replica_mut().inherit_losses(&losses)
     {
         partition.begin_storing_loss_marks();

@@ -9,14 +9,12 @@ use std::rc::Rc;
 use super::{HostedTransactions, Slot};
 use crate::transaction_calls::commit_sync::knows_of_commit_syncs;
 
-use corelog_base::model::{TimestampMs, TopicPartition, TransactionOutcome, TransactionalId};
+use corelog_base::model::{TransactionOutcome, TransactionalId};
 use corelog_coordinator::transaction::{OngoingTransaction, TracksRestarts};
 use corelog_coordinator::transaction::{Producer, TransactionError, TransactionRequest};
+use corelog_io::planted::Planted;
 use corelog_metadata::ClusterLevel;
 use corelog_peer::shard_call::SyncOutcome;
-
-/// How long before a transaction's start a loss still counts against it, if the loss was timed by another broker's clock.
-const CLOCK_SKEW_MS_MAX: i64 = 5_000;
 
 pub(super) struct CommitCheck {
     id: TransactionalId,
@@ -60,21 +58,6 @@ impl HostedTransactions {
         })
     }
 
-    /// The time of the earliest loss in `partition` that counts against a transaction.
-    fn earliest_loss(&self, partition: TopicPartition, started: TimestampMs) -> TimestampMs {
-        let image = self.context().committed_image();
-        // The leader of a replicated partition may have inherited the loss from another broker.
-        let state = image
-            .partition(partition)
-            .filter(|state| !state.is_replicated());
-        let leader = state.and_then(|state| state.leader);
-        if leader == Some(self.context().me()) {
-            started
-        } else {
-            TimestampMs(started.0.saturating_sub(CLOCK_SKEW_MS_MAX))
-        }
-    }
-
     /// `None` if no partition reports damage, but one has not answered.
     async fn is_damaged(&self, transaction: &OngoingTransaction) -> Option<bool> {
         if !transaction.spans_restart {
@@ -85,16 +68,9 @@ impl HostedTransactions {
         partitions.push(self.tenure.partition().id());
         partitions.retain(|id| self.context().committed_image().partition(*id).is_some());
         let losses = self.calls.losses(&partitions).await;
-        // Without `transaction.flush.enable`, a power loss can take a transaction's batches like any others.
-        let is_unsynced = !self.context().config().syncs_transactions();
-        let is_damaged = partitions.iter().zip(&losses).any(|(partition, losses)| {
-            let Some(losses) = losses else {
-                return false;
-            };
-            let earliest = self.earliest_loss(*partition, transaction.started);
-            losses.damaged_at >= Some(earliest)
-                || is_unsynced && losses.tails.iter().any(|tail| tail.found_at >= earliest)
-        });
+        let is_damaged = (losses.iter().flatten())
+            .any(|losses| losses.unsynced_before > Some(transaction.started_in))
+            && !Planted::LostBatchesCommitted.is_here();
         (is_damaged || !losses.contains(&None)).then_some(is_damaged)
     }
 
@@ -126,11 +102,7 @@ impl HostedTransactions {
         }
         if is_damaged == Some(true) || synced == SyncOutcome::Incomplete {
             tracing::warn!(transactional_id = ?id.as_str(), "aborting a transaction instead of committing it: one of its partitions may have lost records");
-            if synced == SyncOutcome::Incomplete {
-                self.coordinator.borrow_mut().refuse_commit(id);
-            } else {
-                self.run(|coordinator, time| coordinator.abort_incomplete(id, time));
-            }
+            self.coordinator.borrow_mut().refuse_commit(id);
         }
         self.run(|coordinator, time| coordinator.execute(request, slot, time));
     }

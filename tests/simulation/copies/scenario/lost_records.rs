@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
+use corelog_base::model::{LeaderEpoch, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::{Attributes, CRC_COVERS_FROM};
 use corelog_io::clock::Clock;
@@ -34,6 +34,10 @@ use crate::disk_set::replica_path;
 const NAME: &str = "lost-records";
 const DIRECTORY: &str = "lost-records-0";
 const RECORD_COUNT: i64 = 8;
+const CLOCK_SHIFT_MS: i64 = 200_000;
+
+/// What EndTxn 3 returns for a transaction that may have lost batches.
+const REFUSED: ResponseError = ResponseError::UnknownProducerId;
 
 type Producer = (ProducerId, ProducerEpoch);
 
@@ -66,33 +70,58 @@ impl Scenario {
         self.delete_side_topic(NAME)
     }
 
-    /// The commit is synced and the records are not. The group must continue with the first new record.
+    /// The records are not synced. The group must continue with the first new record, whether its commit precedes the power loss or is
+    /// late. A commit that follows new records must stay, whatever its leader epoch and the clock say.
     fn lose_records_below_commit(&mut self, at: usize) -> Option<()> {
-        let written = self.spawn(|load| async move {
-            while append(&load).await < RECORD_COUNT - 1 {}
-            commit_offset(&load, RECORD_COUNT).await;
-        });
-        self.finish("a group has consumed the log", vec![written])?;
-        self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
-        self.harmed.borrow_mut().insert(at);
-        self.stage.lose_power(at);
-        self.heal()?;
-        let checked = self.spawn(|load| async move {
-            let first_new = append(&load).await.min(RECORD_COUNT);
-            while append(&load).await < RECORD_COUNT {}
-            assert_eq!(
-                fetch_offset(&load).await,
-                first_new,
-                "a group skips or repeats records"
+        for (end, is_late) in [(RECORD_COUNT, false), (3 * RECORD_COUNT, true)] {
+            let written = self.spawn(move |load| async move {
+                while append(&load).await < end - 1 {}
+                if !is_late {
+                    commit_offset(&load, end, LeaderEpoch::UNKNOWN).await;
+                }
+            });
+            self.finish("a group has consumed the log", vec![written])?;
+            self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
+            self.harmed.borrow_mut().insert(at);
+            self.stage.lose_power(at);
+            self.shift_clock(
+                at,
+                if is_late {
+                    CLOCK_SHIFT_MS
+                } else {
+                    -CLOCK_SHIFT_MS
+                },
             );
-            commit_offset(&load, RECORD_COUNT).await;
-            assert_eq!(
-                fetch_offset(&load).await,
-                RECORD_COUNT,
-                "a new commit is lowered"
-            );
-        });
-        self.finish("the group continues", vec![checked])
+            self.heal()?;
+            let checked = self.spawn(move |load| async move {
+                if is_late {
+                    commit_offset(&load, end, LeaderEpoch::FIRST).await;
+                }
+                let first_new = append(&load).await.min(end);
+                while append(&load).await < end {}
+                assert_eq!(
+                    fetch_offset(&load).await,
+                    first_new,
+                    "a group skips or repeats records"
+                );
+                for epoch in [LeaderEpoch::FIRST, LeaderEpoch::UNKNOWN] {
+                    commit_offset(&load, end + 1, epoch).await;
+                    assert_eq!(
+                        fetch_offset(&load).await,
+                        end + 1,
+                        "a new commit is lowered"
+                    );
+                }
+            });
+            self.finish("the group continues", vec![checked])?;
+        }
+        Some(())
+    }
+
+    fn shift_clock(&mut self, at: usize, by_ms: i64) {
+        self.stage.counts.clock_jumps += 1;
+        let clock = self.stage.world.clock(self.stage.machines[at].host);
+        clock.set_wall(TimestampMs(clock.now().0 + by_ms));
     }
 
     /// A transaction outlasts the kill of its leader, and a power loss that spares a replica. After a power loss on all replicas it is aborted.
@@ -118,18 +147,13 @@ impl Scenario {
             }
             self.heal()?;
             let is_whole = count < replicas.len();
-            self.expect_commit(
-                producer,
-                is_whole
-                    .then_some(())
-                    .ok_or(ResponseError::TransactionAbortable),
-            )?;
+            self.expect_commit(producer, is_whole.then_some(()).ok_or(REFUSED))?;
         }
         let producer = self.begin_transaction()?;
         self.expect_commit(producer, Ok(()))
     }
 
-    /// A small transaction outlasts a remount, but must not commit after a salvage.
+    /// A small transaction outlasts a remount, but must not commit after a salvage, although the clock was set back.
     fn lose_batch_of_transaction(&mut self, at: usize) -> Option<()> {
         let host = self.stage.machines[at].host;
         let producer = self.begin_transaction()?;
@@ -161,10 +185,18 @@ impl Scenario {
             // Without the producer snapshot, recovery reads the whole log. The checkpoint stays, or the journal would repair the batch.
             files.remove(&directory.join(format!("{:020}.producers", point.offset.0)));
         });
+        self.shift_clock(at, -CLOCK_SHIFT_MS);
         self.heal()?;
-        self.expect_commit(producer, Err(ResponseError::ProducerFenced))?;
+        self.expect_commit(producer, Err(REFUSED))?;
+        // A coordinator that restarts repeats the refusal, and the damage does not count against the next transaction.
+        self.stage.kill(at);
+        self.heal()?;
+        self.expect_commit(producer, Err(REFUSED))?;
 
         let producer = self.begin_transaction()?;
+        self.stage.kill(at);
+        self.shift_clock(at, CLOCK_SHIFT_MS);
+        self.heal()?;
         self.expect_commit(producer, Ok(()))
     }
 
@@ -247,8 +279,10 @@ async fn begin(load: &Load) -> Producer {
     (id, epoch)
 }
 
-async fn commit_offset(load: &Load, offset: i64) {
-    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+async fn commit_offset(load: &Load, offset: i64, epoch: LeaderEpoch) {
+    let partition = OffsetCommitRequestPartition::default()
+        .with_committed_offset(offset)
+        .with_committed_leader_epoch(epoch.0);
     let topic = OffsetCommitRequestTopic::default()
         .with_name(topic_name(NAME))
         .with_partitions(vec![partition]);

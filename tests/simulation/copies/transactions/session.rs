@@ -420,7 +420,13 @@ impl Session {
                 break result;
             }
         };
-        let result = result.map_err(|error| self.fail("EndTxn", error));
+        let result = result.map_err(|error| match error {
+            // The classic flow's code for a commit that may have lost batches.
+            ResponseError::UnknownProducerId if commits && !self.is_v2() => {
+                self.fail("EndTxn", ResponseError::TransactionAbortable)
+            }
+            _ => self.fail("EndTxn", error),
+        });
         let result = result.map(|response| {
             self.trace("has ended");
             if self.is_v2() {

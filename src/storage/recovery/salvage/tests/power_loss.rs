@@ -76,7 +76,7 @@ fn a_lost_unsynced_sector_ends_the_log_without_a_report() {
                 quiet,
                 "{value_bytes} bytes, {lost:?}"
             );
-            assert_eq!(LossMark::load(&log.dir()).unwrap(), []);
+            assert_eq!(LossMark::list(&log.dir()).unwrap(), []);
         }
     }
 }
@@ -104,6 +104,6 @@ fn a_salvage_skips_the_synced_offsets_that_a_log_lacks_and_leaves_a_mark() {
     let log = TestLog::active(700);
     log.erase(11);
     assert_eq!(log.after_power_loss(12, ONLY_REPLICA).end, 12);
-    let marks = LossMark::load(&log.dir()).unwrap();
+    let marks = LossMark::list(&log.dir()).unwrap();
     assert!(matches!(marks[..], [LossMark::Damage(_)]), "{marks:?}");
 }

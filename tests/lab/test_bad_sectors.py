@@ -148,18 +148,22 @@ def test_a_start_that_reads_a_bad_sector_loses_only_its_batches(start_rig, place
 
 
 @pytest.mark.long
-def test_a_bad_sector_in_the_last_page_survives_new_writes_as_damage(start_rig):
+def test_a_start_salvages_a_bad_sector_in_the_page_that_the_next_append_would_share(start_rig):
     rig = start_rig()
     rig.cluster.script("stop", 1)
     lost = rig.break_batches(rig.segment(-1), data_end(rig.segment(-1)) - 1)
     rig.start()
+    rig.expect_all_but(lost)
+
+
+@pytest.mark.long
+def test_a_last_page_that_goes_bad_under_a_running_broker_fails_no_append(start_rig):
+    rig = start_rig()
+    rig.restart()
+    rig.break_batches(rig.segment(-1), data_end(rig.segment(-1)) - 1)
     rig.partition.confirm(1, ["after"])
     rig.restart()
-    assert rig.read() == (set(range(min(lost))), KAFKA_STORAGE_ERROR)
-    until("the damage is stored", (rig.directory / "damaged-segments").exists)
-    rig.restart()
-    rig.expect_all_but(lost)
-    assert rig.partition.fetch(1, RECORDS)[2][0] == "after"
+    rig.expect_all_but(set())
 
 
 @pytest.mark.long

@@ -73,6 +73,22 @@ pub fn read(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, FileError> {
     Ok(Some(bytes))
 }
 
+/// Whether the page that `end` divides has a bad sector.
+pub fn is_in_last_page(path: &Path, end: FilePosition) -> Result<bool, FileError> {
+    let mut bytes = vec![0; (end.0 % PAGE) as usize];
+    if bytes.is_empty() {
+        return Ok(false);
+    }
+    let file = File::open(path).map_err(FileError::of("open", path))?;
+    let start = end.0 - bytes.len() as u64;
+    let has_bad_sector = match file.read_exact_at(&mut bytes, start) {
+        Err(error) if is_device_error(&error) => Uncached::open(path)
+            .and_then(|file| BadSectors::of(path).read_page(&file, &mut Page::new(), start)),
+        read => read.map(|()| false),
+    };
+    has_bad_sector.map_err(FileError::of("read", path))
+}
+
 /// Whether the error concerns only one file, on a disk that reads others.
 pub fn is_beyond_limit(error: &FileError) -> bool {
     let cause = error.source.get_ref();
@@ -194,14 +210,13 @@ impl BadSectors {
     }
 
     fn report(&self, sectors: &[u64], error: &io::Error) {
-        let (mut found, mut is_new) = (lock(&FOUND), false);
-        for &sector in sectors {
-            is_new |=
-                found.len() >= FOUND_MAX || found.insert((self.path.clone(), FilePosition(sector)));
-        }
-        if is_new {
-            tracing::error!(path = %self.path.display(), position = sectors[0], sectors = sectors.len(), %error, "the disk cannot read a sector; its bytes count as damaged");
-        }
+        tracing::error!(path = %self.path.display(), position = sectors[0], sectors = sectors.len(), %error, "the disk cannot read a sector; its bytes count as damaged");
+        let mut found = lock(&FOUND);
+        let room_count = FOUND_MAX - found.len();
+        let places = sectors
+            .iter()
+            .map(|sector| (self.path.clone(), FilePosition(*sector)));
+        found.extend(places.take(room_count));
     }
 }
 

@@ -17,8 +17,8 @@ use crate::segment::segment_table::{self, SegmentTable};
 use crate::set_aside::SetAside;
 use corelog_base::model::Offset;
 use corelog_io::clock::Clock;
-use corelog_io::dir;
 use corelog_io::file_error::FileError;
+use corelog_io::{bad_sectors, dir};
 
 /// How the damaged records of a log can be restored.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,10 @@ impl Recovery<'_> {
             || !replay.unreachable.is_empty()
             || log.synced_end() > end.next_offset;
         let ends_early = may_end_early && log.is_damaged_after(end)?;
-        if !ends_early && below.damaged.is_empty() && !self.files.has_known_damage {
+        let is_damaged = ends_early || !below.damaged.is_empty() || self.files.has_known_damage
+            // The next append would share this page, and a disk may fail to replace the sector.
+            || bad_sectors::is_in_last_page(&self.path_of(end.segment), end.position)?;
+        if !is_damaged {
             return Ok(None);
         }
         if self.files.segments.is_empty() && lost_entries.is_some() {

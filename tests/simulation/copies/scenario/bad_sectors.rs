@@ -1,4 +1,4 @@
-//! A sector of a segment, and one of another file of its partition, become unreadable while their
+//! A sector of a segment, and often one of another file of its partition, become unreadable while their
 //! broker is down. Only the batches in that sector may be lost, and only by an only replica. While a
 //! fetch fails at them, the broker must say so to the health check, and afterwards no longer.
 
@@ -65,7 +65,7 @@ impl Scenario {
         self.stage.kill(at);
         self.stage.counts.disk_faults += 1;
         let (world, rng) = (&self.stage.world, &mut self.stage.rng);
-        let mut lost = world.with_files(host, |mut files| break_two_files(&mut files, rng));
+        let mut lost = world.with_files(host, |mut files| break_files(&mut files, rng));
         world.trace_line(format_args!("the offsets {lost:?} have a bad sector"));
         if self.stage.rng.random_bool(0.3) {
             self.stage.start(at);
@@ -155,7 +155,7 @@ fn is_checkpointed(files: &Files<'_>) -> bool {
 }
 
 /// Returns the offsets of the batches that have bytes in the segment's bad sector.
-fn break_two_files(files: &mut Files<'_>, rng: &mut StdRng) -> Range<i64> {
+fn break_files(files: &mut Files<'_>, rng: &mut StdRng) -> Range<i64> {
     let mut paths = files.list(&replica_path(files, DIRECTORY));
     paths.retain(|path| files.size_bytes(path) > Some(0));
     let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
@@ -178,7 +178,9 @@ fn break_two_files(files: &mut Files<'_>, rng: &mut StdRng) -> Range<i64> {
     let lost = batches[0].2..batches[batches.len() - 1].2 + 1;
     // Only the checkpoint shows which offsets the last batches had.
     others.retain(|path| lost.end < BATCH_COUNT || !path.ends_with(CHECKPOINT_FILE));
-    break_sector(files, &others[rng.random_range(0..others.len())], 0);
+    if rng.random_bool(0.5) {
+        break_sector(files, &others[rng.random_range(0..others.len())], 0);
+    }
     lost
 }
 

@@ -12,6 +12,7 @@ from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
+from harness.suite import CACHE
 from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
 from volumes import NEVER_SYNCED, SYNCED_S, Volume, restart
 
@@ -422,7 +423,7 @@ def test_a_late_commit_of_lost_records_is_rewound_also_after_a_reassignment(volu
 
 
 @pytest.mark.long
-def test_a_consumer_skips_no_new_record_after_a_late_commit_that_the_log_has_already_passed(volume, start_cluster):
+def test_a_java_consumer_skips_no_new_record_after_a_late_commit_that_the_log_has_already_passed(volume, start_cluster):
     """The broker cannot tell this commit from one of sarama that follows the new records. The consumer checks its leader epoch."""
     cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
     topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
@@ -433,10 +434,9 @@ def test_a_consumer_skips_no_new_record_after_a_late_commit_that_the_log_has_alr
     topic.confirm(1, "0123456")
     assert topic.shown(1).index("0") < 5, "the remount has lost records"
     commit(cluster, "late", 5, epoch=0)
-    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "late"})
-    consumer.assign([TopicPartition("t", 0)])
-    assert consumer.poll(WAIT_S).value() == b"0"
-    consumer.close()
+    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{CACHE}/kafka/libs/*", "org.apache.kafka.tools.consumer.ConsoleConsumer"]
+    printed = run(*java, "--bootstrap-server", cluster.bootstrap, "--topic", "t", "--group", "late", "--max-messages", 1)
+    assert "0" in printed.splitlines()
 
 
 @pytest.mark.long

@@ -16,6 +16,7 @@ from harness.replicated import Replicated, elect_preferred
 from harness.schema_wire import SchemaWire, error_codes
 from harness.suite import CACHE, CHECKOUT
 from testkit.line_program import GO_CLIENTS, LineProgram
+from testkit.share_wire import ACCEPT, Queue, ShareMember, deliveries
 from volumes import NEVER_SYNCED, SYNCED_S, Volume, restart
 
 CONFIGS = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0"]
@@ -62,6 +63,38 @@ def test_sarama_copies_each_record_once_although_it_commits_leader_epoch_0(volum
     copy_more()
     copy_more()
     until("each record has one copy", lambda: values(cluster, "t-copy") == written)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("protocol", "configs"), [("consumer", []), ("classic", ["cluster.level.pin=8"])], ids=["consumer", "level-8"])
+def test_a_member_that_commits_an_outdated_leader_epoch_reads_each_record_once(volume, start_cluster, protocol, configs):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data", *configs])
+    topic = Replicated(cluster, "t", (1,))
+    config = {"group.id": "members", "group.protocol": protocol, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+    for value in "abcd":
+        topic.confirm(1, value)
+        with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, **config})) as member:
+            member.subscribe(["t"])
+            record = member.poll(WAIT_S)
+            assert record.value().decode() == value
+            member.commit(offsets=[TopicPartition("t", 0, record.offset() + 1, leader_epoch=0)], asynchronous=False)
+        if value in "ac":
+            reboot_first(volume, cluster, topic)
+
+
+@pytest.mark.long
+def test_a_share_group_gets_each_record_once_through_reboots(volume, start_cluster):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
+    with SchemaWire(cluster.bootstrap) as wire:
+        queue = Queue(wire, "jobs")
+    for first in (0, 5, 10):
+        with SchemaWire(cluster.bootstrap) as queue.wire, ShareMember(cluster.bootstrap, queue, f"member-{first}") as member:
+            queue.append(5)
+            until("the coordinator has loaded", lambda first=first: first == 0 or not queue.describe()["ErrorCode"])
+            assert member.join().acquire() == deliveries(range(first, first + 5))
+            assert not member.acknowledge((first, first + 4, ACCEPT))
+        volume.remount(cluster, 1)
+        restart(cluster, 1)
 
 
 # One group for each way to commit an offset, with the leader epoch in its commits.

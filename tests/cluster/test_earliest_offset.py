@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 
+import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import OFFSET_NOT_AVAILABLE, Replicated
@@ -16,6 +17,8 @@ BROKERS, CONTROLLER = (1, 2), 3
 CONFIGS = [*SETTINGS, *RING_CONFIGS["0.ring"]]
 EARLIEST, EARLIEST_LOCAL = -2, -4
 POLL_S = 0.1
+# Below level 9, the election lowers the log start offset to the logs' end.
+BY_LEVEL = pytest.mark.parametrize(("level", "start"), [(8, 2), (9, 5)])
 
 
 def list_offset(topic: Replicated, node: int, timestamp: int) -> tuple[int, int]:
@@ -71,9 +74,10 @@ class Reader:
         self._consumer.close()
 
 
-def test_an_unverified_leader_withholds_an_earliest_offset_above_its_log_end_so_a_consumer_skips_no_new_record(start_cluster, folder):
+@BY_LEVEL
+def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consumer_skip_new_records(start_cluster, folder, level, start):
     # The snapshots must leave out the metadata log, because a broker may refuse to start with an outdated one.
-    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
+    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
     topic, intact = (Replicated(cluster, name, BROKERS, ["min.insync.replicas=2"]) for name in ("t", "intact"))
     intact.confirm(1, "ab")
     assert intact.delete_before(1, 2) == 0
@@ -82,21 +86,22 @@ def test_an_unverified_leader_withholds_an_earliest_offset_above_its_log_end_so_
         cluster.script("restart", node)
     until("broker 1 is the unverified leader of both topics", lambda: cluster.of_shards(1, "unverified_partitions") == 2)
     for timestamp in (EARLIEST, EARLIEST_LOCAL):
-        assert list_offset(topic, 1, timestamp) == (OFFSET_NOT_AVAILABLE, -1)
+        assert list_offset(topic, 1, timestamp) == ((OFFSET_NOT_AVAILABLE, -1) if level == 8 else (0, start))
         assert list_offset(intact, 1, timestamp) == (0, 2), "this log ends exactly at its log start offset"
 
     with contextlib.closing(Reader(cluster.clients[1], topic.topic)) as reader:
-        until("the consumer has retried its lookup", lambda: reader.poll().lookup_count > 1)
+        until("the consumer has its offset, or has retried its lookup", lambda: reader.poll().lookup_count > (level == 8))
         cluster.script("restart", 2)
         leader = topic.await_isr(*BROKERS)
         topic.confirm(leader, "vwxyz")
-        until("the consumer has the last record", lambda: (6, "z") in reader.poll().records)
-        assert reader.records == list(enumerate("vwxyz", start=2))
-    assert list_offset(topic, leader, EARLIEST) == (0, 2)
+        until("the consumer has the last record", lambda: (start + 4, "z") in reader.poll().records)
+        assert reader.records == list(enumerate("vwxyz", start=start))
+    assert list_offset(topic, leader, EARLIEST) == (0, start)
 
 
-def test_a_leader_without_a_second_log_keeps_new_records_below_the_former_log_start_offset(start_cluster, folder):
-    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
+@BY_LEVEL
+def test_a_leader_without_a_second_log_keeps_its_new_records(start_cluster, folder, level, start):
+    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2"])
     lose_deleted_records(cluster, topic)
     for directory in (cluster.path(2, "data"), folder / "metadata-2"):
@@ -110,7 +115,7 @@ def test_a_leader_without_a_second_log_keeps_new_records_below_the_former_log_st
     for node in BROKERS:
         cluster.script("restart", node)
         leader = topic.await_isr(*BROKERS)
-        assert list_offset(topic, leader, EARLIEST) == (0, 2)
+        assert list_offset(topic, leader, EARLIEST) == (0, start)
     with contextlib.closing(Reader(cluster.bootstrap, topic.topic)) as reader:
-        until("the consumer has the last record", lambda: (6, "z") in reader.poll().records)
-        assert reader.records == list(enumerate("vwxyz", start=2))
+        until("the consumer has the last record", lambda: (start + 4, "z") in reader.poll().records)
+        assert reader.records == list(enumerate("vwxyz", start=start))

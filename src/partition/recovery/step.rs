@@ -142,6 +142,10 @@ pub fn request_of_closed(
 }
 
 impl Step {
+    pub fn ends_read_only_wait(&self) -> bool {
+        self.role == Role::ReadOnlyLeader && self.request == Some(RequestedChange::ElectUnclean)
+    }
+
     fn without_role(action: Action, request: Option<RequestedChange>) -> Self {
         Self {
             role: Role::None,

@@ -7,6 +7,7 @@ use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Partition;
 use corelog_partition::recovery::standing::has_writable_leader;
+use corelog_partition::recovery::step::{Action, Step};
 use corelog_partition::recovery::wait::Wait;
 
 /// A shorter wait is part of an ordinary failover, and is not reported.
@@ -36,13 +37,19 @@ impl Waits {
         (leader == state.leader).then_some(since)
     }
 
-    /// Records the reason of the latest step. Returns it once, when it has lasted for `REPORTED_AFTER`.
-    pub fn on_step(&self, reason: Option<Wait>, now: Monotonic) -> Option<Wait> {
+    /// Records why `step` waits. Returns that reason once: when it has lasted for `REPORTED_AFTER`,
+    /// or when a read-only leader gives up before that.
+    pub fn on_step(&self, step: &Step, now: Monotonic) -> Option<Wait> {
+        let reason = match step.action {
+            Action::Wait(reason) if reason.concerns_one_partition() => Some(reason),
+            _ => None,
+        };
         if self.reason.get().map(|(known, _)| known) != reason {
             self.reason.set(reason.map(|reason| (reason, now)));
             self.is_reported.set(false);
         }
         let (reason, since) = self.reason.get()?;
-        (now.since(since) >= REPORTED_AFTER && !self.is_reported.replace(true)).then_some(reason)
+        let is_due = now.since(since) >= REPORTED_AFTER || step.ends_read_only_wait();
+        (is_due && !self.is_reported.replace(true)).then_some(reason)
     }
 }

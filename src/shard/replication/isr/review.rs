@@ -22,7 +22,7 @@ use corelog_base::model::TopicPartition;
 use corelog_io::executor;
 use corelog_metadata::{Loss, MetadataImage, Nodes, Partition, RequestedChange};
 use corelog_partition::leader::Acks;
-use corelog_partition::recovery::step::{self, Action, Role};
+use corelog_partition::recovery::step::{self, Action, Role, Step};
 use corelog_partition::recovery::wait::Wait;
 use corelog_partition::recovery::{bounds, standing};
 
@@ -132,7 +132,7 @@ impl IsrReview {
             partition.health().forget_damage_below(start);
         }
         let step = partition.next_step(state, context);
-        self.log_lasting_wait(partition, state, step.action);
+        self.log_lasting_wait(partition, state, &step);
         if step.action == Action::Wait(Wait::ForDisk) {
             partition.streams().notify();
         }
@@ -151,14 +151,10 @@ impl IsrReview {
         }
     }
 
-    fn log_lasting_wait(&self, partition: &HostedPartition, state: &Partition, action: Action) {
-        let reason = match action {
-            Action::Wait(reason) if reason.concerns_one_partition() => Some(reason),
-            _ => None,
-        };
+    fn log_lasting_wait(&self, partition: &HostedPartition, state: &Partition, step: &Step) {
         if let Some(reason) = partition
             .waits()
-            .on_step(reason, self.context.clock().monotonic())
+            .on_step(step, self.context.clock().monotonic())
         {
             let awaited = Vec::from_iter(standing::awaited(state).iter().map(|node| node.0));
             tracing::warn!(topic = %partition.topic(), partition = %partition.id().partition, ?awaited, "{reason}");

@@ -383,6 +383,7 @@ mod tests {
         TestShard::run(async |shard| {
             // Start with an empty log, as if the replica had lost its directory.
             let (shard, partition) = killed_while_shrinking(shard, 0, &[]).await;
+            let _skipping = executor::spawn_local(shard.parts.truncations.clone().run());
             shard.pass(1).await;
             let partition = shard.parts.table.get(partition.id()).unwrap();
             for _ in 0..3 {

@@ -283,3 +283,47 @@ impl Truncations {
         open.report_damage(damaged_from, &self.context);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_shard::{TestShard, granted};
+    use corelog_base::model::NodeId;
+    use corelog_metadata::{Candidate, RequestedChange};
+
+    /// More offsets than one segment can hold.
+    const COMPACTED_END: Offset = Offset(5 << 30);
+
+    #[test]
+    fn a_winner_skips_to_the_compacted_end_and_stays_there_after_a_kill() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("min.insync.replicas", "1")]).await;
+            let _skipping = executor::spawn_local(shard.parts.truncations.clone().run());
+            let id = partition.id();
+            shard.produce(&partition, 10).await.unwrap();
+            let image = shard.parts.context.newest_image();
+            let state = image
+                .partition(id)
+                .unwrap()
+                .changed(|state| state.replicas.push(NodeId(2)));
+            let state = granted(id, state, RequestedChange::RaiseCompactedEnd(COMPACTED_END));
+            let (node, end) = (TestShard::NODE, partition.replica().log_end());
+            let elected = state.changed(|state| {
+                state.set_leader(Some(node));
+                state.candidates.push(Candidate { node, end });
+            });
+            shard.set_partition(id, &elected).await;
+            shard.pass(3).await;
+            shard.parts.context.grant_lease();
+            assert_eq!(shard.produce(&partition, 10).await.unwrap(), COMPACTED_END);
+            let shard = shard.restart_after_kill().await;
+            let reopened = shard.parts.table.get(id).unwrap();
+            assert!(reopened.health().damage().is_none() && reopened.damaged_ranges().is_empty());
+            let replica = reopened.replica();
+            assert_eq!(
+                replica.log().start()..replica.log().end().offset,
+                Offset::ZERO..COMPACTED_END.plus(1)
+            );
+        });
+    }
+}

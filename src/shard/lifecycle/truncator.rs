@@ -44,15 +44,6 @@ pub enum NotTruncated {
     Failed(#[from] TruncationError),
 }
 
-/// The local records that remain after a change of the files.
-#[derive(Clone, Copy)]
-enum Kept {
-    All,
-    Below(Offset),
-    /// The log start offset may rise up to this offset.
-    Nothing(Offset),
-}
-
 pub struct Truncator {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
@@ -105,7 +96,8 @@ impl Truncator {
                 _ => truncation::start_over(dir, id, new_start),
             }
         };
-        self.close_and_change(partition, Kept::Nothing(new_start), lock, empty)
+        self.settle(partition).await?;
+        self.close_and_change(partition, new_start, None, lock, empty)
             .await
     }
 
@@ -117,12 +109,13 @@ impl Truncator {
         epoch: LeaderEpoch,
         lock: &FifoLockGuard,
     ) -> Result<Offset, NotTruncated> {
+        self.settle(partition).await?;
         let gap = {
             let (replica, now) = (partition.replica(), self.context.clock().now());
             Gap::new(replica.log().end(), to, epoch, replica.producers(), now)
         };
         let fill = move |dir: &Path, _: &KnownFiles| Ok(gap.fill(dir)?);
-        self.close_and_change(partition, Kept::All, lock, fill)
+        self.close_and_change(partition, Offset::ZERO, None, lock, fill)
             .await
     }
 
@@ -162,46 +155,53 @@ impl Truncator {
             is_compacted: config.cleanup_policy.compact,
             verified_from,
         };
-        self.close_and_change(partition, Kept::Below(to), lock, move |dir, known| {
-            let removed = match saved_from {
-                None => Removed::Discard,
-                Some(segment) if segment <= to => Removed::SetAside,
-                Some(segment) => {
-                    truncation::set_segments_aside(dir, segment)?;
-                    Removed::Discard
-                }
-            };
-            truncation::truncate_known(dir, known, to, producers, rules, removed)
-        })
+        self.settle(partition).await?;
+        self.close_and_change(
+            partition,
+            Offset::ZERO,
+            Some(to),
+            lock,
+            move |dir, known| {
+                let removed = match saved_from {
+                    None => Removed::Discard,
+                    Some(segment) if segment <= to => Removed::SetAside,
+                    Some(segment) => {
+                        truncation::set_segments_aside(dir, segment)?;
+                        Removed::Discard
+                    }
+                };
+                truncation::truncate_known(dir, known, to, producers, rules, removed)
+            },
+        )
         .await
     }
 
-    /// Closes the partition, runs `truncate_files` on its directory and reopens it.
-    async fn close_and_change(
-        &self,
-        partition: &Rc<HostedPartition>,
-        kept: Kept,
-        lock: &FifoLockGuard,
-        truncate_files: impl FnOnce(&Path, &KnownFiles) -> Result<Offset, TruncationError>
-        + Send
-        + 'static,
-    ) -> Result<Offset, NotTruncated> {
+    /// Completes when the whole log is synced and sealed. Call `close_and_change` right after it.
+    async fn settle(&self, partition: &HostedPartition) -> Result<(), PartitionError> {
         let epoch = self.newest_epoch(partition);
         match partition.checkpoint().await {
             // Continue without the checkpoint: the log is synced anyway, and the truncation may free the disk space that the checkpoint lacked.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
-        self.check_unchanged(partition, epoch)?;
+        self.check_unchanged(partition, epoch)
+    }
+
+    /// Closes the partition, runs `change_files` on its directory and reopens it. The change may raise the log start offset to `start`.
+    /// If it only removes the records from `truncated_to` on, the log is reopened without a recovery.
+    async fn close_and_change(
+        &self,
+        partition: &Rc<HostedPartition>,
+        start: Offset,
+        truncated_to: Option<Offset>,
+        lock: &FifoLockGuard,
+        change_files: impl FnOnce(&Path, &KnownFiles) -> Result<Offset, TruncationError>
+        + Send
+        + 'static,
+    ) -> Result<Offset, NotTruncated> {
         let (id, damage) = (partition.id(), partition.health().damage());
-        let (start, known) = match kept {
-            Kept::Below(to) => (
-                Offset::ZERO,
-                Closed::of(partition).map(|known| (known, known.bases_from(to))),
-            ),
-            Kept::Nothing(start) => (start, None),
-            Kept::All => (Offset::ZERO, None),
-        };
+        let known = truncated_to
+            .and_then(|to| Closed::of(partition).map(|known| (known, known.bases_from(to))));
         let (known, tail) = known.unzip();
         let image = self.context.newest_image();
         let agreed = image.partition(id).map_or(start, |state| state.log_start);
@@ -213,10 +213,7 @@ impl Truncator {
         let closed = partition.writer().close().await;
         let table_point = Some(partition.sealed_files().table_point());
         let files = KnownFiles { tail, table_point };
-        let truncated = match closed
-            .truncate(move |dir| truncate_files(dir, &files))
-            .await
-        {
+        let truncated = match closed.truncate(move |dir| change_files(dir, &files)).await {
             Ok(truncated) => truncated,
             Err(offline) => {
                 let why = partition.error_for(offline);

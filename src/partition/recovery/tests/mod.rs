@@ -3,4 +3,5 @@
 mod cases;
 mod cluster;
 mod model_log;
+mod resets;
 mod small_states;

@@ -48,6 +48,7 @@ def test_a_flipped_bit_of_an_only_replica_is_unavailable_until_it_is_gone(start_
     assert topic.fetch(1, lost)[0] != 0
     assert CommandLine(cluster).json("cluster health", code=3)["verdict"] == "unavailable"
     await_unavailable(cluster, "damaged_records", "damaged_records")
+    until("the damage is confirmed", lambda: topic.total("damaged_copies_total") == 1)
     if remedy == "restart":
         until("the damage is stored", (topic.directories[1] / "damaged-segments").exists)
         cluster.script("stop", 1)

@@ -96,14 +96,13 @@ impl HostedPartition {
         true
     }
 
+    /// The health check shows the failed read at once. The log waits until further reads confirm it.
     fn report_lost(&self, offset: Offset, context: &ShardContext) {
         let stored = self.local_offsets_in(offset..offset.plus(1));
         if stored.is_empty() || self.repair_state(offset).is_some() || self.is_gone() {
             return;
         }
         self.set_repair_state(offset, Some(RepairState::Lost));
-        context.metrics().count(Counter::DamagedCopies, 1);
-        tracing::error!(topic = %self.topic(), partition = %self.id().partition, from = %offset, "the only replica is damaged; restart the broker to drop the damaged batches");
         context.repairs().enqueue(self.id());
     }
 

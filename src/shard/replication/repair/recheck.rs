@@ -8,6 +8,7 @@ use super::stored_batches::{StoredBatches, stored_extent};
 use crate::context::ShardContext;
 use crate::hosted::damaged_segments::RepairState;
 use crate::hosted::partition::HostedPartition;
+use corelog_base::metrics::Counter;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::clock::Monotonic;
 use corelog_io::executor;
@@ -18,6 +19,9 @@ use corelog_writer::Background;
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
+/// After this many failed checks, the cause is taken for damage and not for a passing error.
+const FAILURES_TO_CONFIRM: u32 = 2;
+
 /// The checks of one log, by the base offsets of its damaged segments.
 #[derive(Default)]
 pub(super) struct Rechecks(BTreeMap<Offset, Progress>);
@@ -27,6 +31,7 @@ struct Progress {
     key: SegmentKey,
     next: Offset,
     position: FilePosition,
+    failure_count: u32,
     pause: Duration,
     due_at: Monotonic,
 }
@@ -53,6 +58,7 @@ impl Rechecks {
             key,
             next: key.segment,
             position: FilePosition::ZERO,
+            failure_count: 0,
             pause: PAUSE_MIN,
             due_at: now,
         });
@@ -68,12 +74,17 @@ impl Rechecks {
             self.0.remove(&key.segment);
             partition.set_repair_state(from, None);
             (partition.uploads()).on_repaired(&partition.segment_around(from));
-            tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, %from, "a damaged segment is readable again");
+            tracing::info!(topic = %partition.topic(), partition = %partition.id().partition, %from, "a segment is readable again");
         } else {
             // Damage among deleted records can hide the batches after it.
             let is_deleted = progress.next < partition.replica().log().local_start();
             let first = if is_deleted { from } else { progress.next };
             partition.set_repair_state(first, Some(RepairState::Lost));
+            progress.failure_count += 1;
+            if progress.failure_count == FAILURES_TO_CONFIRM {
+                context.metrics().count(Counter::DamagedCopies, 1);
+                tracing::error!(topic = %partition.topic(), partition = %partition.id().partition, from = %first, "the only replica is damaged; restart the broker to drop the damaged batches");
+            }
         }
     }
 }

@@ -64,9 +64,16 @@ impl Partition {
     }
 
     /// An empty log may have no leader epoch, so it sorts below all others. If it starts at the log
-    /// start offset, it is still longer than the log on `node` if that one ends below this offset.
-    pub(super) fn longer_empty_log(&self, node: NodeId, compared: &[NodeId]) -> Option<NodeId> {
-        let is_short = self.reported_log_end(node)?.offset < self.log_start;
+    /// start offset, it is still longer than the log on `node` if that one ends below this offset,
+    /// and its election lowers nothing.
+    pub(super) fn longer_empty_log(
+        &self,
+        node: NodeId,
+        compared: &[NodeId],
+        level: ClusterLevel,
+    ) -> Option<NodeId> {
+        let is_short =
+            may_be_lowered(level) && self.reported_log_end(node)?.offset < self.log_start;
         let empty = Some(LogEnd {
             epoch: LeaderEpoch::UNKNOWN,
             offset: self.log_start,

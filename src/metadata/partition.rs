@@ -297,16 +297,10 @@ impl Partition {
     ) -> Option<NodeId> {
         let mut compared = self.replicas.clone();
         compared.retain(|node| counts(*node));
-        let is_lowering = may_be_lowered(nodes.level());
-        let rank = |node: &NodeId| {
-            let end = self.reported_log_end(*node);
-            // A log whose records are all deleted loses to any other, whatever its epoch is.
-            let has_records = is_lowering || end.is_some_and(|end| end.offset > self.log_start);
-            (has_records, end, is_preferred(*node))
-        };
+        let rank = |node: &NodeId| (self.reported_log_end(*node), is_preferred(*node));
         let longest = compared.iter().copied().rev().max_by_key(rank)?;
-        let empty = self.longer_empty_log(longest, &compared);
-        Some(empty.filter(|_| is_lowering).unwrap_or(longest))
+        let empty = self.longer_empty_log(longest, &compared, nodes.level());
+        Some(empty.unwrap_or(longest))
     }
 
     fn elect_with_remaining_log(&mut self, leader: NodeId, nodes: &Nodes) {

@@ -1,6 +1,7 @@
 """From cluster level 9, no election moves the log start offset or the compacted end back."""
 
 import shutil
+import subprocess
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition
@@ -53,7 +54,7 @@ def test_an_unclean_leader_whose_log_ends_below_the_log_start_continues_there(st
     assert not set_aside(topic, 1)
 
 
-@pytest.mark.parametrize(("new_count", "keeps_table"), [(0, False), (70, False), (0, True)], ids=["shorter leader", "other records", "repair in place"])
+@pytest.mark.parametrize(("new_count", "keeps_table"), [(0, False), (70, False), (0, True)], ids=["shorter", "different", "with table"])
 def test_a_replica_without_its_first_segment_sets_aside_what_the_unclean_leader_lacks(start_cluster, new_count, keeps_table):
     topic = leave_broker_1_behind(start_cluster, UNCLEAN, "segment.ms=1")
     topic.cluster.script("stop", 2)
@@ -129,8 +130,8 @@ def test_a_leader_below_the_compacted_end_keeps_its_records_aborts_its_open_tran
 
     def has_lost_tombstone():
         write(plain, "other", "other")
-        keys = [record["key"]["text"] for stored in topic.batches(1) for record in stored["records"] if "text" in (record.get("key") or {})]
-        return "deleted" not in keys
+        keys = [record.get("key") or {} for stored in topic.batches(1) for record in stored["records"]]
+        return all(key.get("text") != "deleted" for key in keys)
 
     until("all replicas have compacted past the tombstone", has_lost_tombstone)
     for node in BROKERS:
@@ -149,3 +150,62 @@ def test_a_leader_below_the_compacted_end_keeps_its_records_aborts_its_open_tran
         cluster.script("restart", node)
     topic.await_isr(*BROKERS)
     assert read_committed(topic) == ["kept", "new"]
+
+
+def test_an_emptied_follower_with_an_epoch_that_the_leader_lacks_rejoins(start_cluster):
+    cluster = start_cluster(2, controllers=1)
+    topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=1", UNCLEAN])
+    topic.confirm(1, "ab")
+    cluster.script("stop", 2)
+    topic.await_isr(1)
+    topic.confirm(1, "cdefgh")
+    cluster.script("stop", 1)
+    cluster.script("restart", 2)
+    topic.confirm(2, "X")
+    assert topic.delete_before(2, 3) == 0
+    cluster.script("stop", 2)
+    cluster.script("restart", 1)
+    topic.confirm(1, "Y")
+    cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    assert topic.stored(2)[-1] == "Y"
+
+
+@pytest.mark.long
+def test_a_mirror_whose_log_is_given_up_copies_the_batch_around_its_log_start_again(start_cluster, binary):
+    source, target = start_cluster(1), start_cluster(1)
+    original, copy = Replicated(source, "t", (1,)), Replicated.__new__(Replicated)
+    copy.cluster, copy.topic = target, "t"
+    producer = Producer({"bootstrap.servers": source.bootstrap, "linger.ms": 5000, "batch.num.messages": 10, "log_level": 0})
+    producer.list_topics("t", WAIT_S)
+    for value in numbered(0, 10):
+        producer.produce("t", value, partition=0)
+    assert producer.flush(WAIT_S) == 0 and len(original.batches(1)) == 1
+    mirror = subprocess.Popen([binary, "mirror", "run", "--source", source.bootstrap, "-b", target.bootstrap, "--replication-factor", "1"])
+    try:
+        until("the batch is copied", lambda: copy.latest(1) == (0, 10))
+        assert original.delete_before(1, 5) == 0
+        until("the deletion is copied", lambda: copy.fetch(1, 0)[0] == OFFSET_OUT_OF_RANGE)
+        target.script("stop", 1)
+        shutil.rmtree(copy.directory(1))
+        target.script("restart", 1)
+        elect_unclean(copy)
+        original.confirm(1, "x")
+        until("the mirror has caught up", lambda: copy.latest(1) == (0, 11))
+    finally:
+        mirror.terminate()
+        mirror.wait()
+
+
+def test_a_truncation_sets_a_whole_segment_aside_without_copying_it(start_cluster):
+    topic = leave_broker_1_behind(start_cluster, UNCLEAN, "segment.ms=1")
+    topic.cluster.script("stop", 2)
+    (first_lacking,) = (segment for segment in topic.segments(2) if int(segment.stem) == 10)
+    inode = first_lacking.stat().st_ino
+    topic.cluster.script("restart", 1)
+    topic.confirm(1, ["new"])
+    topic.cluster.script("restart", 2)
+    topic.await_isr(*BROKERS)
+    (saved,) = topic.cluster.path(2, "data/__set_aside/t-0").glob(f"{first_lacking.name}*")
+    assert saved.stat().st_ino == inode and b"<record 10>" in saved.read_bytes() and b"new" not in saved.read_bytes()
+    assert topic.stored(2) == [*numbered(0, 10), "new"]

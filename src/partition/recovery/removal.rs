@@ -101,11 +101,14 @@ pub fn plan(cause: Cause, facts: &Facts<'_>, metadata: Metadata<'_>) -> Removal 
 fn remainder(cause: Cause, facts: &Facts<'_>, metadata: Metadata<'_>) -> Remainder {
     let log = &facts.log;
     match cause {
-        Cause::Diverged(common) => match divergence::own_end_of(log.epochs, log.end.offset, common)
-        {
-            to if to >= log.local_start() => Remainder::Below { to, floor: None },
-            _ => Remainder::NothingAt(Offset::ZERO),
-        },
+        // A log without local records starts over too, which drops its last epoch.
+        Cause::Diverged(common) => {
+            let local = log.local_start()..log.end.offset;
+            match divergence::truncation_offset(log.epochs, local, common) {
+                Some(to) => Remainder::Below { to, floor: None },
+                None => Remainder::NothingAt(Offset::ZERO),
+            }
+        }
         Cause::Repair(read_from) => match log.damaged_segment.unwrap_or(read_from).max(read_from) {
             to if to > log.local_start() => Remainder::Below {
                 to,

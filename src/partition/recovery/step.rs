@@ -22,9 +22,9 @@ use super::wait::Wait;
 use super::{bounds, divergence, following};
 use corelog_base::model::mirror::is_mirror_epoch;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_metadata::lowered_bounds::may_be_lowered;
 use corelog_metadata::{
-    ClusterLevel, LogEnd, Loss, RemotePointer, RequestedChange, ends_below_bounds,
-    is_too_short_to_lead,
+    LogEnd, Loss, RemotePointer, RequestedChange, ends_below_bounds, is_too_short_to_lead,
 };
 use corelog_peer::replication_message::Span;
 
@@ -220,7 +220,8 @@ fn as_elected(facts: &Facts<'_>, metadata: Metadata<'_>, waited: Duration) -> St
 
 fn skip(facts: &Facts<'_>, metadata: Metadata<'_>) -> Option<Skip> {
     let (state, end) = (metadata.state, facts.log.end);
-    if metadata.nodes.level() < ClusterLevel::RisingBounds {
+    // A mirror copies the same records to the same offsets again, and only whole batches.
+    if may_be_lowered(metadata.nodes.level()) || is_mirror_epoch(state.leader_epoch) {
         return None;
     }
     if !state.is_replicated() || !state.has_log_start() {
@@ -232,8 +233,7 @@ fn skip(facts: &Facts<'_>, metadata: Metadata<'_>) -> Option<Skip> {
     let compacted_end = state.bounds.compacted_end();
     if end.offset < state.log_start {
         Some(Skip::Restart(state.log_start))
-    } else if end.offset < compacted_end && !is_mirror_epoch(state.leader_epoch) {
-        // A mirror leaves no gap: it copies the same records to the same offsets again.
+    } else if end.offset < compacted_end {
         Some(Skip::Fill(compacted_end))
     } else {
         None

@@ -227,7 +227,11 @@ pub fn truncate_known(
     }
     let segment = end.mark.segment;
     let end_offset = end.mark.offset;
-    if removed == Removed::SetAside {
+    // A link needs no space, unlike a copy. The linked file is then replaced, and not truncated.
+    let is_linked = removed == Removed::SetAside && end.mark.position == FilePosition::ZERO;
+    if is_linked {
+        link_aside(dir, &files, segment)?;
+    } else if removed == Removed::SetAside {
         let path = log_path(dir, segment);
         SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON)?;
         link_aside(dir, &files, segment.plus(1))?;
@@ -269,7 +273,11 @@ pub fn truncate_known(
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
     }
-    truncate_file(&log_path(dir, segment), end.mark.position)?;
+    if is_linked {
+        atomic_file::replace(&log_path(dir, segment), &[])?;
+    } else {
+        truncate_file(&log_path(dir, segment), end.mark.position)?;
+    }
     atomic_file::remove(&dir.join(spare_file()))?;
     atomic_file::remove(&dir.join(IN_PROGRESS_FILE))?;
     // If the truncation went below the log start offset, the log is empty and continues at its start offset.

@@ -384,6 +384,7 @@ impl Cluster {
         let before = self.replica(node).log.clone();
         let mut log = before.clone();
         match removal.remainder {
+            Remainder::Below { to, .. } if to >= log.end() => panic!("{node} removes nothing"),
             Remainder::Below { to, .. } => log.truncate(to),
             Remainder::NothingAt(start) => log = ModelLog::empty_at(start),
             other => panic!("{other:?} needs tiered storage"),

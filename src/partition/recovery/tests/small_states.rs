@@ -13,8 +13,8 @@ use corelog_metadata::{ClusterLevel, ends_below_bounds};
 
 const COMMITTED: &str = "0011";
 
-/// Empty, short, diverged, whole, with an uncommitted record, and without the first segment.
-const LOGS: [&str; 6] = ["", "0", "000", "0011", "00111", "-011"];
+/// Empty, short, diverged, longer but diverged, whole, with an uncommitted record, and without the first segment.
+const LOGS: [&str; 7] = ["", "0", "000", "00000", "0011", "00111", "-011"];
 
 /// The log start offset and the compacted end.
 const BOUNDS: [[i64; 2]; 4] = [[0, 0], [2, 0], [4, 0], [0, 3]];
@@ -30,24 +30,24 @@ enum Standing {
 struct Shape {
     log: &'static str,
     unreadable: Option<Offset>,
+    /// Otherwise the high watermark is at the log's start, as it may be after a crash.
+    has_stored_high_watermark: bool,
     standing: Standing,
 }
 
 /// An eligible replica has all committed records, unless the bounds or its start reveal a loss.
 fn shapes(cluster: &Cluster) -> Vec<Shape> {
-    let logs = LOGS
-        .map(|log| (log, None))
-        .into_iter()
-        .chain([(COMMITTED, Some(Offset(2)))]);
+    let plain = LOGS.map(|log| (log, None, false));
+    let whole = [(COMMITTED, Some(Offset(2)), false), (COMMITTED, None, true)];
     let mut shapes = Vec::new();
-    for (log, unreadable) in logs {
-        let end = ModelLog::parse(log).end();
-        let may_be_eligible = end >= Offset(4) || ends_below_bounds(&cluster.state, end);
+    for (log, unreadable, has_stored_high_watermark) in plain.into_iter().chain(whole) {
+        let is_short = ends_below_bounds(&cluster.state, ModelLog::parse(log).end());
         for standing in [Standing::Eligible, Standing::LastKnown, Standing::Out] {
-            if standing != Standing::Eligible || may_be_eligible {
+            if standing != Standing::Eligible || is_short || log.contains("011") {
                 shapes.push(Shape {
                     log,
                     unreadable,
+                    has_stored_high_watermark,
                     standing,
                 });
             }
@@ -59,11 +59,12 @@ fn shapes(cluster: &Cluster) -> Vec<Shape> {
 /// The brokers 1 and 2 start, and serve if they can. Broker 3 returns after that.
 fn run(mut cluster: Cluster, shapes: [Shape; 3]) {
     for (node, shape) in NODES.into_iter().zip(shapes) {
-        // The high watermark is at the log's start, as it may be after a crash.
-        cluster.replica_mut(node).log = ModelLog {
-            unreadable: shape.unreadable,
-            ..ModelLog::parse(shape.log)
-        };
+        let log = &mut cluster.replica_mut(node).log;
+        *log = ModelLog::parse(shape.log);
+        log.unreadable = shape.unreadable;
+        if shape.has_stored_high_watermark {
+            log.high_watermark = log.end();
+        }
         match shape.standing {
             Standing::Eligible => cluster.state.elr.push(node),
             Standing::LastKnown => cluster.state.last_known.push(node),

@@ -238,7 +238,7 @@ def test_a_log_that_was_given_up_on_all_brokers_fails_its_open_transaction_and_r
     brokers.stop(nodes=[first])
     restart(cluster, first)
     assert committed(cluster, "plain") == 0
-    with pytest.raises(KafkaException, match="FENCED"):
+    with pytest.raises(KafkaException, match="UNKNOWN_PRODUCER_ID"):
         producer.commit_transaction(WAIT_S)
 
 

@@ -29,7 +29,7 @@ pub struct LostTail {
 
 impl Losses {
     /// The offset at which a group must continue, if `offset` lies beyond the records that survived a loss after its commit.
-    pub fn rewound_offset(
+    pub fn surviving_end(
         &self,
         offset: Offset,
         follows_commit: impl Fn(&LostTail) -> bool,

@@ -143,7 +143,7 @@ impl StoredOffset {
     /// The offset at which the group must continue, if this one lies beyond the records that survived a loss. Leader epochs order the commit
     /// and the loss. Only a record without `accepted_in` is ordered by its time.
     pub fn rewound(&self, losses: &Losses) -> Option<Offset> {
-        losses.rewound_offset(self.offset, |tail| {
+        losses.surviving_end(self.offset, |tail| {
             let was_accepted_before = match self.accepted_in {
                 Some(epoch) => epoch <= tail.epoch,
                 None => self.commit_time < tail.found_at,

@@ -5,11 +5,13 @@ A new mount stands for the reboot: it changes the id of the page cache, as a new
 
 import contextlib
 import os
+import socket
 import time
 
 import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness import group_wire
 from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, elect_preferred
@@ -327,3 +329,55 @@ def test_kafka_streams_repeats_a_refused_transaction(volume, start_cluster, fold
     await_copies("first", "pause", "last")
     if fault is reboot:
         assert any("instead of committing" in cluster.path(node, "broker.log").read_text() for node in nodes)
+
+
+def commit_request(group, offset, epoch, generation=-1, member=""):
+    partitions = [{"PartitionIndex": 0, "CommittedOffset": offset, "CommittedLeaderEpoch": epoch}]
+    topics = [{"Name": "t", "Partitions": partitions}]
+    return {"GroupId": group, "GenerationIdOrMemberEpoch": generation, "MemberId": member, "Topics": topics}
+
+
+def fetched_offset(cluster, group):
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "log_level": 0})
+    with contextlib.closing(consumer):
+        return consumer.committed([TopicPartition("t", 0)], WAIT_S)[0].offset
+
+
+def test_a_leave_does_not_overtake_the_commit_before_it(start_cluster):
+    cluster = start_cluster(1, CONFIGS)
+    topic = Replicated(cluster, "t", (1,))
+    topic.confirm(1, "abc")
+    fetched_offset(cluster, "g")
+    cluster.script("stop", 1)
+    restart(cluster, 1)
+    fetched_offset(cluster, "other")
+    with group_wire.Wire(cluster.bootstrap) as member_wire, SchemaWire(cluster.bootstrap) as wire:
+        joined = group_wire.join(member_wire, "g")
+        group_wire.sync(member_wire, "g", joined)
+        # Both requests leave in one packet.
+        wire.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        wire.send("OffsetCommit", commit_request("g", 3, 0, joined.generation, joined.member), 7)
+        wire.send("LeaveGroup", {"GroupId": "g", "MemberId": joined.member}, 1)
+        wire.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+        assert not error_codes(wire.receive("OffsetCommit", 7)) and not error_codes(wire.receive("LeaveGroup", 1))
+    assert fetched_offset(cluster, "g") == 3
+
+
+@pytest.mark.long
+def test_a_late_commit_is_rewound_to_its_loss_although_another_reboot_has_followed(volume, start_cluster):
+    cluster = start_cluster(1, [*CONFIGS, f"log.dirs={volume.path}/data"])
+    topic = Replicated(cluster, "t", (1,), [NEVER_SYNCED])
+    topic.confirm(1, "abc")
+    fetched_offset(cluster, "g")
+    reboot_first(volume, cluster, topic)
+    epoch = topic.state(1).epoch
+    topic.confirm(1, "defghij")
+    time.sleep(SYNCED_S)
+    reboot_first(volume, cluster, topic, loses_writes=True)
+    topic.confirm(1, "XY")
+    reboot_first(volume, cluster, topic)
+    assert topic.shown(1) == list("abcXY")
+    fetched_offset(cluster, "g")
+    with SchemaWire(cluster.bootstrap) as wire:
+        assert not error_codes(wire.ask("OffsetCommit", commit_request("g", 10, epoch), 7))
+    assert fetched_offset(cluster, "g") == 3

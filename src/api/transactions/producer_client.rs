@@ -45,6 +45,12 @@ impl ProducerClient {
                 | InvalidCommitOffsetSize
         );
         if self == Self::Streams && ends_transaction {
+            if matches!(error, PolicyViolation | InvalidCommitOffsetSize) {
+                tracing::warn!(
+                    ?error,
+                    "a limit refuses a transaction of Kafka Streams, which sees only a fencing"
+                );
+            }
             ResponseError::InvalidProducerEpoch
         } else {
             error

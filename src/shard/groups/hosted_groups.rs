@@ -9,7 +9,7 @@ mod transactions;
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::{Rc, Weak};
 
-use self::late_commits::{Commit, QueuedCommits};
+use self::late_commits::{Commit, Queued, QueuedRequests};
 use crate::command::GroupReply;
 use crate::context::ShardContext;
 use crate::coordinators::batches::{StateBatch, VerifiedProducer};
@@ -59,7 +59,7 @@ pub struct HostedGroups {
     has_deletions: Cell<bool>,
     /// The writes to append at the end of this event-loop iteration.
     writes: RefCell<Vec<QueuedWrite>>,
-    queued_commits: RefCell<QueuedCommits>,
+    queued_requests: RefCell<QueuedRequests>,
     /// The number of `run_in_slices` calls in progress.
     sliced_count: Cell<usize>,
     usage: Usage,
@@ -88,7 +88,7 @@ impl HostedGroups {
             ),
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
-            queued_commits: RefCell::default(),
+            queued_requests: RefCell::default(),
             sliced_count: Cell::new(0),
             usage: context.budgets().groups.usage(),
         });
@@ -289,6 +289,20 @@ impl HostedGroups {
         self.sliced_count.update(|count| count - 1);
         self.writer.notify_settled();
     }
+
+    /// Executes a request that is not a commit.
+    fn execute_other(self: &Rc<Self>, request: GroupRequest, slot: ReplySlot<GroupReply>) {
+        let unasked = self.unasked_partitions(&request);
+        if !unasked.is_empty() {
+            executor::spawn_local(self.clone().fetch_after_asking(unasked, request, slot)).detach();
+            return;
+        }
+        if let Some(regex) = self.new_regex_in(&request) {
+            executor::spawn_local(self.clone().execute_with_regex(regex, request, slot)).detach();
+            return;
+        }
+        self.execute_for(None, request, slot);
+    }
 }
 
 impl HostedCoordinator for HostedGroups {
@@ -326,16 +340,11 @@ impl HostedCoordinator for HostedGroups {
                 }),
             };
         }
-        let unasked = self.unasked_partitions(&request);
-        if !unasked.is_empty() {
-            executor::spawn_local(self.clone().fetch_after_asking(unasked, request, slot)).detach();
-            return;
+        if let Some(Queued::Other(request, slot)) =
+            self.queue_after_commit(Queued::Other(request, slot))
+        {
+            self.execute_other(request, slot);
         }
-        if let Some(regex) = self.new_regex_in(&request) {
-            executor::spawn_local(self.clone().execute_with_regex(regex, request, slot)).detach();
-            return;
-        }
-        self.execute_for(None, request, slot);
     }
 
     fn take_batches(&self) -> Vec<StateBatch<LogWrite>> {

@@ -41,11 +41,13 @@ impl TransactionCalls {
         all
     }
 
-    /// A leader of release 0.4.0 reports only the time of its damage. It has found the damage at a start, so no later than in the newest
+    /// A leader of release 0.4.0 reports only the time of a loss. It has found the loss at a start, so no later than in the newest
     /// registration of any broker.
     fn with_ordered_damage(&self, mut losses: Losses) -> Losses {
         let image = self.context().newest_image();
-        if losses.damaged_at.is_some() && image.level() < ClusterLevel::RisingBounds {
+        let may_lack_batches = losses.damaged_at.is_some()
+            || !losses.tails.is_empty() && !self.context().config().syncs_transactions();
+        if may_lack_batches && image.level() < ClusterLevel::RisingBounds {
             let registrations = image
                 .nodes()
                 .brokers()

@@ -101,9 +101,12 @@ impl<T> Group<T> {
             if checked.is_ok() {
                 self.offsets
                     .begin(&wanted.topic, wanted.topic_id, wanted.partition, producer);
+                let (previous, _) = self
+                    .offsets
+                    .get_with_stability(&wanted.topic, wanted.partition);
                 let accepted_in = context
                     .losses
-                    .and_then(|reports| epoch_at_commit(&wanted, reports));
+                    .and_then(|reports| epoch_at_commit(&wanted, previous, reports));
                 let stored = StoredOffset {
                     accepted_in,
                     offset: wanted.offset,
@@ -311,19 +314,29 @@ impl<T> Group<T> {
 }
 
 /// An offset beyond the high watermark cannot follow records of the current epoch, so its commit is late: it refers to lost records.
-fn epoch_at_commit(wanted: &OffsetToCommit, reports: &dyn LossReports) -> Option<LeaderEpoch> {
+/// It counts from the first loss since the epoch that the client or the group's `previous` commit names, and otherwise from the last.
+fn epoch_at_commit(
+    wanted: &OffsetToCommit,
+    previous: Option<&StoredOffset>,
+    reports: &dyn LossReports,
+) -> Option<LeaderEpoch> {
     let (topic, partition) = (wanted.topic_id, wanted.partition);
     let id = TopicPartition { topic, partition };
-    let beyond = reports
-        .high_watermark(id)
-        .filter(|end| *end < wanted.offset);
-    beyond
-        .and_then(|_| {
-            reports
-                .losses(id)?
-                .lost_epoch(wanted.offset, wanted.leader_epoch)
-        })
-        .or_else(|| reports.leader_epoch(id))
+    let lost_epoch = || {
+        reports
+            .high_watermark(id)
+            .filter(|end| *end < wanted.offset)?;
+        let losses = reports.losses(id)?;
+        let newest = losses.lost_epoch(wanted.offset, wanted.leader_epoch)?;
+        let claimed = Some(wanted.leader_epoch).filter(|epoch| epoch.is_known());
+        let read_since = claimed.max(previous.and_then(|stored| stored.accepted_in));
+        let epochs = losses.tails.iter().map(|tail| tail.epoch);
+        let first = epochs
+            .filter(|epoch| *epoch >= read_since.unwrap_or(newest))
+            .min();
+        first.or(Some(newest))
+    };
+    lost_epoch().or_else(|| reports.leader_epoch(id))
 }
 
 fn fetched(

@@ -14,8 +14,8 @@ use corelog_coordinator::group::{
 };
 use corelog_io::executor;
 
-/// The most commits of one group that queue up after a waiting one. Further ones get a retriable error.
-const QUEUED_COMMITS_MAX: usize = 10_000;
+/// The most requests of one group that queue up after a waiting commit. Further ones get a retriable error.
+const QUEUED_REQUESTS_MAX: usize = 10_000;
 
 pub(super) struct Commit {
     pub request: CommitRequest,
@@ -23,8 +23,13 @@ pub(super) struct Commit {
     pub slot: ReplySlot<GroupReply>,
 }
 
-/// A group has an entry exactly while a task asks for it. Its later commits wait here, so that they keep their order.
-pub(super) type QueuedCommits = BTreeMap<GroupId, Vec<Commit>>;
+pub(super) enum Queued {
+    Commit(Commit),
+    Other(GroupRequest, ReplySlot<GroupReply>),
+}
+
+/// A group has an entry exactly while a task asks for it. Its later requests wait here, so that a LeaveGroup cannot overtake a commit.
+pub(super) type QueuedRequests = BTreeMap<GroupId, Vec<Queued>>;
 
 #[derive(Default)]
 struct Questions {
@@ -32,21 +37,63 @@ struct Questions {
     high_watermarks: BTreeSet<TopicPartition>,
 }
 
+impl Queued {
+    /// `None` if the request's order against a commit does not matter.
+    fn group(&self) -> Option<&GroupId> {
+        match self {
+            Self::Commit(commit) => Some(&commit.request.group),
+            Self::Other(request, _) => match request {
+                GroupRequest::Join(request) => Some(&request.group),
+                GroupRequest::Leave(request) => Some(&request.group),
+                GroupRequest::FetchOffsets(request) => Some(&request.group),
+                GroupRequest::DeleteOffsets(request) => Some(&request.group),
+                GroupRequest::DeleteGroup(group) => Some(group),
+                GroupRequest::ConsumerHeartbeat(request) => Some(&request.group),
+                _ => None,
+            },
+        }
+    }
+
+    fn as_commit(&self) -> Option<&Commit> {
+        match self {
+            Self::Commit(commit) => Some(commit),
+            Self::Other(..) => None,
+        }
+    }
+
+    fn into_slot(self) -> ReplySlot<GroupReply> {
+        match self {
+            Self::Commit(Commit { slot, .. }) | Self::Other(_, slot) => slot,
+        }
+    }
+}
+
 impl HostedGroups {
     pub(super) fn commit(self: &Rc<Self>, commit: Commit) {
-        if let Some(queue) = (self.queued_commits.borrow_mut()).get_mut(&commit.request.group) {
-            if queue.len() < QUEUED_COMMITS_MAX {
-                return queue.push(commit);
-            }
-            return (self.context.router()).fill(commit.slot, Err(GroupError::CoordinatorLoading));
-        }
+        let Some(Queued::Commit(commit)) = self.queue_after_commit(Queued::Commit(commit)) else {
+            return;
+        };
         let questions = self.questions([&commit]);
         if questions.losses.is_empty() && questions.high_watermarks.is_empty() {
             return self.execute_commit(commit);
         }
         let group = commit.request.group.clone();
-        (self.queued_commits.borrow_mut()).insert(group.clone(), vec![commit]);
+        (self.queued_requests.borrow_mut()).insert(group.clone(), vec![Queued::Commit(commit)]);
         executor::spawn_local(self.clone().commit_after_asking(group)).detach();
+    }
+
+    /// Returns the request, unless a commit of its group is waiting.
+    pub(super) fn queue_after_commit(&self, request: Queued) -> Option<Queued> {
+        let mut queues = self.queued_requests.borrow_mut();
+        let Some(queue) = request.group().and_then(|group| queues.get_mut(group)) else {
+            return Some(request);
+        };
+        if queue.len() < QUEUED_REQUESTS_MAX {
+            queue.push(request);
+        } else {
+            (self.context.router()).fill(request.into_slot(), Err(GroupError::CoordinatorLoading));
+        }
+        None
     }
 
     fn questions<'a>(&self, commits: impl IntoIterator<Item = &'a Commit>) -> Questions {
@@ -76,31 +123,33 @@ impl HostedGroups {
 
     async fn commit_after_asking(self: Rc<Self>, group: GroupId) {
         let known = self.cluster.known_losses();
-        while let Some(commits) = self.take_queued(&group) {
-            known
-                .ask(self.questions(&commits).losses.into_iter().collect())
-                .await;
-            let found = known
-                .ask_high_watermarks(self.questions(&commits).high_watermarks)
-                .await;
+        while let Some(requests) = self.take_queued(&group) {
+            let questions = || self.questions(requests.iter().filter_map(Queued::as_commit));
+            known.ask(questions().losses.into_iter().collect()).await;
+            let found = known.ask_high_watermarks(questions().high_watermarks).await;
             known.with_high_watermarks(found, || {
-                for commit in commits {
-                    if self.is_coordinating() && !self.context.is_stopping() {
-                        self.execute_commit(commit);
-                    } else {
-                        (self.context.router()).fill(commit.slot, Err(GroupError::NotCoordinator));
+                for request in requests {
+                    match request {
+                        _ if !self.is_coordinating() || self.context.is_stopping() => {
+                            (self.context.router())
+                                .fill(request.into_slot(), Err(GroupError::NotCoordinator))
+                        }
+                        Queued::Commit(commit) => self.execute_commit(commit),
+                        Queued::Other(request, slot) => self.execute_other(request, slot),
                     }
                 }
             });
         }
     }
 
-    /// Removes the group's entry if no commit is left.
-    fn take_queued(&self, group: &GroupId) -> Option<Vec<Commit>> {
-        let mut queued = self.queued_commits.borrow_mut();
-        let commits = queued.remove(group).filter(|commits| !commits.is_empty())?;
+    /// Removes the group's entry if no request is left.
+    fn take_queued(&self, group: &GroupId) -> Option<Vec<Queued>> {
+        let mut queued = self.queued_requests.borrow_mut();
+        let requests = queued
+            .remove(group)
+            .filter(|requests| !requests.is_empty())?;
         queued.insert(group.clone(), Vec::new());
-        Some(commits)
+        Some(requests)
     }
 
     fn execute_commit(&self, commit: Commit) {

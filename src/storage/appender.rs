@@ -178,6 +178,13 @@ impl Appender {
         self.end
     }
 
+    /// The bytes from the start of the log's last page up to its end.
+    pub(crate) fn last_page(&self) -> &[u8] {
+        let open = self.open.as_ref();
+        let bytes = open.map_or(&*self.tail_page, |open| open.chunk.bytes());
+        &bytes[bytes.len() - bytes.len() % PAGE_BYTES..]
+    }
+
     pub fn is_all_in_segment(&self) -> bool {
         self.in_segment_bytes == self.end.bytes
     }

@@ -126,6 +126,8 @@ pub struct Log {
     sealed: SealedSegments,
     active: ActiveSegment,
     appender: Appender,
+    /// The partial last page of each rolled segment that is not sealed yet, by its base offset.
+    rolled_pages: Vec<(Offset, Box<[u8]>)>,
     newest_batches: NewestBatches,
     tail: TailCache,
     epochs: LeaderEpochs,
@@ -171,6 +173,7 @@ impl Log {
             marks: LogMarks::new(appender.end()),
             opened_at: end,
             appender,
+            rolled_pages: Vec::new(),
             newest_batches: NewestBatches::default(),
             tail: TailCache::default(),
             epochs: found.epochs,
@@ -415,6 +418,7 @@ impl Log {
             producers: None,
         };
         self.sealed.push_rolled(segment, to_seal);
+        (self.rolled_pages).push((key.segment, self.appender.last_page().into()));
         self.appender.start_segment();
         if self.appender.is_all_in_segment() {
             self.marks.on_in_segment(self.appender.end());
@@ -440,9 +444,20 @@ impl Log {
         self.sealed.take_to_seal(written)
     }
 
+    /// The partial last page of the active segment, or of a rolled one that is not sealed yet.
+    #[doc(hidden)]
+    pub fn last_page(&self, base_offset: Offset) -> Option<&[u8]> {
+        if base_offset == self.active.base_offset() {
+            return Some(self.appender.last_page());
+        }
+        let mut pages = self.rolled_pages.iter();
+        pages.find_map(|(segment, page)| (*segment == base_offset).then_some(&**page))
+    }
+
     /// Records that a rolled segment is now sealed; see [`SealedSegments::on_sealed`].
     pub fn on_sealed(&mut self, base_offset: Offset, are_indexes_stored: bool) {
         self.sealed.on_sealed(base_offset, are_indexes_stored);
+        (self.rolled_pages).retain(|(segment, _)| *segment != base_offset);
         self.assert_invariants();
     }
 

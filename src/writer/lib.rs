@@ -36,6 +36,7 @@ mod error;
 mod events;
 mod flusher;
 mod journal;
+mod last_page;
 mod list;
 pub mod log_dir;
 pub mod open_ring;

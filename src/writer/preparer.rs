@@ -13,6 +13,7 @@ use crate::disk_guard::Room;
 use crate::error::WriteError;
 use crate::events::{WaitingAppend, WaitingAppends};
 use crate::flusher::Flusher;
+use crate::last_page::SegmentEnd;
 use crate::partition::OpenPartition;
 use crate::partition::preparation::Spare;
 use crate::preallocation::Preallocation;
@@ -317,7 +318,23 @@ impl Preparer {
                 .files()
                 .get(key, &path, OpenMode::Create)
                 .await?;
-            let allocated = file.allocate(to.0).await;
+            let allocate = async || file.allocate(to.0).await;
+            // A file that ends with its batches admits no append until this step completes.
+            let is_idle = {
+                let replica = partition.replica();
+                replica.log().active().size() == before && replica.log().is_all_in_segment()
+            };
+            let allocated = if is_idle {
+                let end = SegmentEnd {
+                    partition,
+                    file: &file,
+                    base_offset: key.segment,
+                    end: before,
+                };
+                end.resize(&self.context, allocate).await
+            } else {
+                allocate().await
+            };
             if allocated.is_err() {
                 // Restore the old length: a failed allocation may still have extended the file, up to the disk's last block.
                 let _ = file.truncate(before.0).await;

@@ -7,6 +7,7 @@ use crate::checkpointer::Checkpointer;
 use crate::context::WriterContext;
 use crate::directory::DirectoryLock;
 use crate::disk_guard::Room;
+use crate::last_page::SegmentEnd;
 use crate::partition::OpenPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
@@ -52,7 +53,7 @@ impl Sealer {
                     let Some(lock) = partition.directory().lock().await else {
                         return;
                     };
-                    match self.truncate(&segment, &lock).await {
+                    match self.truncate(partition, &segment, &lock).await {
                         Ok(()) => break lock,
                         Err(error) => error,
                     }
@@ -124,13 +125,25 @@ impl Sealer {
         file.await?.fdatasync().await
     }
 
-    async fn truncate(&self, segment: &ToSeal, _lock: &DirectoryLock) -> Result<(), DiskError> {
+    async fn truncate(
+        &self,
+        partition: &OpenPartition,
+        segment: &ToSeal,
+        _lock: &DirectoryLock,
+    ) -> Result<(), DiskError> {
         let file = self
             .context
             .files()
             .get(segment.key, &segment.path, OpenMode::Existing)
             .await?;
-        file.truncate(segment.size.0).await?;
+        let end = SegmentEnd {
+            partition,
+            file: &file,
+            base_offset: segment.key.segment,
+            end: segment.size,
+        };
+        end.resize(&self.context, async || file.truncate(segment.size.0).await)
+            .await?;
         file.fdatasync().await
     }
 

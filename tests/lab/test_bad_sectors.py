@@ -8,7 +8,7 @@ import re
 import struct
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.command_line import CommandLine, kinds
 from harness.local_cluster import run, until
 from harness.replicated import Replicated, batch
@@ -54,9 +54,18 @@ class Rig:
         self.disk.break_sectors(segment, position)
         return lost
 
-    def read(self):
-        """The offsets of the records that broker 1 serves from the start on, and the error code that ends the read."""
-        offsets, offset = set(), 0
+    def move_away(self, segment):
+        """The runbook's step for a segment with too many bad sectors."""
+        saved = self.disk.path / "__set_aside"
+        saved.mkdir(exist_ok=True)
+        segment.rename(saved / segment.name)
+
+    def consumer(self, group):
+        return contextlib.closing(Consumer({"bootstrap.servers": self.cluster.bootstrap, "group.id": group}))
+
+    def read(self, offset=0):
+        """The offsets of the records that broker 1 serves from `offset` on, and the error code that ends the read."""
+        offsets = set()
         with SchemaWire(self.cluster.clients[1]) as wire:
             while True:
                 topic = {"Topic": TOPIC, "Partitions": [{"FetchOffset": offset, "PartitionMaxBytes": 1 << 20}]}
@@ -220,7 +229,8 @@ def test_a_bad_sector_of_one_of_three_replicas_is_repaired(start_rig, found_by, 
 
 
 @pytest.mark.long
-def test_a_move_takes_a_replica_off_a_disk_with_a_bad_sector(start_rig, folder):
+@pytest.mark.parametrize("error", ["passes", "stays"])
+def test_a_move_fails_at_a_bad_sector_and_succeeds_once_that_reads_or_is_salvaged(start_rig, folder, error):
     rig, target = start_rig(), folder / "second"
     rig.cluster.script("stop", 1)
     lost = rig.break_batches(rig.segment(0), 500_000)
@@ -229,12 +239,133 @@ def test_a_move_takes_a_replica_off_a_disk_with_a_bad_sector(start_rig, folder):
     properties = rig.cluster.path(1, "server.properties")
     properties.write_text(re.sub(r"(?m)^log\.dirs=.*$", rf"\g<0>,{target}", properties.read_text()))
     rig.start()
-    rig.cli.run(f"partition move {TOPIC} 0 --to 1 --log-dirs {target} --yes")
+    move = f"partition move {TOPIC} 0 --to 1 --log-dirs {target} --yes"
+    rig.cli.run(move, code=None)
+    until("the damage is stored", (rig.directory / "damaged-segments").exists)
+    assert kinds(rig.health()) == {"damaged_records"} and not (target / f"{TOPIC}-0").exists()
+    if error == "passes":
+        rig.disk.command("repair")
+        lost = set()
+    else:
+        rig.restart()
+        assert len(list(rig.disk.path.glob("__set_aside/*/*.saved"))) == 1
+    rig.cli.run("cluster health --wait")
+    rig.cli.run(move)
     until("the replica has moved", lambda: (target / f"{TOPIC}-0").exists() and not rig.directory.exists())
-    until("the damage is met", lambda: rig.read() == (set(range(min(lost))), KAFKA_STORAGE_ERROR))
-    until("the damage is stored", (target / f"{TOPIC}-0/damaged-segments").exists)
-    rig.restart()
     rig.expect_all_but(lost)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("error", ["passes", "stays"])
+def test_a_coordinator_waits_at_a_bad_sector_until_that_reads_or_is_salvaged(start_rig, error):
+    rig = start_rig(configs=["offsets.topic.num.partitions=1"])
+    for group, offsets in [("victim", [10]), ("filler", range(100)), ("victim", [900]), ("filler", range(100))]:
+        with rig.consumer(group) as consumer:
+            for offset in offsets:
+                consumer.commit(offsets=[TopicPartition(TOPIC, 0, offset)], asynchronous=False)
+    rig.restart()
+    rig.cluster.script("stop", 1)
+    segment = min(rig.disk.path.glob("__consumer_offsets-0/*.log"))
+    rig.disk.break_sectors(segment, segment.read_bytes().rindex(b"victim"))
+    rig.start()
+    until("the damage is stored", segment.with_name("damaged-segments").exists)
+    assert kinds(rig.health()) == {"damaged_records"}
+    if error == "passes":
+        rig.disk.command("repair")
+    else:
+        rig.restart()
+    rig.cli.run("cluster health --wait")
+    with rig.consumer("victim") as consumer:
+        assert consumer.committed([TopicPartition(TOPIC, 0)], 20)[0].offset == (900 if error == "passes" else 10)
+
+
+@pytest.mark.long
+def test_a_roll_writes_a_last_page_with_a_bad_sector_from_memory(start_rig):
+    rig = start_rig()
+    rig.restart()
+    segment = rig.segment(-1)
+    stored = segment.read_bytes()[: data_end(segment)]
+    rig.break_batches(segment, len(stored) - 1)
+    producer = Producer({"bootstrap.servers": rig.cluster.bootstrap})
+    producer.produce(TOPIC, b"z" * 500_000, partition=0)
+    assert producer.flush(30) == 0
+    until("the segment is sealed", lambda: rig.cluster.of_shards(1, "segments_sealed_total"))
+    rig.cluster.script("stop", 1)
+    rig.disk.command("repair")
+    assert segment.read_bytes() == stored
+    rig.start()
+    rig.expect_all_but(set())
+
+
+@pytest.mark.long
+def test_a_small_log_of_which_no_page_reads_stays_closed_until_the_disk_reads_it(start_rig):
+    rig = start_rig()
+    small, values = Replicated(rig.cluster, "small", [1]), [f"{number:03}" * 10 for number in range(300)]
+    small.confirm(1, values)
+    rig.cluster.script("stop", 1)
+    [segment] = small.segments(1)
+    rig.disk.break_sectors(segment, *range(0, data_end(segment), SECTOR_BYTES))
+    rig.start()
+    report = rig.health()
+    assert (report["verdict"], kinds(report)) == ("unavailable", {"leader_unavailable"})
+    [replica] = report["problems"][0]["replicas"]
+    assert (replica["topic"], replica["reason"]) == ("small", "not_open") and "every page" in replica["detail"]
+    rig.disk.command("repair")
+    until("all records are served", lambda: small.shown(1) == values)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("index", [0, 1])
+def test_an_only_replica_opens_with_too_many_bad_sectors_for_a_salvage_and_their_segment_can_be_moved_away(start_rig, index):
+    rig = start_rig()
+    rig.restart()
+    segment = rig.segment(index)
+    lost = set(range(int(segment.stem), int(rig.segment(index + 1).stem)))
+    rig.disk.break_sectors(segment, *range(100_000, 500_000, SECTOR_BYTES))
+    assert rig.read()[1] == KAFKA_STORAGE_ERROR
+    until("the damage is stored", (rig.directory / "damaged-segments").exists)
+    rig.restart()
+    assert rig.partition.produce(1, batch("next")) == (0, RECORDS)
+    until("health has the damage", lambda: kinds(rig.health()) == {"damaged_records"})
+    rig.cluster.script("stop", 1)
+    rig.move_away(segment)
+    rig.start()
+    rig.cli.run("cluster health --wait")
+    assert rig.read(0 if index else max(lost) + 1) == (set(range(RECORDS)) - lost, 0)
+    assert rig.partition.produce(1, batch("last")) == (0, RECORDS + 1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("index", [0, 1])
+def test_one_of_three_replicas_catches_up_after_a_segment_with_many_bad_sectors_is_moved_away(start_rig, index):
+    rig = start_rig(3)
+    rig.partition.await_isr(1, 2, 3)
+    rig.cluster.script("stop", 1)
+    segment = rig.segment(index)
+    stored = segment.read_bytes()
+    rig.disk.break_sectors(segment, *range(100_000, 500_000, SECTOR_BYTES))
+    segment.with_suffix(".index").unlink()
+    rig.start()
+    until("the replica stays closed", lambda: "not_open" in json.dumps(rig.health()))
+    rig.cluster.script("stop", 1)
+    rig.move_away(segment)
+    rig.start()
+    rig.partition.await_isr(1, 2, 3)
+    until("the replica has the records again", lambda: any(stored in path.read_bytes() for path in rig.partition.segments(1)))
+    rig.expect_all_but(set())
+
+
+@pytest.mark.long
+def test_a_bad_sector_in_the_metadata_log_fails_the_start_and_changes_nothing(start_rig):
+    rig = start_rig()
+    rig.cluster.script("stop", 1)
+    rig.disk.break_sectors(rig.disk.path / "__metadata/metadata.log", 0)
+    with pytest.raises(AssertionError):
+        rig.cluster.script("restart", 1)
+    assert "Input/output error" in rig.cluster.path(1, "broker.log").read_text()
+    rig.disk.command("repair")
+    rig.start()
+    rig.expect_all_but(set())
 
 
 @pytest.mark.long
@@ -292,3 +423,34 @@ def test_a_disk_that_reads_nothing_is_not_salvaged(start_rig):
     rig.disk.command("repair")
     rig.start()
     rig.expect_all_but(set())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("index", [1, -1])
+def test_a_closed_only_replica_opens_after_its_unreadable_segment_is_moved_away(start_rig, index):
+    rig = start_rig()
+    rig.cluster.script("stop", 1)
+    segment = rig.segment(index)
+    lost = {offset for offset, *_ in batches_in(segment.read_bytes())}
+    rig.disk.break_sectors(segment, *range(100_000, 500_000, SECTOR_BYTES))
+    segment.with_suffix(".index").unlink()
+    rig.start()
+    assert kinds(rig.health()) == {"leader_unavailable"}
+    rig.cluster.script("stop", 1)
+    rig.move_away(segment)
+    rig.start()
+    rig.expect_all_but(lost)
+
+
+@pytest.mark.long
+def test_a_log_whose_only_segment_is_replaced_by_an_empty_file_assigns_no_offset_again(start_rig):
+    rig = start_rig()
+    small = Replicated(rig.cluster, "small", [1])
+    small.confirm(1, "abc")
+    rig.cluster.script("stop", 1)
+    [segment] = small.segments(1)
+    rig.move_away(segment)
+    segment.touch()
+    rig.start()
+    rig.cli.run("cluster health --wait")
+    assert small.produce(1, batch("next")) == (0, 3)

@@ -10,10 +10,8 @@ use std::sync::Arc;
 
 use super::direct_open;
 use super::{DiskError, DiskOperation, ReadBytes};
-use crate::bad_sectors::BadSectors;
 use crate::driver::file as driver;
 use crate::memory::chunk::Chunk;
-use crate::os_error::OsErrorKind;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, DeviceFile, SimulatedOpen};
 use crate::sync::fifo_lock::FifoLock;
@@ -173,11 +171,6 @@ impl LogFile {
     /// Extends the file to at least `size_bytes` and allocates disk space for all of it. New space reads as zeros. A failure may leave the
     /// file longer than it was.
     pub async fn allocate(&self, size_bytes: u64) -> Result<(), DiskError> {
-        self.resize(&[], async || self.allocate_once(size_bytes).await)
-            .await
-    }
-
-    async fn allocate_once(&self, size_bytes: u64) -> Result<(), DiskError> {
         let allocated = match &self.0.file {
             Handle::Real(file) => driver::allocate(file, size_bytes).await,
             #[cfg(feature = "simulation")]
@@ -188,30 +181,6 @@ impl LogFile {
 
     /// Truncates the file to `size_bytes`, or extends it with zeros for which no disk space is allocated.
     pub async fn truncate(&self, size_bytes: u64) -> Result<(), DiskError> {
-        self.resize(&[size_bytes], async || self.truncate_once(size_bytes).await)
-            .await
-    }
-
-    /// Runs `resize`, and repeats it if a bad sector has kept the kernel from zeroing the end of the
-    /// old or the new last page. No write to such a page is in flight, because writes are whole
-    /// pages within the file's length.
-    async fn resize(
-        &self,
-        edges: &[u64],
-        resize: impl AsyncFn() -> Result<(), DiskError>,
-    ) -> Result<(), DiskError> {
-        let error = match resize().await {
-            Err(error) if error.kind() == OsErrorKind::Device => error,
-            resized => return resized,
-        };
-        let (bad_sectors, edges) = (BadSectors::of(&self.path()), edges.to_vec());
-        match blocking::run(move || bad_sectors.make_writable(&edges)).await {
-            Ok(true) => resize().await,
-            Ok(false) | Err(_) => Err(error),
-        }
-    }
-
-    async fn truncate_once(&self, size_bytes: u64) -> Result<(), DiskError> {
         let truncated = match &self.0.file {
             Handle::Real(file) => {
                 let file = Arc::clone(file);

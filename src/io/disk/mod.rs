@@ -19,7 +19,7 @@ pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};
 pub use mapped_file::MappedFile;
-pub use marked_read::read_marking_bad_sectors;
+pub use marked_read::{MarkedBytes, read_marked, read_marking_bad_sectors};
 pub use read_bytes::ReadBytes;
 
 #[deprecated(note = "opening a file needs no spare descriptor")]

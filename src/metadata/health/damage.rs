@@ -178,7 +178,7 @@ fn start_missing(cluster: &ClusterState, partitions: &[AffectedPartition]) -> Re
 fn give_up(range: &DamagedRecords, partitions: &[AffectedPartition]) -> Vec<Remedy> {
     let is_single = |affected: &AffectedPartition| affected.replicas.len() == 1;
     let salvage = Remedy::new(
-        "for a partition with one replica, restart its broker, which drops only the damaged batches and sets their segment aside",
+        "for a partition with one replica, restart its broker, which drops only the damaged batches and sets their segment aside; if the damage stays, too much is unreadable, and the runbook applies",
         RESTART_COMMAND,
     );
     let [skip, fill, delete] = [

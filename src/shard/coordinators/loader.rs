@@ -79,6 +79,12 @@ pub async fn load(
     })
 }
 
+struct LoadRead {
+    read: Result<ByteRun, ReadError>,
+    /// Whether the segment has had a bad sector, which the read shows as a damaged batch.
+    has_met_bad_sector: bool,
+}
+
 struct Loader<'a, R> {
     context: &'a ShardContext,
     partition: &'a HostedPartition,
@@ -88,8 +94,9 @@ struct Loader<'a, R> {
 }
 
 impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
-    /// Replays the committed records. At a damaged batch it pauses and retries if another replica has the data. Otherwise it skips, counts and
-    /// logs the batch. During a pause it releases the `loads` lock, so that other partitions may load.
+    /// Replays the committed records. At a damaged batch it pauses and retries if another replica has the data. It also retries at a bad
+    /// sector, until the disk reads it or the next start salvages the log. Otherwise it skips, counts and logs the batch.
+    /// During a pause it releases the `loads` lock, so that other partitions may load.
     async fn replay_log(
         &self,
         loads: &FifoLock,
@@ -107,7 +114,10 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
         };
         let mut is_skipping = false;
         while offset < end && is_wanted() {
-            let read = self.read_for_load(offset, end).await;
+            let LoadRead {
+                read,
+                has_met_bad_sector,
+            } = self.read_for_load(offset, end).await;
             let is_damaged = read
                 .as_ref()
                 .map_or_else(|it| it.shortage().is_none(), ByteRun::is_empty);
@@ -120,6 +130,11 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // Retry: this is an I/O error, and the log may be intact. Skipping the batch would lose acknowledged state.
                     tracing::error!(topic = %self.partition.topic(), partition = %self.partition.id().partition, %error, "cannot load the coordinator yet; retrying");
+                    lock = pause(lock).await;
+                    continue;
+                }
+                _ if has_met_bad_sector => {
+                    tracing::error!(topic = %self.partition.topic(), partition = %self.partition.id().partition, %offset, "cannot load the coordinator past a bad sector; retrying");
                     lock = pause(lock).await;
                     continue;
                 }
@@ -189,7 +204,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
     }
 
     /// Reads up to `READ_BLOCK_BYTES` of batches, starting at `offset`.
-    async fn read_for_load(&self, offset: Offset, end: Offset) -> Result<ByteRun, ReadError> {
+    async fn read_for_load(&self, offset: Offset, end: Offset) -> LoadRead {
         let wanted = Wanted {
             offset,
             max_bytes: READ_BLOCK_BYTES,
@@ -201,7 +216,8 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 .replica()
                 .log()
                 .plan_read(wanted, None, &mut ReadSteps::unbounded());
-        match plan {
+        let mut has_met_bad_sector = false;
+        let read = match plan {
             ReadPlan::Nothing => Ok(ByteRun::starting_at(FilePosition::ZERO)),
             ReadPlan::Memory { run, .. } => Ok(run),
             ReadPlan::Disk(read) => {
@@ -213,12 +229,17 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 {
                     return Box::pin(self.read_for_load(offset, end)).await;
                 }
+                has_met_bad_sector = self.context.read_ahead().has_met_bad_sector(key);
                 run
             }
             ReadPlan::Corrupt { segment, position } => {
                 let path = self.partition.replica().log().segment_path(segment);
                 Err(ReadError::Corrupt { path, position })
             }
+        };
+        LoadRead {
+            read,
+            has_met_bad_sector,
         }
     }
 }

@@ -465,7 +465,8 @@ impl PartitionToOpen {
                 marks.all
             }
         };
-        let known_damage = if self.state().is_replicated() && expected != Expected::Nothing {
+        // An only replica still has this file if its salvage was not possible.
+        let known_damage = if expected != Expected::Nothing {
             scrub_files::read_damage(&directory)
         } else {
             Vec::new()

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use crate::cache::{Block, BlockKey, Cache, Retention};
@@ -25,7 +25,7 @@ use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 use corelog_io::clock::Clock;
-use corelog_io::disk::{DiskError, DiskOperation, OpenMode, read_marking_bad_sectors};
+use corelog_io::disk::{DiskError, DiskOperation, MarkedBytes, OpenMode, read_marked};
 use corelog_io::event::Event;
 use corelog_io::executor;
 use corelog_io::file_error::FileError;
@@ -52,6 +52,8 @@ struct Shared {
     loading_bytes_max: usize,
     loaded: Event,
     indexes: RefCell<LoadedIndexes>,
+    /// The segments in which a read has met a bad sector.
+    marked: RefCell<FxHashSet<SegmentKey>>,
     files: OpenFiles,
     metrics: ShardMetrics,
     clock: Clock,
@@ -89,6 +91,7 @@ impl ReadAhead {
             loading_bytes_max,
             loaded: Event::new(),
             indexes: RefCell::new(LoadedIndexes::new(usize::MAX)),
+            marked: RefCell::default(),
             files,
             metrics,
             clock,
@@ -257,6 +260,13 @@ impl ReadAhead {
         }
     }
 
+    /// Whether a read has met a bad sector in the segment. Damage that a reader finds there may
+    /// then be the disk's passing error, with intact bytes stored.
+    #[doc(hidden)]
+    pub fn has_met_bad_sector(&self, segment: SegmentKey) -> bool {
+        self.shared.marked.borrow().contains(&segment)
+    }
+
     /// Drops blocks that hold damage, so that the next attempt reads the disk again.
     pub fn on_damaged(&self, blocks: &SourceBlocks) {
         blocks
@@ -296,7 +306,11 @@ impl ReadAhead {
     async fn read_from_disk(&self, file: &SegmentFile, block: &Block) -> Result<Bytes, DiskError> {
         let Shared { metrics, clock, .. } = &*self.shared;
         let started = clock.monotonic();
-        let bytes = read_marking_bad_sectors(file, block.start(), block.len_bytes()).await?;
+        let MarkedBytes { bytes, has_marks } =
+            read_marked(file, block.start(), block.len_bytes()).await?;
+        if has_marks {
+            self.shared.marked.borrow_mut().insert(block.key().segment);
+        }
         metrics.record_disk_read(
             bytes.len(),
             clock.monotonic().since(started).as_nanos() as u64,

@@ -9,8 +9,9 @@
 //! | the disk reads no other data either | The device error: the disk has failed |
 //!
 //! A write or a change of length fails too if it has an edge inside a page with a bad sector,
-//! because the kernel must first read that page. The page is then written whole, with its marks,
-//! and the call is repeated.
+//! because the kernel must first read that page. If the page stays unreadable for half a second, it
+//! is written whole, with its marks, and the call is repeated. A `LogFile` never does that: its
+//! writer has the page in memory.
 
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use std::io::{self, Read};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use super::{File, OpenOptions};
 use crate::file_error::FileError;
@@ -39,6 +41,13 @@ pub const BAD_BYTES_MAX: u64 = 256 * 1024;
 /// How often a failed page is read again, each time after the disk has read other data.
 const RETRY_COUNT: usize = 2;
 
+/// The pause before each retry, until a file has its first bad sector.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// Marks that are written destroy the stored bytes, so such a page first gets further reads.
+const REWRITE_RETRY_COUNT: usize = 5;
+const REWRITE_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
 /// The most sectors that [`found`] lists.
 const FOUND_MAX: usize = 4096;
 
@@ -47,8 +56,12 @@ const PAGE: u64 = PAGE_BYTES as u64;
 static FOUND: Mutex<BTreeSet<(PathBuf, FilePosition)>> = Mutex::new(BTreeSet::new());
 
 #[derive(Debug, thiserror::Error)]
-#[error("more than {} KiB of the file are unreadable", BAD_BYTES_MAX / 1024)]
-struct BeyondLimit;
+enum BeyondLimit {
+    #[error("more than {} KiB of the file are unreadable", BAD_BYTES_MAX / 1024)]
+    Bytes,
+    #[error("every page of the file is unreadable")]
+    EveryPage,
+}
 
 /// Opens an existing file for reading.
 pub fn open(path: impl AsRef<Path>) -> io::Result<File> {
@@ -95,6 +108,33 @@ pub fn is_beyond_limit(error: &FileError) -> bool {
     cause.is_some_and(|cause| cause.is::<BeyondLimit>())
 }
 
+/// Fails with an error for which [`is_beyond_limit`] holds if the file has data in several pages,
+/// and none of them reads. That is a disk that fails in part, and no single bad sector.
+pub fn check_some_page_reads(path: &Path) -> Result<(), FileError> {
+    let file = match Uncached::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        opened => opened.map_err(FileError::of("open", path))?,
+    };
+    let (mut page, mut failed_count) = (Page::new(), 0);
+    let starts = (0..file.size_bytes()).step_by(PAGE_BYTES);
+    // Each failed page has a bad sector, so any further page is beyond the limit of bytes too.
+    for start in starts.take((BAD_BYTES_MAX / SECTOR_BYTES) as usize + 1) {
+        match file.read(&mut page.0, start) {
+            Ok(()) if page.0.iter().any(|byte| *byte != 0) => return Ok(()),
+            // Preallocated space follows the data.
+            Ok(()) => break,
+            Err(error) if is_device_error(&error) => failed_count += 1,
+            Err(error) => return Err(FileError::of("read", path)(error)),
+        }
+    }
+    if failed_count > 1 {
+        return Err(FileError::of("read", path)(io::Error::other(
+            BeyondLimit::EveryPage,
+        )));
+    }
+    Ok(())
+}
+
 /// The bad sectors that this process has met, each with its file and its position there.
 pub fn found() -> Vec<(PathBuf, FilePosition)> {
     lock(&FOUND).iter().cloned().collect()
@@ -118,6 +158,10 @@ impl BadSectors {
             path: path.to_owned(),
             known: Mutex::default(),
         }
+    }
+
+    pub fn has_any(&self) -> bool {
+        !lock(&self.known).is_empty()
     }
 
     /// Repeats a failed read page by page. Returns fewer bytes only at the end of the file.
@@ -155,10 +199,16 @@ impl BadSectors {
         if start >= file.size_bytes() || !self.read_page(file, &mut page, start)? {
             return Ok(false);
         }
-        let writable = File::options().write(true).open(&self.path)?;
-        writable.write_all_at(&page.0, start)?;
-        if file.size_bytes() < start + PAGE {
-            writable.set_len(file.size_bytes())?;
+        let reads_again = (0..REWRITE_RETRY_COUNT).any(|_| {
+            pause(REWRITE_RETRY_PAUSE);
+            file.read(&mut Page::new().0, start).is_ok()
+        });
+        if !reads_again {
+            let writable = File::options().write(true).open(&self.path)?;
+            writable.write_all_at(&page.0, start)?;
+            if file.size_bytes() < start + PAGE {
+                writable.set_len(file.size_bytes())?;
+            }
         }
         lock(&self.known).retain(|sector| !(start..start + PAGE).contains(sector));
         Ok(true)
@@ -172,6 +222,9 @@ impl BadSectors {
         let mut failure = None;
         if !is_known {
             for attempt in 0..=RETRY_COUNT {
+                if attempt > 0 && known.is_empty() {
+                    pause(RETRY_PAUSE);
+                }
                 match file.read(&mut page.0, start) {
                     Ok(()) => return Ok(false),
                     Err(error) if !is_device_error(&error) => return Err(error),
@@ -201,7 +254,7 @@ impl BadSectors {
                 return Err(error);
             }
             if (known.len() + bad.len()) as u64 * SECTOR_BYTES > BAD_BYTES_MAX {
-                return Err(io::Error::other(BeyondLimit));
+                return Err(io::Error::other(BeyondLimit::Bytes));
             }
             known.extend(&bad);
             self.report(&bad, &error);
@@ -218,6 +271,15 @@ impl BadSectors {
             .map(|sector| (self.path.clone(), FilePosition(*sector)));
         found.extend(places.take(room_count));
     }
+}
+
+/// A blocking call takes no time in a simulation.
+fn pause(duration: Duration) {
+    #[cfg(feature = "simulation")]
+    if crate::simulation::here().is_some() {
+        return;
+    }
+    std::thread::sleep(duration);
 }
 
 pub(super) fn is_device_error(error: &io::Error) -> bool {

@@ -86,16 +86,28 @@ fn a_write_or_a_new_length_inside_a_bad_sector_keeps_the_other_bytes() {
         let (path, expected) = broken(&disk, 5_000, 9..10);
         writable(path).set_len(4_700).unwrap();
         assert_eq!(fs::read(path).unwrap(), expected[..4_700]);
+    });
+}
 
-        let (path, expected) = broken(&disk, 5_000, 9..10);
+#[test]
+fn a_new_length_of_a_log_file_writes_no_marks() {
+    run_alone(async |disk| {
+        let (path, _) = broken(&disk, 5_000, 9..10);
         let direct = LogFile::open(path, OpenMode::Existing).await.unwrap();
-        direct.truncate(4_700).await.unwrap();
-        assert_eq!(fs::read(path).unwrap(), expected[..4_700]);
+        assert!(direct.truncate(4_700).await.is_err());
+        assert!(direct.allocate(16_384).await.is_err());
+        assert!(fs::read(path).is_err(), "the sector was not written");
+    });
+}
 
-        let (path, mut expected) = broken(&disk, 5_000, 9..10);
-        let direct = LogFile::open(path, OpenMode::Existing).await.unwrap();
-        direct.allocate(16_384).await.unwrap();
-        expected.resize(16_384, 0);
-        assert_eq!(fs::read(path).unwrap(), expected);
+#[test]
+fn a_file_of_several_pages_is_beyond_the_limit_if_none_reads() {
+    run_alone(async |disk| {
+        for (size_bytes, bad_count) in [(4_096, 8), (12_288, 16)] {
+            let (path, _) = broken(&disk, size_bytes, 0..bad_count);
+            check_some_page_reads(path).unwrap();
+        }
+        let (path, _) = broken(&disk, 8_192, 0..16);
+        assert!(is_beyond_limit(&check_some_page_reads(path).unwrap_err()));
     });
 }

@@ -10,7 +10,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::log_dirs::{LogDirIndex, MoveProgress};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_base::model::{FilePosition, Offset};
-use corelog_io::disk::{DiskError, LogFile, OpenMode, read_marking_bad_sectors};
+use corelog_io::disk::{DiskError, LogFile, OpenMode};
 use corelog_io::file_error::FileError;
 use corelog_io::os_error::OsErrorKind;
 use corelog_io::planted::Planted;
@@ -275,7 +275,7 @@ impl ReplicaCopy {
         let recovery_point = self.partition.writer().status().recovery_point;
         if extent.sealed_end.is_some_and(|end| end < recovery_point) {
             // The size may come from the segment table, and an operator may have replaced the file since.
-            match read_marking_bad_sectors(&source, FilePosition(extent.size_bytes), 1).await {
+            match source.read(FilePosition(extent.size_bytes), 1).await {
                 Ok(excess) if excess.is_empty() => {}
                 Ok(_) => {
                     return segment
@@ -291,7 +291,7 @@ impl ReplicaCopy {
             if pass == Pass::Ahead && !self.partition.replica().log().has_segment(extent.key) {
                 return Ok(Outcome::Repeat);
             }
-            let bytes = match read_marking_bad_sectors(&source, position, size_bytes).await {
+            let bytes = match source.read(position, size_bytes).await {
                 Ok(bytes) if bytes.len() == size_bytes => bytes,
                 Ok(_) => return segment.on_unreadable(format!("{} is too short", path.display())),
                 Err(error) => return self.on_source_error(segment, &error),
@@ -383,7 +383,17 @@ impl ReplicaCopy {
         if error.shortage().is_some() {
             return Err(MoveError::of_disk(error));
         }
-        segment.on_unreadable(error.to_string())
+        // A copy without the unreadable bytes would lose them with the source, although the error
+        // may pass. So the move fails, and an only replica asks for a salvage, which sets them aside.
+        let outcome = segment.on_unreadable(error.to_string());
+        if outcome.is_err()
+            && error.kind() == OsErrorKind::Device
+            && self.partition.is_only_replica(&self.context)
+        {
+            let start = self.partition.replica().log().local_start();
+            (self.partition).report_unreadable(segment.key.segment.max(start), &self.context);
+        }
+        outcome
     }
 
     fn on_target_error(&self, error: &DiskError) -> MoveError {

@@ -66,10 +66,10 @@ impl Recovery<'_> {
             || !replay.unreachable.is_empty()
             || log.synced_end() > end.next_offset;
         let ends_early = may_end_early && log.is_damaged_after(end)?;
-        let is_damaged = ends_early || !below.damaged.is_empty() || self.files.has_known_damage
+        let has_found_damage = ends_early || !below.damaged.is_empty()
             // The next append would share this page, and a disk may fail to replace the sector.
             || bad_sectors::is_in_last_page(&self.path_of(end.segment), end.position)?;
-        if !is_damaged {
+        if !has_found_damage && !self.files.has_known_damage {
             return Ok(None);
         }
         if self.files.segments.is_empty() && lost_entries.is_some() {
@@ -94,7 +94,15 @@ impl Recovery<'_> {
         let measured = self.table.as_ref().map(|_| PartitionFiles::list(self.dir));
         let measured = measured.transpose()?;
         let files = measured.as_ref().unwrap_or(&self.files);
-        match (DamagedLog { files, ..log }).rewrite(self.rules.now_ns, self.scans) {
+        let rewritten = (files.segments.keys())
+            .try_for_each(|segment| bad_sectors::check_some_page_reads(&self.path_of(*segment)))
+            .and_then(|()| (DamagedLog { files, ..log }).rewrite(self.rules.now_ns, self.scans));
+        match rewritten {
+            // The log served its other records before this start, and can do so again.
+            Err(error) if bad_sectors::is_beyond_limit(&error) && !has_found_damage => {
+                warn!(path = %self.dir.display(), %error, "too much is unreadable for a salvage; opening the log with its damage");
+                Ok(None)
+            }
             // Postpone the salvage on a full disk if the damage is only below the recovery point: recovery truncates nothing for such damage.
             Err(error) if error.is_disk_full() && !ends_early => {
                 warn!(path = %self.dir.display(), %error, "no disk space to rewrite a damaged segment");

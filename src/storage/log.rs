@@ -444,16 +444,6 @@ impl Log {
         self.sealed.take_to_seal(written)
     }
 
-    /// The partial last page of the active segment, or of a rolled one that is not sealed yet.
-    #[doc(hidden)]
-    pub fn last_page(&self, base_offset: Offset) -> Option<&[u8]> {
-        if base_offset == self.active.base_offset() {
-            return Some(self.appender.last_page());
-        }
-        let mut pages = self.rolled_pages.iter();
-        pages.find_map(|(segment, page)| (*segment == base_offset).then_some(&**page))
-    }
-
     /// Records that a rolled segment is now sealed; see [`SealedSegments::on_sealed`].
     pub fn on_sealed(&mut self, base_offset: Offset, are_indexes_stored: bool) {
         self.sealed.on_sealed(base_offset, are_indexes_stored);

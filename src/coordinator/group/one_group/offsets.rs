@@ -328,7 +328,8 @@ fn epoch_at_commit(
             .filter(|end| *end < wanted.offset)?;
         let losses = reports.losses(id)?;
         let newest = losses.lost_epoch(wanted.offset, wanted.leader_epoch)?;
-        let claimed = Some(wanted.leader_epoch).filter(|epoch| epoch.is_known());
+        // sarama claims the first epoch for any record.
+        let claimed = Some(wanted.leader_epoch).filter(|epoch| *epoch > LeaderEpoch::FIRST);
         let read_since = claimed.max(previous.and_then(|stored| stored.accepted_in));
         let epochs = losses.tails.iter().map(|tail| tail.epoch);
         let first = epochs

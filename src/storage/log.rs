@@ -48,7 +48,7 @@ use newest_batches::NewestBatches;
 pub use read_plan::{
     Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
 };
-pub use writes::{JournalPart, appended_end};
+pub use writes::{JournalPart, appended_end, last_page};
 
 /// Identifies a log within the process, so that the files and cached blocks of a recreated log are never confused with the old log's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -6,6 +6,7 @@ use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::disk::{DiskError, LogFile};
 use corelog_io::os_error::OsErrorKind;
+use corelog_storage::log::last_page;
 
 /// A segment whose batches end at `end`. No write to a partial last page may start or be in flight.
 pub struct SegmentEnd<'a> {
@@ -28,7 +29,7 @@ impl SegmentEnd<'_> {
             resized => return resized,
         };
         let partial_bytes = self.end.0 as usize % PAGE_BYTES;
-        let chunk = match self.partition.replica().log().last_page(self.base_offset) {
+        let chunk = match last_page(self.partition.replica().log(), self.base_offset) {
             Some(page) if partial_bytes > 0 && page.len() == partial_bytes => {
                 let mut chunk = context.pool().take(PAGE_BYTES);
                 chunk.append(page);

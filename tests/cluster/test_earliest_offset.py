@@ -77,7 +77,8 @@ class Reader:
 @BY_LEVEL
 def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consumer_skip_new_records(start_cluster, folder, level, start):
     # The snapshots must leave out the metadata log, because a broker may refuse to start with an outdated one.
-    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
+    configs = [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"]
+    cluster = start_cluster(len(BROKERS), configs, controllers=1)
     topic, intact = (Replicated(cluster, name, BROKERS, ["min.insync.replicas=2"]) for name in ("t", "intact"))
     intact.confirm(1, "ab")
     assert intact.delete_before(1, 2) == 0
@@ -101,7 +102,8 @@ def test_an_unverified_leader_reports_no_earliest_offset_that_would_make_a_consu
 
 @BY_LEVEL
 def test_a_leader_without_a_second_log_keeps_its_new_records(start_cluster, folder, level, start):
-    cluster = start_cluster(len(BROKERS), [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"], controllers=1)
+    configs = [*CONFIGS, f"cluster.level.pin={level}", f"metadata.log.dir={folder}/metadata-{{id}}"]
+    cluster = start_cluster(len(BROKERS), configs, controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2"])
     lose_deleted_records(cluster, topic)
     for directory in (cluster.path(2, "data"), folder / "metadata-2"):

@@ -19,6 +19,7 @@ use corelog_io::fifo_lock::{FifoLock, FifoLockGuard};
 use corelog_storage::log::ReadPlan;
 use corelog_storage::reading::batch_selection::Wanted;
 use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::read_ahead;
 use corelog_storage::reading::read_steps::ReadSteps;
 use corelog_storage::reading::reader::{ReadError, read_batches};
 
@@ -229,7 +230,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 {
                     return Box::pin(self.read_for_load(offset, end)).await;
                 }
-                has_met_bad_sector = self.context.read_ahead().has_met_bad_sector(key);
+                has_met_bad_sector = read_ahead::has_met_bad_sector(self.context.read_ahead(), key);
                 run
             }
             ReadPlan::Corrupt { segment, position } => {

@@ -26,17 +26,16 @@ pub fn appended_end(log: &Log) -> Reach {
     log.appender.end()
 }
 
-impl Log {
-    /// The partial last page of the active segment, or of a rolled one that is not sealed yet.
-    #[doc(hidden)]
-    pub fn last_page(&self, base_offset: Offset) -> Option<&[u8]> {
-        if base_offset == self.active.base_offset() {
-            return Some(self.appender.last_page());
-        }
-        let mut pages = self.rolled_pages.iter();
-        pages.find_map(|(segment, page)| (*segment == base_offset).then_some(&**page))
+/// The partial last page of the active segment, or of a rolled one that is not sealed yet.
+pub fn last_page(log: &Log, base_offset: Offset) -> Option<&[u8]> {
+    if base_offset == log.active.base_offset() {
+        return Some(log.appender.last_page());
     }
+    let mut pages = log.rolled_pages.iter();
+    pages.find_map(|(segment, page)| (*segment == base_offset).then_some(&**page))
+}
 
+impl Log {
     /// How many bytes at the log end are not yet assigned to a journal write or a segment write.
     pub fn uncovered_bytes(&self) -> u64 {
         self.appender.uncovered_bytes()

@@ -76,6 +76,12 @@ impl SourceBlocks {
     }
 }
 
+/// Whether a read has met a bad sector in the segment. Damage that a reader finds there may then be
+/// the disk's passing error, with intact bytes stored.
+pub fn has_met_bad_sector(reads: &ReadAhead, segment: SegmentKey) -> bool {
+    reads.shared.marked.borrow().contains(&segment)
+}
+
 impl ReadAhead {
     pub fn new(
         cache: Cache,
@@ -258,13 +264,6 @@ impl ReadAhead {
                 .cache
                 .forget_if_transient(BlockKey { segment, number });
         }
-    }
-
-    /// Whether a read has met a bad sector in the segment. Damage that a reader finds there may
-    /// then be the disk's passing error, with intact bytes stored.
-    #[doc(hidden)]
-    pub fn has_met_bad_sector(&self, segment: SegmentKey) -> bool {
-        self.shared.marked.borrow().contains(&segment)
     }
 
     /// Drops blocks that hold damage, so that the next attempt reads the disk again.

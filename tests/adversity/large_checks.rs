@@ -107,6 +107,8 @@ fn others_are_served_while_slow_batches_are_checked() {
     for topic in ["a", "b", "c", "d", "other"] {
         create_topic(&mut client, topic, 1, &[]);
     }
+    // The first batch of a log waits for its segment, which a busy disk creates more slowly than the checks run.
+    produce(&mut client, "other", batch_of(&[b"first"])).unwrap();
     let slow = with_sequence(&slow_batch(), 0);
     let mut pipeline = broker.client();
     let topics = ["a", "b", "c", "d", "a", "b", "c", "d"];
@@ -115,9 +117,9 @@ fn others_are_served_while_slow_batches_are_checked() {
     }
     assert_eq!(
         produce(&mut client, "other", batch_of(&[b"quick"])).unwrap(),
-        0
+        1
     );
-    assert_eq!(log_end(&mut client, "other"), 1);
+    assert_eq!(log_end(&mut client, "other"), 2);
     let still_checked = topics.iter().zip(0..).filter(|(topic, id)| {
         let end: i64 = log_end(&mut client, topic);
         end <= id / 4

@@ -70,7 +70,8 @@ def nodes_with_table(folder: pathlib.Path) -> set[int]:
 
 
 def mark_kinds(folder: pathlib.Path, topic: str) -> set[str]:
-    return {mark.name.partition("-")[0] for mark in find(folder, f"node-{LOSING_NODE}/*/{topic}-0/*.loss")}
+    """The kinds that 0.4.0 reads. Later releases add an `ordered` mark to damage, which 0.4.0 ignores."""
+    return {mark.name.partition("-")[0] for mark in find(folder, f"node-{LOSING_NODE}/*/{topic}-0/*.loss")} - {"ordered"}
 
 
 def send(producer: Producer, topic: str, value: str, timestamp_ms: int = 0) -> None:

@@ -30,6 +30,7 @@ use rand::rngs::StdRng;
 use crate::counts::Counts;
 use crate::ledger::Place;
 use crate::memory_pressure::MemoryPressure;
+use crate::shard_counts::ShardCounts;
 use crate::topic_traffic::TrafficWatch;
 
 pub const PORT: u16 = 9092;
@@ -122,6 +123,12 @@ impl Setup {
             tail_cache_bytes,
             is_old_release: false,
         }
+    }
+
+    /// Replaces the few shards of `draw` if this start has many.
+    pub fn with_shards(mut self, counts: &mut ShardCounts) -> Self {
+        self.shard_count = counts.draw().unwrap_or(self.shard_count);
+        self
     }
 
     /// All batches go through one ack buffer, and no memory limit writes them early.

@@ -31,6 +31,7 @@ mod producer;
 mod replication_timing;
 mod runner;
 mod scenario;
+mod shard_counts;
 mod topic_traffic;
 mod wire;
 

@@ -72,6 +72,9 @@ pub struct Options {
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
+    /// Of --seeds or --minutes, plays only the seeds whose brokers have many shards
+    #[arg(long, conflicts_with_all = ["seed", "planted", "all_planted", "short", "replication_timing"])]
+    pub many_shards: bool,
     /// Runs each seed twice and compares
     #[arg(long)]
     pub twice: bool,

@@ -19,7 +19,7 @@ use crate::counts::Counts;
 use crate::killed_steps::KilledSteps;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::{cluster, copies, groups, log_lines, mirror, pinned, replication_timing};
+use crate::{cluster, copies, groups, log_lines, mirror, pinned, replication_timing, shard_counts};
 
 /// Each planted fault must be detected within this many seeds.
 const PLANTED_WITHIN: u64 = 500;
@@ -138,7 +138,8 @@ impl Tally {
     /// Runs the seeds on all cores, and returns whether all passed.
     fn run(seeds: impl Iterator<Item = u64> + Send, options: &Options) -> bool {
         let started = Instant::now();
-        let seeds = Mutex::new(seeds);
+        let is_wanted = |seed: &u64| !options.many_shards || shard_counts::are_many_in(*seed);
+        let seeds = Mutex::new(seeds.filter(is_wanted));
         let next = || seeds.lock().expect("no seed panics here").next();
         let tallies = on_all_cores(|| {
             let mut tally = Self::default();
@@ -359,6 +360,7 @@ fn run_pinned(options: &Options) -> bool {
         lists.extend([
             (pinned::ONCE_FAILED_IN_CLUSTER, Kind::Cluster),
             (pinned::ONCE_FAILED_WITH_REPLICATION, Kind::Copies),
+            (pinned::ONCE_FAILED_WITH_DEFAULTS, Kind::Defaults),
             (pinned::ONCE_FAILED_WITH_TIERING, Kind::Tiered),
             (pinned::ONCE_FAILED_WITH_TRANSACTIONS, Kind::Transactions),
         ]);

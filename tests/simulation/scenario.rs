@@ -14,6 +14,7 @@ use crate::disk_set::DiskSet;
 use crate::killed_steps::{self, KilledSteps};
 use crate::ledger::Ending;
 use crate::load::Load;
+use crate::shard_counts::ShardCounts;
 use crate::{disk_moves, faults, inspection, log_lines};
 
 mod disturbances;
@@ -50,6 +51,7 @@ struct Scenario {
     counts: Counts,
     killed_steps: KilledSteps,
     settings: Vec<(String, String)>,
+    shard_counts: ShardCounts,
     ending: Option<Ending>,
     /// The disk has failed in this incarnation. The only guarantee left is that acknowledged records are present after the next start.
     is_disk_broken: bool,
@@ -111,6 +113,7 @@ pub fn run(
         counts: Counts::default(),
         killed_steps: KilledSteps::default(),
         settings,
+        shard_counts: ShardCounts::new(seed, planted, node),
         ending: None,
         is_disk_broken: false,
         was_start_disturbed: false,
@@ -367,7 +370,7 @@ impl Scenario {
         if let Some(disks) = &self.disks {
             settings.extend(disks.settings(&mut self.rng));
         }
-        let setup = Setup::draw(&settings, 3, &mut self.rng);
+        let setup = Setup::draw(&settings, 3, &mut self.rng).with_shards(&mut self.shard_counts);
         if self.fills_ack_buffer {
             setup.with_one_small_ack_buffer()
         } else {

@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 
 use crate::broker::{Broker, DATA, Setup, Started};
 use crate::disk_set::{self, DiskSet};
+use crate::shard_counts::ShardCounts;
 
 pub struct Machine {
     pub host: NodeId,
@@ -22,6 +23,7 @@ pub struct Machine {
     /// One of them is not mounted.
     pub may_lack_disk: bool,
     settings: Vec<(String, String)>,
+    shard_counts: ShardCounts,
     last_epoch: Option<BrokerEpoch>,
     /// How the process would count as ended if it ended at this moment. `None` if that is unknown, as for a process that has not begun to serve.
     ending: Option<Ending>,
@@ -30,7 +32,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn new(host: NodeId, settings: Vec<(String, String)>) -> Self {
+    pub fn new(host: NodeId, settings: Vec<(String, String)>, shard_counts: ShardCounts) -> Self {
         Self {
             host,
             broker: Broker::new(host),
@@ -39,6 +41,7 @@ impl Machine {
             disks: None,
             may_lack_disk: false,
             settings,
+            shard_counts,
             last_epoch: None,
             ending: Some(Ending::NewDirectory),
             previous_ending: None,
@@ -52,7 +55,7 @@ impl Machine {
             disks.rearrange(world, rng);
             settings.extend(disks.settings(rng));
         }
-        let mut setup = Setup::draw(&settings, 2, rng);
+        let mut setup = Setup::draw(&settings, 2, rng).with_shards(&mut self.shard_counts);
         setup.is_old_release = self.is_old_release;
         let started = self.broker.begin(world, &setup);
         self.judge(world, started);

@@ -19,6 +19,7 @@ use crate::counts::Counts;
 use crate::disk_set::DiskSet;
 use crate::killed_steps::KilledSteps;
 use crate::scenario::Report;
+use crate::shard_counts::ShardCounts;
 
 const DISK_BYTES: u64 = 1 << 30;
 const STORE_DELAY_MAX: Duration = Duration::from_millis(10);
@@ -72,7 +73,8 @@ impl Stage {
                 _ if id < first_broker => "controller",
                 _ => "broker,controller",
             };
-            Machine::new(*host, settings(*host, roles, quorum.clone(), &mut rng))
+            let settings = settings(*host, roles, quorum.clone(), &mut rng);
+            Machine::new(*host, settings, ShardCounts::new(seed, planted, *host))
         };
         let machines = hosts.iter().enumerate().map(machine).collect();
         Self {
@@ -86,7 +88,9 @@ impl Stage {
         let world = World::new(seed, keeps_trace);
         world.plant(planted);
         let mut rng = world.fork_rng();
-        let mut machine = Machine::new(world.add_node(DISK_BYTES), broker::settings(&mut rng));
+        let host = world.add_node(DISK_BYTES);
+        let shard_counts = ShardCounts::new(seed, planted, host);
+        let mut machine = Machine::new(host, broker::settings(&mut rng), shard_counts);
         machine.set("node.id", "0");
         Self::of(seed, world, rng, vec![machine])
     }

@@ -1,0 +1,25 @@
+"""The wake-ups of a keyed request do not grow back. `scripts/benchmark cores --cases steps` prints the counts."""
+
+import pytest
+from harness import keyed_steps, large_machine
+from harness.cluster_work import Meter
+
+TOPIC = "keyed"
+SHARD_COUNT = 32
+WAKE_UPS_MAX = 50
+WINDOW_COUNT, STEPS_PER_WINDOW = 5, 40
+
+
+# On a busy machine the steps are slower, so each has a larger part of the broker's background work.
+@pytest.mark.alone
+def test_a_keyed_request_with_four_consumers_wakes_32_shards_at_most_50_times(start_cluster, binary, folder):
+    launcher = large_machine.launcher(binary, folder, [large_machine.cpu_count_for(SHARD_COUNT)])
+    cluster = start_cluster(1, large_machine.CONFIGS, binary=launcher)
+    assert cluster.metric(1, "shards") == SHARD_COUNT
+    large_machine.create_topic(cluster, TOPIC, keyed_steps.PARTITION_COUNT)
+    with keyed_steps.connected(cluster, TOPIC) as steps:
+        meter = Meter(cluster)
+        meter.measure_idle(1)
+        windows = [meter.measure(lambda: steps.run(STEPS_PER_WINDOW)) for _ in range(WINDOW_COUNT)]
+    wake_ups = sorted(counts["wake_ups"] / counts["produce_requests"] for counts in windows)
+    assert 1 < wake_ups[WINDOW_COUNT // 2] <= WAKE_UPS_MAX, wake_ups

@@ -1,7 +1,7 @@
 //! The contents of a shard's cache, and their eviction order.
 //!
 //! The cache holds chunks (buffers of recent writes) and blocks (data read from disk or the remote store). A chunk is as old as its write, and a
-//! block is as old as its last use. The oldest entry is evicted first, unless one kind of block exceeds its share of the shard's cache:
+//! block is as old as its last use. The oldest entry is evicted first, unless one kind of block exceeds its share of the broker's cache:
 //!
 //! ```text
 //! passed   read once, to its end        1/16   left by a sequential reader, for a second reader that follows closely
@@ -10,13 +10,14 @@
 //! ```
 //!
 //! The shares apply only when something must be evicted, so blocks may fill unused memory. However much is read from disk, the newest chunks
-//! keep 7/16 of the cache.
+//! keep 7/16 of the cache. A shard that may not grow applies the same rules to its own entries.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use super::ages::{Candidates, Kind};
 use super::block::CacheKey;
 use super::packer::Packer;
 use super::{Block, BlockKey, CacheShare, RemoteSegmentKey, Retention, TailCache};
@@ -46,13 +47,16 @@ const BLOCK_OVERHEAD_BYTES: usize = 1024;
 
 /// Orders the entries of one cache by age.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Stamp(u64);
+pub(super) struct Stamp {
+    /// The budget's clock, which compares with the entries of other shards.
+    used_at: u64,
+    number: u64,
+}
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Passed,
-    Reused,
-    Ahead,
+/// An entry to evict.
+enum Victim {
+    Block(CacheKey),
+    OldestChunk,
 }
 
 /// Clones share the same cache.
@@ -94,20 +98,8 @@ struct Queue {
 
 impl Stamp {
     pub fn advance(&mut self) -> Self {
-        self.0 += 1;
+        self.number += 1;
         *self
-    }
-}
-
-impl Kind {
-    /// All kinds of blocks, in the order in which they are evicted.
-    const ALL: [Self; 3] = [Self::Passed, Self::Reused, Self::Ahead];
-
-    fn share_of(self, bytes: usize) -> usize {
-        match self {
-            Self::Passed => bytes / 16,
-            Self::Reused | Self::Ahead => bytes / 4,
-        }
     }
 }
 
@@ -137,6 +129,7 @@ impl Cache {
         let contents = &mut *self.0.borrow_mut();
         let had_chunks = tail.oldest_stamp().is_some();
         let cache_bytes = contents.share.fair_bytes();
+        contents.last_stamp.used_at = contents.share.budget().now();
         let bytes = tail.admit_new(&mut contents.packer, cache_bytes, &mut contents.last_stamp);
         if let Some(stamp) = tail.oldest_stamp().filter(|_| !had_chunks) {
             contents.tails.insert(stamp, tail.clone());
@@ -167,8 +160,10 @@ impl Cache {
         contents.remove_block(block.cache_key());
         let bytes = cost_bytes(&block);
         if block.retention() != Retention::Transient {
-            contents.lagging_bytes = contents.share.fair_bytes();
+            contents.lagging_bytes = contents.share.budget().limit_bytes();
         }
+        let now = contents.share.budget().now();
+        contents.share.ages().set_loaded_at(now);
         contents.enqueue(block, Kind::Ahead);
         contents.grow(bytes, bytes);
     }
@@ -209,19 +204,21 @@ impl Cache {
         };
         contents.dequeue(block.cache_key());
         contents.enqueue(block.clone(), kind);
+        contents.publish();
     }
 
-    /// The memory available for blocks that are prefetched or still being read.
+    /// The memory available for this shard's blocks that are prefetched or still being read. The shards that read from disk share the broker's
+    /// room equally.
     pub fn room_ahead_bytes(&self) -> usize {
         let contents = self.0.borrow();
-        let capacity = contents.share.capacity_bytes();
-        let reused_bytes = contents.queue(Kind::Reused).bytes;
-        let kept_bytes = contents.tail_bytes
-            + Kind::Passed.share_of(capacity)
-            + Kind::Reused.share_of(capacity).min(reused_bytes);
-        Kind::Ahead
-            .share_of(capacity)
-            .max(capacity.saturating_sub(kept_bytes))
+        let (share, budget) = (&contents.share, contents.share.budget());
+        let of_broker = room_ahead_bytes(budget.limit_bytes(), budget.held_bytes(), |kind| {
+            budget.block_bytes(kind)
+        });
+        let of_shard = room_ahead_bytes(share.capacity_bytes(), share.own_bytes(), |kind| {
+            contents.queue(kind).bytes
+        });
+        of_shard.min(of_broker / budget.loading_count())
     }
 
     /// Drops this block. A newer block with the same key is kept.
@@ -267,11 +264,14 @@ impl Cache {
         }
     }
 
-    /// Evicts part of the shard's excess over the budget. Returns whether more is left to evict.
+    /// Evicts some of the shard's entries that are due, if the broker's cache is full. Returns whether this shard may have more to evict.
     pub fn evict_excess(&self) -> bool {
         let contents = &mut *self.0.borrow_mut();
-        contents.evict_down_to(usize::MAX);
-        contents.share.is_over()
+        let has_more = contents.evict_down_to(usize::MAX, true);
+        if !has_more {
+            contents.share.recall_loans();
+        }
+        has_more
     }
 
     /// Completes when [`Self::evict_excess`] may have work.
@@ -307,7 +307,9 @@ impl Contents {
 
     /// Accounts for `bytes` that were just added to the cache, and evicts to make room. A large cache grows by at most `wanted_bytes` overall.
     fn grow(&mut self, bytes: usize, wanted_bytes: usize) {
-        let growth_bytes = if self.share.grows_unconditionally() {
+        let growth_bytes = if self.share.budget().is_overdrawn() {
+            0
+        } else if self.share.grows_unconditionally(bytes) {
             bytes
         } else if self.share.may_grow() {
             wanted_bytes
@@ -316,20 +318,34 @@ impl Contents {
         };
         let ceiling_bytes = self.share.own_bytes() + self.headroom_bytes + growth_bytes;
         self.share.add(bytes);
-        self.evict_down_to(ceiling_bytes);
+        self.publish();
+        let may_survey = self.share.budget().is_survey_outdated();
+        if may_survey {
+            self.share.budget().survey();
+        }
+        self.evict_down_to(ceiling_bytes, may_survey);
         self.headroom_bytes = ceiling_bytes
             .saturating_sub(self.share.own_bytes())
             .min(HEADROOM_BYTES_MAX);
-        self.share.recall_loans();
+        if may_survey {
+            self.share.recall_loans();
+        }
     }
 
-    fn evict_down_to(&mut self, ceiling_bytes: usize) {
-        let before_bytes = self.share.own_bytes();
-        for _ in 0..EVICTIONS_PER_STEP_MAX {
-            if !self.share.is_over() && self.share.own_bytes() <= ceiling_bytes {
-                break;
+    /// Evicts what is due, and what the shard holds above `ceiling_bytes`. Returns whether it stopped at `EVICTIONS_PER_STEP_MAX`.
+    fn evict_down_to(&mut self, ceiling_bytes: usize, may_survey: bool) -> bool {
+        let (before_bytes, mut count) = (self.share.own_bytes(), 0);
+        while count < EVICTIONS_PER_STEP_MAX
+            && let Some(victim) = self.next_victim(ceiling_bytes, may_survey)
+        {
+            match victim {
+                Victim::Block(key) => self.remove_block(key),
+                Victim::OldestChunk => {
+                    let tail = self.tails.values().next().expect("the victim has a tail");
+                    self.remove_oldest_chunk(&tail.clone());
+                }
             }
-            self.evict_one();
+            count += 1;
         }
         let own_bytes = self.share.own_bytes();
         assert_eq!(
@@ -341,24 +357,54 @@ impl Contents {
             Counter::CacheEvictedBytes,
             (before_bytes - own_bytes) as u64,
         );
+        count == EVICTIONS_PER_STEP_MAX
     }
 
-    fn evict_one(&mut self) {
+    fn next_victim(&self, ceiling_bytes: usize, may_survey: bool) -> Option<Victim> {
         let own_bytes = self.share.own_bytes();
-        let oldest_of = |kind| self.queue(kind).order.first_key_value();
-        let exceeds_share = |kind: &Kind| self.queue(*kind).bytes > kind.share_of(own_bytes);
-        let oldest_tail = self.tails.first_key_value();
-        let block = match Kind::ALL.into_iter().find(exceeds_share) {
-            Some(kind) => oldest_of(kind),
-            None => {
-                let oldest = Kind::ALL.into_iter().filter_map(oldest_of).min();
-                oldest.filter(|(stamp, _)| oldest_tail.is_none_or(|(tail, _)| *stamp < tail))
-            }
+        if own_bytes > ceiling_bytes {
+            let candidates = Candidates::among(own_bytes, |kind| self.queue(kind).bytes);
+            return self.oldest(candidates).map(|(_, victim)| victim);
+        }
+        if !self.share.is_over() {
+            return None;
+        }
+        let due_victim = || {
+            let (candidates, used_at_max) = self.share.budget().due();
+            let (stamp, victim) = self.oldest(candidates)?;
+            (stamp.used_at <= used_at_max).then_some(victim)
         };
-        match (block, oldest_tail) {
-            (Some((_, &key)), _) => self.remove_block(key),
-            (None, Some((_, tail))) => self.remove_oldest_chunk(&tail.clone()),
-            (None, None) => unreachable!("an empty cache is within every limit"),
+        let victim = due_victim();
+        if victim.is_some() || !may_survey {
+            return victim;
+        }
+        self.share.budget().survey();
+        due_victim()
+    }
+
+    fn oldest(&self, candidates: Candidates) -> Option<(Stamp, Victim)> {
+        let block_of = |kind| {
+            let (stamp, key) = self.queue(kind).order.first_key_value()?;
+            Some((*stamp, Victim::Block(*key)))
+        };
+        if let Candidates::Blocks(kind) = candidates {
+            return block_of(kind);
+        }
+        let chunk = self.tails.keys().next();
+        let blocks = Kind::ALL.into_iter().filter_map(block_of);
+        blocks
+            .chain(chunk.map(|stamp| (*stamp, Victim::OldestChunk)))
+            .min_by_key(|(stamp, _)| *stamp)
+    }
+
+    /// Shows the other shards what this shard holds. Every change of the entries ends with this.
+    fn publish(&mut self) {
+        for candidates in Candidates::EACH {
+            let used_at = self.oldest(candidates).map(|(stamp, _)| stamp.used_at);
+            self.share.ages().set_oldest(candidates, used_at);
+        }
+        for kind in Kind::ALL {
+            self.share.set_block_bytes(kind, self.queue(kind).bytes);
         }
     }
 
@@ -373,9 +419,11 @@ impl Contents {
         }
         self.tail_bytes -= bytes;
         self.share.subtract(bytes);
+        self.publish();
     }
 
     fn enqueue(&mut self, block: Rc<Block>, kind: Kind) {
+        self.last_stamp.used_at = self.share.budget().now();
         let (stamp, queue) = (self.last_stamp.advance(), &mut self.queues[kind as usize]);
         queue.order.insert(stamp, block.cache_key());
         queue.bytes += cost_bytes(&block);
@@ -400,6 +448,7 @@ impl Contents {
     fn remove_block(&mut self, key: CacheKey) {
         let bytes = self.dequeue(key);
         self.share.subtract(bytes);
+        self.publish();
     }
 
     fn remove_blocks(&mut self, first: BlockKey, is_included: impl Fn(&BlockKey) -> bool) {
@@ -409,6 +458,19 @@ impl Contents {
             self.remove_block(key);
         }
     }
+}
+
+/// The room for blocks of the kind `Ahead` in a cache of `capacity_bytes`: their share, or all that the other entries cannot claim.
+fn room_ahead_bytes(
+    capacity_bytes: usize,
+    held_bytes: usize,
+    bytes_of: impl Fn(Kind) -> usize,
+) -> usize {
+    let tail_bytes = held_bytes.saturating_sub(Kind::ALL.into_iter().map(&bytes_of).sum());
+    let kept_bytes = tail_bytes
+        + Kind::Passed.share_of(capacity_bytes)
+        + (Kind::Reused.share_of(capacity_bytes)).min(bytes_of(Kind::Reused));
+    (Kind::Ahead.share_of(capacity_bytes)).max(capacity_bytes.saturating_sub(kept_bytes))
 }
 
 fn cost_bytes(block: &Block) -> usize {

@@ -5,6 +5,7 @@
 //! Runs on: the shard's core. Any thread may change the budget's limit.
 //! After a crash: nothing survives, and nothing needs to.
 
+mod ages;
 mod block;
 mod budget;
 mod contents;

@@ -9,6 +9,8 @@ use corelog_base::model::limits::{CHUNK_BYTES_MAX, READ_BLOCK_BYTES};
 use corelog_base::model::{FilePosition, Offset, ShardId};
 use corelog_io::chunk::ChunkPool;
 
+mod many_shards;
+
 const MIB: usize = 1 << 20;
 const CHUNKS_PER_MIB: usize = MIB / CHUNK_BYTES_MAX;
 
@@ -136,19 +138,6 @@ fn blocks_fill_unused_memory_and_yield_it_to_writes() {
         (block_count(&cache, 1, 0..150), cached_mib(&tail)),
         (0, 159)
     );
-}
-
-#[test]
-fn a_shard_borrows_unused_memory_and_is_woken_to_give_it_back() {
-    let budget = CacheBudget::new(100 * MIB, 2);
-    let (busy, other) = (cache_of(&budget), cache_of(&budget));
-    write(&busy, &TailCache::default(), 0, 0..200);
-    assert!(busy.bytes() > 99 * MIB);
-    let woken = busy.next_excess();
-    write(&other, &TailCache::default(), 0, 0..200);
-    assert!(woken.is_ready() && other.bytes() > 49 * MIB);
-    while busy.evict_excess() {}
-    assert!(busy.bytes() > 49 * MIB && budget.held_bytes() <= 100 * MIB);
 }
 
 #[test]

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::share_sessions::ShareSessions;
+use crate::tiering::upload_pace::UploadPace;
+use crate::upload_pace::UploadPace;
 use corelog_io::answer::{AnswerSender, answer};
 use corelog_io::clock::Monotonic;
 use corelog_tiering::Store;
@@ -20,8 +22,20 @@ pub struct SharedBudgets {
     pub(crate) groups: Total,
     pub(crate) transactions: Total,
     pub(crate) aborted_indexes: Total,
+    pub(crate) idempotent_producers: Total,
+    pub(crate) transactional_producers: Total,
+    pub(crate) active_indexes: Total,
+    pub(crate) downloads: Total,
+    /// Each running pass of scrubbing is an owner.
+    pub(crate) scrub_passes: Total,
+    /// The bytes that the shards have appended, and the pace that follows from them for the uploads of all shards.
+    pub(crate) appended: Total,
+    pub(crate) upload_pace: Arc<Mutex<Option<UploadPace>>>,
     /// For each log directory, by its position: the time until which scrubbing has used up its share of the disk.
     pub(crate) scrubbed_until: Arc<Mutex<BTreeMap<usize, Monotonic>>>,
+    /// For each log directory: a token whose clones count the running passes of scrubbing.
+    pub(crate) scrub_passes: Arc<Mutex<BTreeMap<usize, Arc<()>>>>,
+    pub(crate) upload_pace: Arc<Mutex<UploadPace>>,
     share_sessions: ShareSessions,
     /// The object store of tiered storage, with its queues and its upload memory.
     pub(crate) store: Option<Store>,
@@ -52,9 +66,20 @@ impl SharedBudgets {
     }
 }
 
+/// What one busy shard may use of a budget of which each shard has `share_bytes`: half of all shares, as on a broker with two shards.
+pub fn lendable_bytes(share_bytes: usize, shard_count: usize) -> usize {
+    (share_bytes.saturating_mul(shard_count) / 2).max(share_bytes)
+}
+
 /// The memory that several owners use together. Owners on different shards may exceed a limit on it by one request each.
 #[derive(Clone, Default)]
-pub(crate) struct Total(Arc<AtomicUsize>);
+pub(crate) struct Total(Arc<Sums>);
+
+#[derive(Default)]
+struct Sums {
+    bytes: AtomicUsize,
+    owner_count: AtomicUsize,
+}
 
 /// One owner's part of a [`Total`], until it is dropped.
 pub(crate) struct Usage {
@@ -64,10 +89,15 @@ pub(crate) struct Usage {
 
 impl Total {
     pub fn bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.0.bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn owner_count(&self) -> usize {
+        self.0.owner_count.load(Ordering::Relaxed)
     }
 
     pub fn usage(&self) -> Usage {
+        self.0.owner_count.fetch_add(1, Ordering::Relaxed);
         Usage {
             total: self.clone(),
             bytes: Cell::new(0),
@@ -79,24 +109,33 @@ impl Usage {
     pub fn set(&self, bytes: usize) {
         let change = bytes.wrapping_sub(self.bytes.replace(bytes));
         if change != 0 {
-            self.total.0.fetch_add(change, Ordering::Relaxed);
+            self.total.0.bytes.fetch_add(change, Ordering::Relaxed);
         }
     }
 
     pub fn of_others_bytes(&self) -> usize {
         self.total.bytes() - self.bytes.get()
     }
+
+    /// This owner's limit, if each owner has `share_bytes`: its share, or what the others leave of the [`lendable_bytes`] if that is more. A
+    /// borrower cannot always give memory back, so the other half stays free for the others' shares.
+    pub fn limit_bytes(&self, share_bytes: usize) -> usize {
+        lendable_bytes(share_bytes, self.total.owner_count())
+            .saturating_sub(self.of_others_bytes())
+            .max(share_bytes)
+    }
 }
 
 impl Drop for Usage {
     fn drop(&mut self) {
         self.set(0);
+        self.total.0.owner_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 /// Memory that jobs reserve in FIFO order. A job waits until its reservation fits. Each shard has only a few such jobs.
 #[derive(Clone, Default)]
-pub(crate) struct Pool(Arc<Mutex<PoolState>>);
+pub struct Pool(Arc<Mutex<PoolState>>);
 
 #[derive(Default)]
 struct PoolState {
@@ -111,7 +150,7 @@ struct Waiter {
 }
 
 /// Part of a [`Pool`], until it is dropped.
-pub(crate) struct Reservation {
+pub struct Reservation {
     pool: Pool,
     bytes: usize,
 }
@@ -187,6 +226,18 @@ mod tests {
             drop(large);
             assert!(poll_once(&mut small).await.is_some());
         });
+    }
+
+    #[test]
+    fn one_owner_may_use_half_of_all_shares_and_the_others_keep_theirs() {
+        for owner_count in [2, 15, 63] {
+            let (total, share_bytes) = (Total::default(), 1_890 / owner_count);
+            let owners: Vec<_> = (0..owner_count).map(|_| total.usage()).collect();
+            assert_eq!(owners[0].limit_bytes(share_bytes), 945);
+            owners[0].set(945);
+            assert_eq!(owners[0].limit_bytes(share_bytes), 945);
+            assert_eq!(owners[1].limit_bytes(share_bytes), share_bytes);
+        }
     }
 
     #[test]

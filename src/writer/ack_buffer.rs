@@ -18,6 +18,7 @@ use crate::error::WriteError;
 use crate::partition::OpenPartition;
 use crate::queue::WriteQueue;
 use corelog_base::metrics::Counter;
+use corelog_base::model::limits::PAGE_BYTES;
 use corelog_io::disk::MappedFile;
 use corelog_io::event::Event;
 use corelog_io::executor;
@@ -25,7 +26,7 @@ use corelog_io::fifo_lock::FifoLock;
 use corelog_io::planted::Planted;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::block::{BlockBuilder, drain_into};
-use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, Ring, RingPlace};
+use corelog_storage::journal::ring::{self, BlockSequence, HEADER_BYTES, Ring, RingPlace};
 use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::Reach;
 
@@ -63,6 +64,8 @@ pub struct AckBuffer {
     synced_tail: Cell<BlockSequence>,
     syncs: FifoLock,
     is_preparing: Cell<bool>,
+    /// Whether the last call of `make_room` found too little space.
+    is_full: Cell<bool>,
     /// Fires when entries are freed, pages have become writable, or the log directory goes offline.
     changes: Event,
 }
@@ -88,6 +91,7 @@ impl AckBuffer {
             synced_tail: Cell::default(),
             syncs: FifoLock::default(),
             is_preparing: Cell::new(false),
+            is_full: Cell::new(false),
             changes: Event::new(),
         })
     }
@@ -112,27 +116,33 @@ impl AckBuffer {
             .map_or_else(|| self.ring.borrow().head(), |entry| entry.block)
     }
 
-    /// The maximum size of the next block. It leaves space for what `store` adds: a summary that lists the previous block's batches.
-    pub fn block_bytes_max(&self) -> usize {
+    /// Returns the maximum size of the next block, if the buffer can take one of `wanted_bytes` now. Both sizes exclude what `store` adds: a
+    /// summary that lists the previous block's batches. On `None`, the flush task is woken later, when space may be free.
+    pub fn make_room(self: &Rc<Self>, wanted_bytes: usize) -> Option<usize> {
         let reserved_bytes = self.summaries.borrow().reserved_bytes();
-        self.ring
-            .borrow()
-            .block_bytes_max()
-            .saturating_sub(reserved_bytes)
-    }
-
-    /// Whether the ack buffer can take a block of the maximum size. If not, the flush task is woken later, when space may be free.
-    pub fn has_room(self: &Rc<Self>) -> bool {
+        let block_bytes_max = self.ring.borrow().block_bytes_max();
+        let needed_bytes = block_bytes_max.min(wanted_bytes + reserved_bytes);
+        let room_bytes = || ring::room_bytes(&self.ring.borrow());
         let needs_header =
-            !self.ring.borrow().has_room() && self.ring.borrow().tail() != self.oldest_needed();
+            room_bytes() < needed_bytes && self.ring.borrow().tail() != self.oldest_needed();
         if needs_header && self.is_ready(HEADER) {
             let _offline = self.store_header();
         }
-        self.ring.borrow().has_room() && !self.is_preparing.get()
+        let room_bytes = room_bytes();
+        let was_full = self.is_full.replace(room_bytes < needed_bytes);
+        if self.is_full.get() {
+            let metrics = self.context.metrics();
+            metrics.count(Counter::AckBufferFull, u64::from(!was_full));
+            // Half of a small buffer may be too little: a block that wraps to the start of the file takes up to twice its size.
+            let taken_bytes = HEADER_BYTES + 2 * needed_bytes.next_multiple_of(PAGE_BYTES) as u64;
+            self.request_writes(self.ring.borrow().size_bytes() - taken_bytes);
+        }
+        (!self.is_full.get() && !self.is_preparing.get())
+            .then(|| room_bytes.saturating_sub(reserved_bytes))
     }
 
     /// Moves the entries of `block` into the ack buffer. Returns true if it is stored, so that its entries may be acknowledged. On false, either the log
-    /// directory is offline, or the flusher will soon run again and retry. Panics unless `has_room`.
+    /// directory is offline, or the flusher will soon run again and retry. Panics if the block exceeds the room.
     pub fn store(self: &Rc<Self>, block: &mut BlockBuilder, ends: &BlockEnds) -> bool {
         let size_bytes = self
             .summaries
@@ -167,17 +177,18 @@ impl AckBuffer {
             return false;
         }
         self.ring.borrow_mut().on_written();
-        let is_stored = self.store_header().is_ok();
-        if !self.ring.borrow().has_room() {
-            metrics.count(Counter::AckBufferFull, 1);
-        }
-        is_stored
+        self.store_header().is_ok()
     }
 
     /// Frees the entries whose bytes have reached the journal or a segment. Then requests disk writes for the remaining entries that are followed
     /// by more than half a buffer of newer blocks, or that a truncation or a shutdown waits for.
     pub fn advance(&self) {
-        let (mut entries, ring) = (self.entries.borrow_mut(), self.ring.borrow());
+        self.free_written();
+        self.request_writes(self.ring.borrow().size_bytes() / 2);
+    }
+
+    fn free_written(&self) {
+        let mut entries = self.entries.borrow_mut();
         let count_before = entries.len();
         while entries.front().is_some_and(|entry| {
             entry.partition.is_closed()
@@ -187,7 +198,13 @@ impl AckBuffer {
             entries.pop_front();
             self.requested_count.update(|count| count.saturating_sub(1));
         }
-        let gathering_bytes_max = ring.size_bytes() / 2;
+        if entries.len() < count_before {
+            self.changes.notify();
+        }
+    }
+
+    fn request_writes(&self, gathering_bytes_max: u64) {
+        let (entries, ring) = (self.entries.borrow(), self.ring.borrow());
         while let Some(entry) = entries.get(self.requested_count.get())
             && (ring.bytes_after(entry.block) > gathering_bytes_max
                 || entry.block.sequence < self.awaited_below.get())
@@ -196,9 +213,6 @@ impl AckBuffer {
                 self.flush.write(&entry.partition, entry.end_bytes);
             }
             self.requested_count.update(|count| count + 1);
-        }
-        if entries.len() < count_before {
-            self.changes.notify();
         }
     }
 

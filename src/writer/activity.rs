@@ -11,6 +11,7 @@ use crate::caching;
 use crate::checkpointer::Checkpointer;
 use crate::context::WriterContext;
 use crate::directory::DirectoryLock;
+use crate::disk_share::DiskShare;
 use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
 use crate::partition::preparation::Spare;
@@ -30,8 +31,9 @@ const RECHECK_MS: u64 = 250;
 /// The most checkpoints that one shard starts in one tick. The others wait for the next tick.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
 
-/// The most bytes on one shard that no checkpoint covers, and that a recovery would have to scan. Above this limit, the partition with the
+/// The most bytes that no checkpoint covers, and that a recovery would have to scan. Above this limit, the partition with the
 /// most such bytes is checkpointed at once.
+const UNCHECKPOINTED_BYTES_PER_DISK_MAX: u64 = 4 * 1024 * 1024 * 1024;
 const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 pub struct Activity {
@@ -39,10 +41,8 @@ pub struct Activity {
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
     active: Schedule,
-    /// How far the shard was below `UNCHECKPOINTED_BYTES_PER_SHARD_MAX` when `bound_recovery` last summed the partitions' bytes. `written_bytes`
-    /// counts the bytes written since then.
-    headroom_bytes: Cell<u64>,
-    written_bytes: Cell<u64>,
+    /// An upper bound on the bytes that no checkpoint covers: their sum when `bound_recovery` last computed it, plus the bytes written since.
+    uncheckpointed_bytes: Cell<u64>,
 }
 
 impl Activity {
@@ -56,8 +56,7 @@ impl Activity {
             checkpointer: checkpointer.clone(),
             sealer: sealer.clone(),
             active: Schedule::new(Deadline::IdleCheck),
-            headroom_bytes: Cell::new(0),
-            written_bytes: Cell::new(0),
+            uncheckpointed_bytes: Cell::new(0),
         })
     }
 
@@ -77,7 +76,8 @@ impl Activity {
     }
 
     pub fn on_written(&self, bytes: usize) {
-        self.written_bytes.update(|before| before + bytes as u64);
+        self.uncheckpointed_bytes
+            .update(|before| before + bytes as u64);
     }
 
     pub fn set_inactive(&self, partition: &OpenPartition) {
@@ -123,9 +123,10 @@ impl Activity {
         }
     }
 
-    /// Enforces `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions' bytes are summed only when enough was written that the limit may be exceeded.
+    /// Enforces `uncheckpointed_bytes_max`. The partitions' bytes are summed only when enough was written that the limit may be exceeded.
     fn bound_recovery(&self) {
-        if self.written_bytes.get() <= self.headroom_bytes.get() {
+        let limit_bytes = uncheckpointed_bytes_max(self.context.disk().share());
+        if self.uncheckpointed_bytes.get() < limit_bytes {
             return;
         }
         let active = self.active.all();
@@ -133,14 +134,12 @@ impl Activity {
             .iter()
             .map(|partition| partition.uncheckpointed_bytes())
             .sum();
-        self.written_bytes.set(0);
-        self.headroom_bytes
-            .set(UNCHECKPOINTED_BYTES_PER_SHARD_MAX.saturating_sub(uncovered_bytes));
+        self.uncheckpointed_bytes.set(uncovered_bytes);
         let now = self.context.clock().monotonic();
         let free = active.iter().filter(|partition| {
             partition.needs_checkpoint() && partition.checkpoints().may_begin(now)
         });
-        if self.headroom_bytes.get() == 0
+        if uncovered_bytes >= limit_bytes
             && let Some(farthest_behind) =
                 free.max_by_key(|partition| partition.uncheckpointed_bytes())
         {
@@ -214,6 +213,31 @@ impl Activity {
             if let Err(error) = truncate.await {
                 tracing::warn!(%error, "cannot release preallocated space");
             }
+        }
+    }
+}
+
+fn uncheckpointed_bytes_max(share: &DiskShare) -> u64 {
+    share
+        .of(UNCHECKPOINTED_BYTES_PER_DISK_MAX)
+        .min(UNCHECKPOINTED_BYTES_PER_SHARD_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_io::clock::Monotonic;
+
+    #[test]
+    fn many_busy_shards_leave_as_little_for_recovery_to_scan_as_two() {
+        for shard_count in [2, 16, 64] {
+            let even = DiskShare::new(shard_count, Monotonic::ZERO);
+            let all_bytes = u64::from(shard_count) * uncheckpointed_bytes_max(&even);
+            assert_eq!(all_bytes, 4 << 30);
+            assert_eq!(
+                uncheckpointed_bytes_max(&DiskShare::lone(shard_count)),
+                2 << 30
+            );
         }
     }
 }

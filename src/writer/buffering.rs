@@ -2,7 +2,7 @@
 //! partition has:
 //!
 //! ```text
-//! up to half a block (256 KiB)   copied into one block that all partitions of this event-loop iteration share
+//! up to 256 KiB                  copied into one block that all partitions of this event-loop iteration share
 //! more                           the whole 4 KiB pages are written to the segment, then the rest is copied, and then the ack is sent
 //! ```
 
@@ -19,7 +19,22 @@ use crate::queue::WriteQueue;
 use crate::route::{Rings, Route};
 use crate::syncer::Syncer;
 use crate::write_back::WriteBack;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_storage::journal::ack_buffers::ENTRY_BYTES_MAX;
 use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
+
+/// A partition's new bytes, which the next block should take.
+struct NextEntry {
+    partition: Rc<OpenPartition>,
+    size_bytes: u64,
+}
+
+impl NextEntry {
+    /// The size of `block` with this entry.
+    fn block_bytes_after(&self, block: &BlockBuilder) -> usize {
+        block.size_bytes() + ENTRY_HEAD_BYTES + self.size_bytes as usize
+    }
+}
 
 pub struct Buffering {
     context: Rc<WriterContext>,
@@ -52,7 +67,8 @@ impl Buffering {
             syncer: syncer.clone(),
             spare: Cell::default(),
             waiting: PartitionList::new(ListKind::Unbuffered),
-            entry_bytes_max: buffer.ring().block_bytes_max() as u64 / 2,
+            entry_bytes_max: ENTRY_BYTES_MAX
+                .min((buffer.ring().block_bytes_max() - PAGE_BYTES) as u64),
         }
     }
 
@@ -77,11 +93,13 @@ impl Buffering {
     /// Copies the waiting partitions' new bytes into the ack buffer and acknowledges them, as far as its space and the write-back memory allow.
     pub fn store_waiting(&self) {
         self.buffer.advance();
-        while self.waiting.count() > 0 && self.buffer.has_room() && self.write_back.has_memory() {
-            let (mut block, mut ends) = self.next_block();
-            if ends.is_empty() && self.waiting.count() == 0 {
-                break;
-            }
+        while let Some(first) = self.next_entry()
+            && self.write_back.has_memory()
+            && let Some(room_bytes) = self
+                .buffer
+                .make_room(first.block_bytes_after(&BlockBuilder::default()))
+        {
+            let (mut block, mut ends) = self.next_block(first, room_bytes);
             if !self.buffer.store(&mut block, &ends) {
                 for (partition, _) in &ends {
                     self.waiting.add(partition);
@@ -107,38 +125,45 @@ impl Buffering {
 
     /// Builds the next ack buffer block from the waiting partitions' new bytes. Each block also carries a summary of the previous block's batches.
     /// If that summary leaves no space for the first partition's entry, the result has no entries.
-    fn next_block(&self) -> (BlockBuilder, BlockEnds) {
+    fn next_block(&self, first: NextEntry, room_bytes: usize) -> (BlockBuilder, BlockEnds) {
         let (mut block, mut ends) = self.spare.take();
-        let block_bytes_max = self.buffer.block_bytes_max();
+        let mut next = Some(first);
+        while let Some(NextEntry { partition, .. }) =
+            next.filter(|entry| entry.block_bytes_after(&block) <= room_bytes)
+        {
+            let end = partition
+                .replica()
+                .log()
+                .add_to_buffer_block(&mut block, partition.id());
+            ends.push((partition, end));
+            self.waiting.pop();
+            next = self.next_entry();
+        }
+        (block, ends)
+    }
+
+    /// Removes waiting partitions until the first one has bytes for the ack buffer, and returns its entry.
+    fn next_entry(&self) -> Option<NextEntry> {
         while let Some(partition) = self.waiting.first() {
             // Skip a partition whose earlier buffered bytes are not on disk within `flush.ms`. It is queued again when their write completes.
             let is_wanted = partition.check_usable().is_ok()
                 && !partition.replica().log().is_all_durable()
                 && !is_late(&partition, || self.context.clock().monotonic());
             if is_wanted {
-                match self.entry_bytes(&partition).filter(|_| {
-                    Route::of(&partition, &self.context, Rings::JournalAndAckBuffer)
-                        == Route::AckBuffer
-                }) {
-                    None => self.queue.add(&partition),
-                    Some(bytes)
-                        if block.size_bytes() + ENTRY_HEAD_BYTES + bytes as usize
-                            > block_bytes_max =>
-                    {
-                        break;
-                    }
-                    Some(_) => {
-                        let end = partition
-                            .replica()
-                            .log()
-                            .add_to_buffer_block(&mut block, partition.id());
-                        ends.push((partition, end));
-                    }
+                let route = Route::of(&partition, &self.context, Rings::JournalAndAckBuffer);
+                if let Some(size_bytes) = self.entry_bytes(&partition)
+                    && route == Route::AckBuffer
+                {
+                    return Some(NextEntry {
+                        partition,
+                        size_bytes,
+                    });
                 }
+                self.queue.add(&partition);
             }
             self.waiting.pop();
         }
-        (block, ends)
+        None
     }
 
     /// Cancels the scheduled flush of a closed partition.

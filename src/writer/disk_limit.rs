@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use crate::disk_share::DiskShare;
 use corelog_io::clock::Monotonic;
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
@@ -30,8 +31,8 @@ const SHARED_PERIOD_MAX: Duration = Duration::from_secs(1);
 /// The write-back rate on a limited disk, as a percentage of the journal's write rate. It must exceed 100, or the backlog would never shrink.
 const WRITE_BACK_PERCENT_OF_JOURNAL: i64 = 125;
 
-/// Additional write-back rate for the whole broker, whatever the journal's rate. It finishes the backlog after the producers have stopped.
-const WRITE_BACK_BASE_BYTES_PER_SECOND: f64 = 16e6;
+/// Additional write-back rate for the whole disk, whatever the journal's rate. It finishes the backlog after the producers have stopped.
+const WRITE_BACK_BASE_BYTES_PER_SECOND: u64 = 16_000_000;
 
 /// `credit_bytes`, the token bucket for write-back, stays between plus and minus this value.
 const CREDIT_BYTES_MAX: i64 = 1024 * 1024;
@@ -40,8 +41,8 @@ const CREDIT_BYTES_MAX: i64 = 1024 * 1024;
 /// `WRITE_BACK_BASE_BYTES_PER_SECOND` to the bucket.
 pub const CREDIT_RECHECK: Duration = Duration::from_millis(10);
 
+#[derive(Default)]
 pub struct DiskLimit {
-    base_bytes_per_second: f64,
     last_stall_end: Option<Monotonic>,
     limited_until: Monotonic,
     /// A token bucket for write-back. Journal writes and time add to it, and write-back takes from it. While it is negative, write-back waits.
@@ -50,16 +51,6 @@ pub struct DiskLimit {
 }
 
 impl DiskLimit {
-    pub fn new(shard_count: u16) -> Self {
-        Self {
-            base_bytes_per_second: WRITE_BACK_BASE_BYTES_PER_SECOND / f64::from(shard_count),
-            last_stall_end: None,
-            limited_until: Monotonic::ZERO,
-            credit_bytes: 0,
-            credited_at: Monotonic::ZERO,
-        }
-    }
-
     pub fn on_write(&mut self, took: Duration, now: Monotonic) {
         if took < STALLED_WRITE {
             return;
@@ -93,20 +84,21 @@ impl DiskLimit {
     }
 
     /// Drops the saved tokens from the token bucket when no write-back is waiting, so that the next backlog does not start with a burst.
-    pub fn on_write_back_drained(&mut self, now: Monotonic) {
-        self.earn_base_rate(now);
+    pub fn on_write_back_drained(&mut self, share: &DiskShare, now: Monotonic) {
+        self.earn_base_rate(share, now);
         self.credit_bytes = self.credit_bytes.min(0);
     }
 
-    pub fn delays_write_back(&mut self, now: Monotonic) -> bool {
-        self.earn_base_rate(now);
+    pub fn delays_write_back(&mut self, share: &DiskShare, now: Monotonic) -> bool {
+        self.earn_base_rate(share, now);
         self.credit_bytes < 0 && self.is_limited(now)
     }
 
-    fn earn_base_rate(&mut self, now: Monotonic) {
+    fn earn_base_rate(&mut self, share: &DiskShare, now: Monotonic) {
         let passed = now.since(std::mem::replace(&mut self.credited_at, now));
         let seconds = passed.min(CREDIT_RECHECK).as_secs_f64();
-        self.add_credit((seconds * self.base_bytes_per_second) as i64);
+        let bytes_per_second = share.of(WRITE_BACK_BASE_BYTES_PER_SECOND) as f64;
+        self.add_credit((seconds * bytes_per_second) as i64);
     }
 
     fn add_credit(&mut self, bytes: i64) {
@@ -125,7 +117,7 @@ mod tests {
     }
 
     fn with_stalls(ends_ms: &[u64]) -> DiskLimit {
-        let mut limit = DiskLimit::new(2);
+        let mut limit = DiskLimit::default();
         for &end_ms in ends_ms {
             limit.on_write(STALL, at(end_ms));
         }
@@ -163,10 +155,11 @@ mod tests {
     /// How many write-back writes of 500 kB `limit` lets start in one second, with an endless backlog.
     fn write_count(mut limit: DiskLimit, journaled_bytes_per_ms: usize) -> usize {
         limit.on_journaled(usize::from(u16::MAX) * 100);
-        limit.on_write_back_drained(at(4_000));
+        let share = DiskShare::new(2, at(0));
+        limit.on_write_back_drained(&share, at(4_000));
         let starts = |ms: &u64| {
             limit.on_journaled(journaled_bytes_per_ms);
-            let starts = !limit.delays_write_back(at(*ms));
+            let starts = !limit.delays_write_back(&share, at(*ms));
             if starts {
                 limit.on_write_back_started(500_000);
             }

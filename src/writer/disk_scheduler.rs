@@ -1,12 +1,12 @@
 //! Decides when a shard's background work may use the disk. Client I/O never waits here.
 //!
 //! ```text
-//! work          in flight per shard   rate of the whole broker
-//! write-back    1 MiB                 none, unless the disk is at its limit (see `disk_limit`)
-//! catch-up      2 writes              replica.catchup.busy.bytes.per.second
+//! work          in flight             rate of the whole broker
+//! write-back    2 MiB per disk        none, unless the disk is at its limit (see `disk_limit`)
+//! catch-up      4 writes per disk     replica.catchup.busy.bytes.per.second
 //! throttled     flow-control window   leader.replication.throttled.rate and follower.replication.throttled.rate
-//! compaction    1 operation           log.cleaner.io.max.bytes.per.second; under client load also log.cleaner.io.busy.bytes.per.second
-//! scrubbing     1 read                replica.scrub.bytes.per.second
+//! compaction    1 operation per shard log.cleaner.io.max.bytes.per.second; under client load also log.cleaner.io.busy.bytes.per.second
+//! scrubbing     1 read per shard      replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second; if that is not set, see `removals`
 //! upload        1 read per upload     remote.log.manager.copy.max.bytes.per.second; while producers append, see `tiering::upload_pace`
 //! move          1 operation per move  replica.alter.log.dirs.io.max.bytes.per.second
@@ -20,7 +20,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::catch_up_slots::CatchUpSlot;
 use crate::disk_limit::DiskLimit;
+use crate::disk_share::{AppendedBytes, DiskShare};
 use crate::log_dir::LogDir;
 use crate::paid_until::{Background, Throttle, ThrottleClaim};
 use crate::sync_interval::SyncInterval;
@@ -30,15 +32,14 @@ use corelog_io::executor;
 use corelog_io::reached::Reached;
 use corelog_io::semaphore::{Permit, Semaphore};
 
-/// The most write-back bytes (background segment writes) that one shard has in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
-const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
+/// The most write-back bytes (background segment writes) in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`. A shard may
+/// always start one write.
+const WRITE_BACK_BYTES_PER_DISK_MAX: u64 = 2 * 1024 * 1024;
+const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 1024 * 1024;
 const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
 
 /// The most writes that one shard has in flight for lagging followers that catch up, while that catch-up is rate-limited in favour of clients.
-const CATCH_UP_WRITES_MAX: usize = 2;
-
-/// A shard counts as busy for this long after a client's request.
-const BUSY_FOR: Duration = Duration::from_millis(250);
+const CATCH_UP_WRITES_PER_SHARD_MAX: usize = 2;
 
 /// The extra compaction I/O allowed for each byte appended to a compacted topic. Compaction reads a new byte twice and writes it at most once.
 const COMPACTION_BYTES_PER_APPENDED_BYTE: u64 = 3;
@@ -73,16 +74,12 @@ pub struct ThrottleDebt {
     total_bytes: u64,
 }
 
-/// The client load on a shard, which sets the pace of background work. All writers of the shard share it, because each kind of background
+/// The extra background I/O that a shard's appends have earned. All writers of the shard share it, because each kind of background
 /// work has one rate for all log directories.
 #[derive(Default)]
 pub struct ShardLoad {
-    appended_bytes: Cell<u64>,
     earned_compaction_bytes: Cell<u64>,
     earned_deletion_bytes: Cell<u64>,
-    served_count: Cell<u64>,
-    /// The value of `served_count` at the last call to `is_busy`, and the time at which `is_busy` first saw that value.
-    last_served: Cell<Option<(u64, Monotonic)>>,
 }
 
 pub struct DiskScheduler {
@@ -94,6 +91,10 @@ pub struct DiskScheduler {
     catch_up_writes: Semaphore,
     move_rate: Cell<f64>,
     load: Rc<ShardLoad>,
+    /// What this shard has appended to the directory, and how much of that the other shards know of.
+    appended_bytes: Cell<u64>,
+    published_bytes: Cell<u64>,
+    share: DiskShare,
     sync_interval: RefCell<SyncInterval>,
     limit: RefCell<DiskLimit>,
 }
@@ -107,16 +108,19 @@ impl DiskScheduler {
         shard_count: u16,
     ) -> Self {
         Self {
+            share: DiskShare::new(shard_count, clock.monotonic()),
             clock,
             log_dir,
             rates: Cell::new(rates),
             remote_rates: Cell::new(remote_rates),
             write_back_bytes: Cell::new(0),
-            catch_up_writes: Semaphore::new(CATCH_UP_WRITES_MAX),
+            catch_up_writes: Semaphore::new(CATCH_UP_WRITES_PER_SHARD_MAX),
             move_rate: Cell::new(f64::MAX),
             load: Rc::default(),
+            appended_bytes: Cell::new(0),
+            published_bytes: Cell::new(0),
             sync_interval: RefCell::new(SyncInterval::new()),
-            limit: RefCell::new(DiskLimit::new(shard_count)),
+            limit: RefCell::default(),
         }
     }
 
@@ -154,23 +158,42 @@ impl DiskScheduler {
         }
     }
 
-    /// The number of client requests since startup. Batches replicated from a leader count as requests too, except during catch-up.
+    /// A count that rises while any shard of the broker serves clients. Batches replicated from a leader count as requests too, except during
+    /// catch-up.
     pub fn served_count(&self) -> u64 {
-        self.load.served_count.get()
+        self.log_dir.clients().notice(self.clock.monotonic())
+    }
+
+    /// Whether any shard of the broker has just served a client.
+    pub fn has_clients(&self) -> bool {
+        self.log_dir.clients().is_busy(self.clock.monotonic())
     }
 
     pub fn on_served(&self) {
-        self.load.served_count.update(|count| count + 1);
+        self.log_dir.clients().on_served();
     }
 
-    /// The bytes that this shard has appended since startup, as leader and as follower.
+    /// The bytes that the broker has appended since startup, as leader and as follower. It lags by a tick.
     pub fn appended_bytes(&self) -> u64 {
-        self.load.appended_bytes.get()
+        self.log_dir.broker_appended_bytes()
+    }
+
+    /// This shard's part of the budgets of the log directory.
+    pub(crate) fn share(&self) -> &DiskShare {
+        &self.share
+    }
+
+    /// Tells the other shards about this shard's appends, and updates its share.
+    pub(crate) fn tick(&self) {
+        let own = self.appended_bytes.get();
+        let new_bytes = own - self.published_bytes.replace(own);
+        let of_all_shards = self.log_dir.add_appended(new_bytes);
+        self.share
+            .observe(AppendedBytes { own, of_all_shards }, self.clock.monotonic());
     }
 
     pub(crate) fn on_appended(&self, size_bytes: usize, is_compacted: bool) {
-        self.load
-            .appended_bytes
+        self.appended_bytes
             .update(|bytes| bytes + size_bytes as u64);
         let earn = |earned: &Cell<u64>, bytes: u64| {
             earned.update(|before| (before + bytes).min(EARNED_BYTES_MAX));
@@ -210,12 +233,14 @@ impl DiskScheduler {
     /// Whether non-urgent write-back must wait, because the disk is at its limit. If so, call this again within `CREDIT_RECHECK`.
     pub(crate) fn delays_write_back(&self) -> bool {
         let now = self.clock.monotonic();
-        self.limit.borrow_mut().delays_write_back(now)
+        self.limit.borrow_mut().delays_write_back(&self.share, now)
     }
 
     pub(crate) fn on_write_back_drained(&self) {
         let now = self.clock.monotonic();
-        self.limit.borrow_mut().on_write_back_drained(now);
+        self.limit
+            .borrow_mut()
+            .on_write_back_drained(&self.share, now);
     }
 
     pub(crate) fn on_early_sync_completed(&self, took: Duration) {
@@ -223,7 +248,8 @@ impl DiskScheduler {
     }
 
     pub(crate) fn admits_write_back(&self) -> bool {
-        self.write_back_bytes.get() < WRITE_BACK_BYTES_MAX
+        let share_bytes = self.share.of(WRITE_BACK_BYTES_PER_DISK_MAX) as usize;
+        self.write_back_bytes.get() < share_bytes.min(WRITE_BACK_BYTES_PER_SHARD_MAX)
     }
 
     pub(crate) fn on_write_back_started(&self, size_bytes: usize) {
@@ -237,11 +263,11 @@ impl DiskScheduler {
             .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
     }
 
-    /// Completes when a rate-limited write of a follower's catch-up may start. Keep the returned permit until the write completes.
-    pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> Permit {
-        let slot = self.catch_up_writes.acquire(1).await;
+    /// Completes when a rate-limited write of a follower's catch-up may start. Keep the result until the write completes.
+    pub(crate) async fn admit_catch_up(&self, size_bytes: usize) -> (Permit, CatchUpSlot) {
+        let permit = self.catch_up_writes.acquire(1).await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
-        slot
+        (permit, self.log_dir.catch_up_slots().take().await)
     }
 
     /// The replication throttle rate of the leader or follower side, in bytes per second. A configured rate of 0 counts as 1.
@@ -354,7 +380,7 @@ impl DiskScheduler {
         };
         let cost_seconds = match work {
             Background::CatchUp => seconds(size_bytes, rates.catch_up_busy),
-            Background::Compaction if self.is_busy(now) => {
+            Background::Compaction if self.has_clients() => {
                 let unearned_bytes = unearned(&self.load.earned_compaction_bytes);
                 seconds(unearned_bytes, rates.compaction_busy)
                     .max(seconds(size_bytes, rates.compaction_max))
@@ -376,190 +402,7 @@ impl DiskScheduler {
         }
         self.log_dir.paid_until().add(work, cost, now)
     }
-
-    fn is_busy(&self, now: Monotonic) -> bool {
-        let seen_count = self.load.last_served.get().map_or(0, |(count, _)| count);
-        if seen_count != self.served_count() {
-            self.load.last_served.set(Some((self.served_count(), now)));
-        }
-        let last_served = self.load.last_served.get();
-        last_served.is_some_and(|(_, at)| now.since(at) < BUSY_FOR)
-    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use corelog_base::model::TimestampMs;
-
-    const MB: u64 = 1_000_000;
-
-    const RATES: DiskRates = DiskRates {
-        catch_up_busy: 100e6,
-        compaction_max: f64::MAX,
-        compaction_busy: 10e6,
-        scrubbing: 20e6,
-        deletion: 50e6,
-        leader_throttle: 25e6,
-        follower_throttle: 10e6,
-    };
-
-    const REMOTE_RATES: RemoteRates = RemoteRates {
-        upload: 40e6,
-        fetch: f64::MAX,
-    };
-
-    fn scheduler(rates: DiskRates) -> DiskScheduler {
-        let clock = Clock::manual(TimestampMs(0));
-        clock.advance(Duration::from_secs(1));
-        DiskScheduler::new(clock, LogDir::new("unused".into()), rates, REMOTE_RATES, 1)
-    }
-
-    /// The simulated time that 100 pieces of 1 MB take, rounded up to 10 ms. `before` runs before each piece.
-    fn ms_for_100_mb(disk: &DiskScheduler, work: Background, before: impl Fn()) -> u128 {
-        let started = disk.clock.monotonic();
-        for _ in 0..100 {
-            before();
-            disk.clock.advance(disk.charge(work, MB));
-        }
-        let took = disk.clock.monotonic().since(started);
-        took.as_millis().next_multiple_of(10)
-    }
-
-    #[test]
-    fn each_kind_of_work_runs_at_its_own_rate() {
-        let disk = scheduler(RATES);
-        assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, || ()), 1_000);
-        assert_eq!(ms_for_100_mb(&disk, Background::Scrubbing, || ()), 5_000);
-        assert_eq!(ms_for_100_mb(&disk, Background::Upload, || ()), 2_500);
-        assert_eq!(ms_for_100_mb(&disk, Background::Deletion, || ()), 2_000);
-    }
-
-    #[test]
-    fn shards_share_a_rate_and_a_pause_saves_nothing_up() {
-        let disk = scheduler(RATES);
-        let other = DiskScheduler::new(
-            disk.clock.clone(),
-            disk.log_dir.clone(),
-            RATES,
-            REMOTE_RATES,
-            1,
-        );
-        disk.clock.advance(Duration::from_secs(3_600));
-        let beside = || {
-            other.charge(Background::CatchUp, MB);
-        };
-        assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, beside), 2_000);
-    }
-
-    #[test]
-    fn only_a_raised_rate_ends_a_wait_and_cancels_its_charge() {
-        corelog_io::simulation::run_alone(async |_| {
-            let rates = |upload| RemoteRates { upload, fetch: 1.0 };
-            let log_dir = LogDir::new("unused".into());
-            let disk = DiskScheduler::new(Clock::system(), log_dir, RATES, rates(1e3), 1);
-            let mut upload = std::pin::pin!(disk.pace(Background::Upload, MB));
-            for (rate, ends) in [(1e3, false), (1e2, false), (1e6, true)] {
-                disk.set_remote_rates(rates(rate));
-                let waited = executor::timeout(2 * PACE_RECHECK, &mut upload).await;
-                assert_eq!(waited.is_ok(), ends);
-            }
-            assert!(disk.charge(Background::Upload, MB) <= Duration::from_secs(1));
-        });
-    }
-
-    /// Lets simulated time pass until `debt` is paid, and returns that time, rounded to 10 ms.
-    fn ms_until_paid(disk: &DiskScheduler, debt: ThrottleDebt) -> u128 {
-        let started = disk.clock.monotonic();
-        while let Some(wait) = disk.throttle_wait(debt) {
-            disk.clock.advance(wait);
-        }
-        (disk.clock.monotonic().since(started).as_millis() + 5) / 10 * 10
-    }
-
-    #[test]
-    fn shards_share_each_throttle_and_a_pause_saves_up_only_100_ms() {
-        let disk = scheduler(RATES);
-        let other = DiskScheduler::new(
-            disk.clock.clone(),
-            disk.log_dir.clone(),
-            RATES,
-            REMOTE_RATES,
-            1,
-        );
-        for (side, ms) in [
-            (ThrottleSide::Leader, 3_900),
-            (ThrottleSide::Follower, 9_900),
-        ] {
-            other.charge_throttle(side, 50 * MB as usize);
-            let debt = disk.charge_throttle(side, 50 * MB as usize);
-            assert_eq!(ms_until_paid(&disk, debt), ms);
-        }
-    }
-
-    #[test]
-    fn a_new_throttle_rate_applies_to_bytes_that_already_wait() {
-        let disk = scheduler(DiskRates {
-            leader_throttle: 0.0,
-            ..RATES
-        });
-        let debt = disk.charge_throttle(ThrottleSide::Leader, 50 * MB as usize);
-        disk.set_rates(RATES);
-        assert_eq!(ms_until_paid(&disk, debt), 2_000);
-    }
-
-    #[test]
-    fn compaction_slows_down_only_while_clients_are_served() {
-        let disk = scheduler(RATES);
-        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
-        let serve = || disk.on_served();
-        assert_eq!(
-            ms_for_100_mb(&disk, Background::OverdueCompaction, serve),
-            0
-        );
-        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, serve), 10_000);
-        disk.clock.advance(BUSY_FOR);
-        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
-    }
-
-    #[test]
-    fn appends_earn_deletion_and_appends_to_compacted_logs_earn_compaction() {
-        let disk = &scheduler(RATES);
-        let append = |is_compacted| {
-            move || {
-                disk.on_served();
-                disk.on_appended(250_000, is_compacted);
-            }
-        };
-        let deletion_ms = ms_for_100_mb(disk, Background::Deletion, append(false));
-        assert_eq!(deletion_ms, 1_500);
-        let compaction_ms = |before| ms_for_100_mb(disk, Background::Compaction, before);
-        assert_eq!(compaction_ms(append(false)), 10_000);
-        assert_eq!(compaction_ms(append(true)), 2_500);
-    }
-
-    #[test]
-    fn earned_bytes_never_lift_compaction_above_its_maximum() {
-        let disk = scheduler(DiskRates {
-            compaction_max: 25e6,
-            ..RATES
-        });
-        let append = || {
-            disk.on_served();
-            disk.on_appended(MB as usize, true);
-        };
-        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, append), 4_000);
-    }
-
-    #[test]
-    fn small_writes_fill_the_write_back_limit_like_larger_ones() {
-        let disk = scheduler(RATES);
-        for _ in 0..WRITE_BACK_BYTES_MAX / WRITE_COST_BYTES_MIN {
-            assert!(disk.admits_write_back());
-            disk.on_write_back_started(4_096);
-        }
-        assert!(!disk.admits_write_back());
-        disk.on_write_back_completed(4_096);
-        assert!(disk.admits_write_back());
-    }
-}
+mod tests;

@@ -217,7 +217,7 @@ impl Flusher {
             if partition.check_usable().is_ok() && uncovered_bytes(&partition) > 0 {
                 if self.route(&partition) != Route::Memory {
                     self.queue.add(&partition);
-                } else if self.write_back.may_cache() {
+                } else if self.write_back.may_cache(self.context.disk().share()) {
                     self.caching.cache(&partition);
                     self.syncer.advance(&partition);
                     self.start_awaited_writes(&partition);

@@ -2,8 +2,11 @@
 //! disk guard level (how full the disk is) can both worsen and recover.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use crate::catch_up_slots::CatchUpSlots;
+use crate::client_activity::ClientActivity;
 use crate::disk_guard::{DiskGuard, Room};
 use crate::paid_until::{PaidUntil, ThrottleBudgets};
 use crate::removals::Removals;
@@ -27,15 +30,19 @@ struct Inner {
     journal: StoredJournal,
     space: Mutex<DirectorySpace>,
     removals: Removals,
+    catch_up_slots: CatchUpSlots,
+    appended_bytes: AtomicU64,
     is_only: bool,
     rates: Arc<BrokerRates>,
 }
 
-/// The rate limiter state that all log directories of a broker share, because the configured rates apply to them together.
+/// The rate limiters, and the load that sets their pace. All log directories of a broker share them, because the configured rates apply to them together.
 #[derive(Debug, Default)]
 struct BrokerRates {
     paid_until: PaidUntil,
     throttle_budgets: ThrottleBudgets,
+    clients: ClientActivity,
+    appended_bytes: AtomicU64,
 }
 
 impl LogDir {
@@ -71,6 +78,8 @@ impl LogDir {
                 journal,
                 space: Mutex::default(),
                 removals: Removals::default(),
+                catch_up_slots: CatchUpSlots::default(),
+                appended_bytes: AtomicU64::new(0),
                 is_only,
                 rates,
             }),
@@ -121,6 +130,24 @@ impl LogDir {
 
     pub(crate) fn removals(&self) -> &Removals {
         &self.inner.removals
+    }
+
+    pub(crate) fn catch_up_slots(&self) -> &CatchUpSlots {
+        &self.inner.catch_up_slots
+    }
+
+    /// Counts a shard's appends, and returns the bytes that all shards have appended to this directory.
+    pub(crate) fn add_appended(&self, bytes: u64) -> u64 {
+        self.inner.rates.appended_bytes.fetch_add(bytes, Relaxed);
+        self.inner.appended_bytes.fetch_add(bytes, Relaxed) + bytes
+    }
+
+    pub(crate) fn broker_appended_bytes(&self) -> u64 {
+        self.inner.rates.appended_bytes.load(Relaxed)
+    }
+
+    pub(crate) fn clients(&self) -> &ClientActivity {
+        &self.inner.rates.clients
     }
 
     pub(crate) fn paid_until(&self) -> &PaidUntil {

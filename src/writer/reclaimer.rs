@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::WriterContext;
+use crate::disk_share::DiskShare;
 use crate::error::WriteError;
 use crate::journal::{Journal, is_short_of_space};
 use crate::partition::OpenPartition;
@@ -30,9 +31,12 @@ use corelog_storage::journal::ring::{BlockSequence, Ring, RingProgress};
 /// treats them as an interrupted write, and reports no loss.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A reclaim round starts when the journal holds this much, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries, or is half full.
+/// A reclaim round starts when the journal holds the shard's share of this, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries,
+/// or is half full.
 /// A round costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
-const ROUND_BYTES_MIN: u64 = 128 * 1024 * 1024;
+const ROUND_BYTES_PER_DISK: u64 = 256 * 1024 * 1024;
+const ROUND_BYTES_PER_SHARD_MIN: u64 = 16 * 1024 * 1024;
+const ROUND_BYTES_PER_SHARD_MAX: u64 = 128 * 1024 * 1024;
 const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
 
 /// The most partitions whose segment writes a reclaim round requests at a time. Its other partitions continue to accumulate bytes meanwhile.
@@ -86,7 +90,11 @@ impl Reclaimer {
     /// bound on the progress that this header records.
     async fn step(&self, reported: Reported) -> Result<Reported, WriteError> {
         let is_due = |ring: &Ring| {
-            ring.used_bytes() >= round_bytes(ring.size_bytes(), self.write_back.journaled_count())
+            let (share, count) = (
+                self.context.disk().share(),
+                self.write_back.journaled_count(),
+            );
+            ring.used_bytes() >= round_bytes(share, ring.size_bytes(), count)
         };
         let has_news = |ring: &Ring| to_report(ring) != reported || is_due(ring);
         self.journal.until(has_news).await?;
@@ -178,19 +186,32 @@ impl Reclaimer {
 }
 
 /// How many bytes of the journal must be in use for a reclaim round to start.
-fn round_bytes(ring_bytes: u64, partition_count: usize) -> u64 {
-    (ROUND_BYTES_MIN + ROUND_BYTES_PER_PARTITION * partition_count as u64).min(ring_bytes / 2)
+fn round_bytes(share: &DiskShare, ring_bytes: u64, partition_count: usize) -> u64 {
+    let share_bytes = share
+        .of(ROUND_BYTES_PER_DISK)
+        .clamp(ROUND_BYTES_PER_SHARD_MIN, ROUND_BYTES_PER_SHARD_MAX);
+    (share_bytes + ROUND_BYTES_PER_PARTITION * partition_count as u64).min(ring_bytes / 2)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use corelog_io::clock::Monotonic;
+
+    const MIB: u64 = 1024 * 1024;
 
     #[test]
     fn a_round_grows_with_its_partitions_up_to_half_of_the_ring() {
-        const MIB: u64 = 1024 * 1024;
-        assert_eq!(round_bytes(1024 * MIB, 4), 129 * MIB);
-        assert_eq!(round_bytes(1024 * MIB, 5_000), 512 * MIB);
-        assert_eq!(round_bytes(MIB, 1), MIB / 2);
+        let share = DiskShare::new(2, Monotonic::ZERO);
+        assert_eq!(round_bytes(&share, 1024 * MIB, 4), 129 * MIB);
+        assert_eq!(round_bytes(&share, 1024 * MIB, 5_000), 512 * MIB);
+        assert_eq!(round_bytes(&share, MIB, 1), MIB / 2);
+    }
+
+    #[test]
+    fn many_busy_shards_leave_as_little_to_replay_as_two() {
+        let even = DiskShare::new(16, Monotonic::ZERO);
+        assert_eq!(16 * round_bytes(&even, 1024 * MIB, 0), 256 * MIB);
+        assert_eq!(round_bytes(&DiskShare::lone(16), 1024 * MIB, 0), 128 * MIB);
     }
 }

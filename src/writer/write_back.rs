@@ -3,20 +3,20 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use crate::disk_share::DiskShare;
 use crate::list::PartitionList;
 use crate::partition::OpenPartition;
 use crate::partition::places::ListKind;
 use corelog_io::reached::Reached;
 
-/// With `write.caching`: the most bytes in full write buffers that may wait for the disk, for the whole broker. At this limit, acks slow down to
+/// With `write.caching`: the most bytes in full write buffers that may wait for one disk. At this limit, acks slow down to
 /// the disk's speed. A segment roll or a sync waits for this backlog, which takes half a second at 125 MB/s.
-const CACHED_BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
-const CACHED_BACKLOG_BYTES_PER_SHARD_MIN: usize = 4 * 1024 * 1024;
+const CACHED_BACKLOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const CACHED_BACKLOG_BYTES_PER_SHARD_MIN: usize = 1024 * 1024;
 
 pub struct WriteBack {
     held_bytes_max: usize,
     held_bytes: Cell<usize>,
-    cached_backlog_bytes_max: usize,
     cached_backlog_bytes: Cell<usize>,
     /// The partitions that hold write-back memory, in the order in which they began to hold it.
     gathering: PartitionList,
@@ -39,14 +39,10 @@ pub enum Next {
 }
 
 impl WriteBack {
-    pub fn new(held_bytes_max: usize, shard_count: u16) -> Rc<Self> {
+    pub fn new(held_bytes_max: usize) -> Rc<Self> {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
-            // Write caching gets at most half of the write-back memory. The other half is for the topics that use the journal.
-            cached_backlog_bytes_max: (CACHED_BACKLOG_BYTES_MAX / usize::from(shard_count))
-                .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN)
-                .min(held_bytes_max / 2),
             cached_backlog_bytes: Cell::new(0),
             gathering: PartitionList::new(ListKind::Gathering),
             backlog: PartitionList::new(ListKind::Backlogged),
@@ -69,8 +65,12 @@ impl WriteBack {
     }
 
     /// Whether `write.caching` may acknowledge more bytes that are only in memory.
-    pub fn may_cache(&self) -> bool {
-        self.has_memory() && self.cached_backlog_bytes.get() < self.cached_backlog_bytes_max
+    pub fn may_cache(&self, share: &DiskShare) -> bool {
+        // Write caching gets at most half of the write-back memory. The other half is for the topics that use the journal.
+        let backlog_bytes_max = (share.of(CACHED_BACKLOG_BYTES_MAX) as usize)
+            .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN)
+            .min(self.held_bytes_max / 2);
+        self.has_memory() && self.cached_backlog_bytes.get() < backlog_bytes_max
     }
 
     /// Updates the partition's share of the write-back memory after its log has changed.
@@ -167,6 +167,19 @@ impl WriteBack {
 mod tests {
     use super::*;
     use crate::tests::fixture::TestWriter;
+    use corelog_io::clock::Monotonic;
+
+    #[test]
+    fn the_cached_backlog_of_all_shards_is_limited_together_and_a_lone_shard_gets_all_of_it() {
+        let write_back = WriteBack::new(usize::MAX);
+        let may_cache = |share: &DiskShare, backlog_mib: usize| {
+            write_back.cached_backlog_bytes.set(backlog_mib << 20);
+            write_back.may_cache(share)
+        };
+        let (even, lone) = (DiskShare::new(64, Monotonic::ZERO), DiskShare::lone(64));
+        assert!(may_cache(&even, 0) && !may_cache(&even, 1));
+        assert!(may_cache(&lone, 63) && !may_cache(&lone, 64));
+    }
 
     #[test]
     fn a_partition_that_always_has_a_write_ready_does_not_keep_the_memory_full() {

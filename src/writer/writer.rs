@@ -83,7 +83,7 @@ impl Writer {
     pub fn new(mut setup: WriterSetup) -> Rc<Self> {
         let mut ring = setup.ring.take();
         let ack_buffer = ring.as_mut().and_then(|ring| ring.ack_buffer.take());
-        let write_back = WriteBack::new(setup.write_back_bytes, setup.shard_count);
+        let write_back = WriteBack::new(setup.write_back_bytes);
         let memory = Rc::new(AppendMemory::new(
             &write_back,
             setup.write_back_bytes,
@@ -189,6 +189,7 @@ impl Writer {
 
     /// Starts the writes and syncs for which `flush.ms` has expired. Call this every 100 ms.
     pub fn tick(&self) {
+        self.context.disk().tick();
         self.caching.write_due_partitions();
         self.syncer.sync_due_partitions();
         self.buffer_flush.flush_due_partitions();

@@ -10,7 +10,7 @@ pub struct Liveness {
     /// The number of heartbeats since the follower's last report.
     missed_count: u32,
     heard_at: Option<Monotonic>,
-    /// The number of client requests that the leader's shard had served at the last heartbeat.
+    /// The leader's count of client activity at the last heartbeat. It rises while any shard serves clients.
     served_count: u64,
     follower_had_clients: bool,
 }
@@ -20,7 +20,7 @@ pub struct Liveness {
 pub struct Heartbeat {
     /// Whether the follower has just become unreachable. True only once until the follower reports again.
     pub fell_silent: bool,
-    /// The leader's shard or the follower's shard has served clients since the previous heartbeat.
+    /// The leader's broker or the follower's broker has served clients since the previous heartbeat.
     pub had_clients: bool,
 }
 
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_of_either_shard_count_for_one_heartbeat() {
+    fn clients_of_the_leader_or_the_follower_are_reported_at_the_next_heartbeat_only() {
         let mut liveness = Liveness::new(3);
         assert!(!liveness.on_heartbeat(3).had_clients);
         assert!(liveness.on_heartbeat(4).had_clients);

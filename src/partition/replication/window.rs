@@ -47,7 +47,7 @@ pub struct Window {
     granted_bytes: Cell<usize>,
     throttled_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 3],
-    /// Neither the leader's nor the follower's shard served clients in the last heartbeat interval, so catch-up need not slow down for them.
+    /// Neither the leader's nor the follower's broker served clients in the last heartbeat interval, so catch-up need not slow down for them.
     is_alone: Cell<bool>,
     hurried_period_count: Cell<u32>,
     /// The number of offsets sent to lagging followers in this period (heartbeat interval), and the number by which the same logs grew meanwhile.

@@ -17,5 +17,5 @@ pub mod schedule;
 mod segment_upload;
 mod store_access;
 mod sweep;
-mod upload_pace;
+pub(crate) mod upload_pace;
 mod uploader;

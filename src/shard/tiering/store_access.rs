@@ -1,7 +1,7 @@
 //! What all tiering tasks of a shard share: the store, the limits on their concurrency, and the wait after a failure.
 
-use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::context::ShardContext;
@@ -36,20 +36,20 @@ pub struct StoreAccess {
     pub uploads: Semaphore,
     pub manifests: Semaphore,
     pub garbage_lists: Semaphore,
-    pace: RefCell<UploadPace>,
 }
 
 impl StoreAccess {
     pub fn new(context: &Rc<ShardContext>, store: Store) -> Rc<Self> {
         let read_count = context.memory().read_blocks_bytes / READ_BLOCK_BYTES;
-        Rc::new(Self {
+        let access = Rc::new(Self {
             context: context.clone(),
             store,
             uploads: Semaphore::new((read_count / 2).clamp(2, UPLOADS_MAX)),
             manifests: Semaphore::new(MANIFESTS_MAX),
             garbage_lists: Semaphore::new(GARBAGE_LISTS_MAX),
-            pace: RefCell::new(UploadPace::new(context.clock().monotonic())),
-        })
+        });
+        access.observe_appends();
+        access
     }
 
     pub fn config(&self) -> RemoteLogConfig {
@@ -62,16 +62,22 @@ impl StoreAccess {
         wait - Duration::from_millis(random::up_to(wait.as_millis() as u64 / 5))
     }
 
+    fn pace(&self) -> MutexGuard<'_, UploadPace> {
+        let pace = &self.context.budgets().upload_pace;
+        pace.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub fn observe_appends(&self) {
+        // Lock first, so that no shard reports an older total after a newer one.
+        let mut pace = self.pace();
         let now = self.context.clock().monotonic();
-        let appended_bytes = self.context.disk().appended_bytes();
-        self.pace.borrow_mut().observe(appended_bytes, now);
+        pace.observe(self.context.disk().appended_bytes(), now);
     }
 
     /// Completes when an upload may send its next `size_bytes`.
     pub async fn admit_upload(&self, size_bytes: u64) {
         let now = self.context.clock().monotonic();
-        let wait = self.pace.borrow_mut().reserve(size_bytes, now);
+        let wait = self.pace().reserve(size_bytes, now);
         if !wait.is_zero() {
             executor::sleep(wait).await;
         }

@@ -1,11 +1,11 @@
-//! Spreads a shard's uploads over time while it appends. Otherwise each roll would start a burst at the store's full speed, which competes
+//! Spreads a broker's uploads over time while any shard appends. Otherwise each roll would start a burst at the store's full speed, which competes
 //! with the clients for the network, the cores and sometimes the disk.
 
 use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// Uploads run at this multiple of the shard's append rate, so a backlog shrinks as fast as it has grown.
+/// Uploads run at this multiple of the broker's append rate, so a backlog shrinks as fast as it has grown.
 const APPEND_RATE_FACTOR: f64 = 2.0;
 
 /// The lowest upload rate, so that a low append rate does not hold up a large backlog.
@@ -14,24 +14,17 @@ const BYTES_PER_SECOND_MIN: f64 = 64e6;
 /// The append rate is an average over at least this long.
 const AVERAGE_TIME_MIN: Duration = Duration::from_secs(1);
 
+#[derive(Default)]
 pub struct UploadPace {
-    /// When the current averaging period began, and the shard's total of appended bytes at that time.
+    /// When the current averaging period began, and the broker's total of appended bytes at that time.
     sampled: (Monotonic, u64),
-    /// The upload rate limit. `None`: the shard appended nothing in the last period, so uploads do not wait.
+    /// The upload rate limit. `None`: the broker appended nothing in the last period, so uploads do not wait.
     bytes_per_second: Option<f64>,
     next_start: Monotonic,
 }
 
 impl UploadPace {
-    pub fn new(now: Monotonic) -> Self {
-        Self {
-            sampled: (now, 0),
-            bytes_per_second: None,
-            next_start: now,
-        }
-    }
-
-    /// Updates the upload rate from the shard's total of appended bytes. Call this regularly.
+    /// Updates the upload rate from the broker's total of appended bytes. Call this regularly.
     pub fn observe(&mut self, appended_bytes: u64, now: Monotonic) {
         let (since, before_bytes) = self.sampled;
         let elapsed = now.since(since);
@@ -64,7 +57,7 @@ mod tests {
     #[test]
     fn uploads_follow_each_other_at_twice_the_append_rate_and_do_not_wait_without_appends() {
         let mut now = Monotonic::default();
-        let (mut pace, mut appended_bytes) = (UploadPace::new(now), 0);
+        let (mut pace, mut appended_bytes) = (UploadPace::default(), 0);
         let mut waits_ms_after = |second_bytes: u64| {
             now = now + Duration::from_secs(1);
             appended_bytes += second_bytes;

@@ -18,6 +18,7 @@ use super::manifest::Manifest;
 use super::ring::{HEADER_BYTES, Ring};
 use super::rings::{RINGS_DIRECTORY, existing_files, usable_bytes};
 use corelog_base::model::ShardId;
+use corelog_base::model::limits::CHUNK_BYTES_MAX;
 use corelog_io::disk::MappedFile;
 use corelog_io::file_error::FileError;
 use corelog_io::{atomic_file, page_cache};
@@ -27,7 +28,13 @@ const EXTENSION: &str = "acks";
 /// The default total size of all shards' ack buffers in one log directory. Larger buffers allow larger segment writes, but cost more disk
 /// writes, because the kernel writes the buffers back twice a minute.
 const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
-const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 1024 * 1024;
+
+/// The largest entry. A partition with more new bytes is worth a segment write of its own.
+pub const ENTRY_BYTES_MAX: u64 = CHUNK_BYTES_MAX as u64 / 2;
+
+/// Bytes gather in half of a buffer. With this size, that half holds a full chunk and the entry in which that chunk starts, so a busy partition
+/// writes only full chunks, as it does with a larger buffer.
+const DEFAULT_BYTES_PER_SHARD_MIN: u64 = 2 * (CHUNK_BYTES_MAX as u64 + ENTRY_BYTES_MAX);
 
 /// One shard's empty ack buffer (a page-cache file for unwritten log bytes), ready for its first write.
 pub struct PreparedAckBuffer {
@@ -38,6 +45,10 @@ pub struct PreparedAckBuffer {
 pub fn path(data: &Path, shard: ShardId) -> PathBuf {
     data.join(RINGS_DIRECTORY)
         .join(format!("{shard}.{EXTENSION}"))
+}
+
+pub(super) fn is_ack_buffer(path: &Path) -> bool {
+    path.extension().is_some_and(|found| found == EXTENSION)
 }
 
 /// The size of each shard's ack buffer, or 0 for none. By default it is no larger than a journal ring file (`ring_bytes`), whose size
@@ -74,7 +85,7 @@ pub(super) fn prepare(
             .expect("the manifest has ack buffers");
         let (file, ring) = (
             MappedFile::create(&path(data, shard), size_bytes)?,
-            Ring::new(id, size_bytes),
+            Ring::of_ack_buffer(id, size_bytes),
         );
         file.store(0..HEADER_BYTES, |pages| {
             pages.copy_from_slice(&ring.first_header())
@@ -105,7 +116,8 @@ mod tests {
     fn the_default_size_stays_below_the_limit_for_dirty_pages() {
         const MIB: u64 = 1 << 20;
         assert_eq!(per_shard_bytes(1024 * MIB, 2), 8 * MIB);
-        assert_eq!(per_shard_bytes(1024 * MIB, 64), MIB);
+        assert_eq!(per_shard_bytes(1024 * MIB, 64), 3 * MIB / 2);
+        assert_eq!(per_shard_bytes(64 * MIB, 64), MIB);
         assert_eq!(per_shard_bytes(8 * MIB, 2), 4 * MIB);
         assert_eq!(usable_bytes(per_shard_bytes(8 * MIB, 64)), 0);
     }

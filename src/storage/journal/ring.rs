@@ -37,6 +37,14 @@ pub const RING_BYTES_MIN: u64 = 256 * 1024;
 /// Limits the block size, so that a ring file holds at least this many blocks of the maximum size.
 const BLOCKS_MIN: u64 = 8;
 
+/// The same for an ack buffer, which is small with many shards but must take the same batches.
+const ACK_BUFFER_BLOCKS_MIN: u64 = 3;
+
+fn block_bytes_max(size_bytes: u64, blocks_min: u64) -> usize {
+    let share_bytes = CHUNK_BYTES_MAX.min((size_bytes / blocks_min) as usize);
+    share_bytes - share_bytes % PAGE_BYTES
+}
+
 /// The random id of a journal ring file (a shard's circular write-ahead log). It is new on each startup, so blocks of earlier runs are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RingId(pub u128);
@@ -144,8 +152,11 @@ impl RingHeader {
     }
 
     pub(super) fn block_bytes_max(&self) -> usize {
-        let share_bytes = CHUNK_BYTES_MAX.min((self.size_bytes / BLOCKS_MIN) as usize);
-        share_bytes - share_bytes % PAGE_BYTES
+        block_bytes_max(self.size_bytes, BLOCKS_MIN)
+    }
+
+    pub(super) fn ack_buffer_block_bytes_max(&self) -> usize {
+        block_bytes_max(self.size_bytes, ACK_BUFFER_BLOCKS_MIN)
     }
 
     pub fn position_of(&self, place: RingPlace) -> FilePosition {
@@ -164,6 +175,15 @@ pub struct Ring {
     header_generation: u64,
     head: RingPlace,
     buffered_below: BlockSequence,
+    block_bytes_max: usize,
+}
+
+/// The size of the largest block that `ring` can take now.
+pub fn room_bytes(ring: &Ring) -> usize {
+    let free_bytes = ring.header.capacity_bytes() - ring.used_bytes();
+    let before_end_bytes = free_bytes.min(ring.size_bytes() - ring.header.position_of(ring.head).0);
+    let adjacent_bytes = before_end_bytes.max(free_bytes - before_end_bytes);
+    adjacent_bytes.min(ring.block_bytes_max as u64) as usize
 }
 
 impl Ring {
@@ -179,7 +199,14 @@ impl Ring {
             header_generation: slots::FIRST_GENERATION,
             head: RingPlace::default(),
             buffered_below: BlockSequence::default(),
+            block_bytes_max: block_bytes_max(size_bytes, BLOCKS_MIN),
         }
+    }
+
+    pub(super) fn of_ack_buffer(id: RingId, size_bytes: u64) -> Self {
+        let mut ring = Self::new(id, size_bytes);
+        ring.block_bytes_max = ring.header.ack_buffer_block_bytes_max();
+        ring
     }
 
     /// The two header pages of a new ring.
@@ -230,7 +257,7 @@ impl Ring {
     }
 
     pub fn block_bytes_max(&self) -> usize {
-        self.header.block_bytes_max()
+        self.block_bytes_max
     }
 
     /// Whether the ring has free space for a block of the maximum size, even if that block has to wrap to the start of the file.
@@ -238,9 +265,9 @@ impl Ring {
         self.used_bytes() + 2 * self.block_bytes_max() as u64 <= self.header.capacity_bytes()
     }
 
-    /// Allocates the space for the next block, and returns its block head and its file position. Panics unless `has_room`.
+    /// Allocates the space for the next block, and returns its block head and its file position. Panics if it does not fit.
     pub fn place(&mut self, size_bytes: usize) -> (BlockHead, FilePosition) {
-        assert!(self.has_room() && size_bytes <= self.block_bytes_max());
+        assert!(size_bytes <= room_bytes(self));
         let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
         self.head = self.place_for(padded_bytes);
         let head = BlockHead {
@@ -352,6 +379,25 @@ mod tests {
         let mut ring = Ring::new(RingId(1), RING_BYTES_MIN);
         ring.place(100);
         ring
+    }
+
+    #[test]
+    fn the_room_is_the_longer_free_range_before_or_after_the_end_of_the_file() {
+        let mut ring = Ring::of_ack_buffer(RingId(1), RING_BYTES_MIN);
+        let mut rooms = Vec::new();
+        for page_count in [10, 21, 21, 6] {
+            ring.place(page_count * PAGE_BYTES);
+            ring.on_written();
+            rooms.push(room_bytes(&ring) / PAGE_BYTES);
+        }
+        assert_eq!(rooms, [21, 21, 10, 4]);
+        ring.on_freed(RingPlace {
+            sequence: BlockSequence(1),
+            passed_bytes: 10 * PAGE_BYTES as u64,
+        });
+        assert_eq!(room_bytes(&ring), 10 * PAGE_BYTES);
+        ring.place(10 * PAGE_BYTES);
+        assert_eq!(room_bytes(&ring), 0);
     }
 
     #[test]

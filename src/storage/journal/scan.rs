@@ -5,6 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::ack_buffers;
 use super::block::{Block, BlockHead, Entry, InBlock};
 use super::damaged_block::{self, DamagedBlock};
 use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingPlace, RingProgress};
@@ -238,6 +239,11 @@ impl ScannedRing {
         let ring = DamagedRing {
             window,
             header,
+            block_bytes_max: if ack_buffers::is_ack_buffer(&self.path) {
+                header.ack_buffer_block_bytes_max()
+            } else {
+                header.block_bytes_max()
+            },
             is_tail_known: !matches!(self.damage, Some(RingDamage::Header | RingDamage::Foreign)),
             promised_below,
             known: known.collect(),

@@ -7,10 +7,10 @@ use futures_lite::future;
 
 use super::fixture::{TestWriter, stored_offsets};
 use super::owner::TestPartition;
-use corelog_base::metrics::Counter;
-use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::metrics::{Counter, Latency};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_base::model::{Offset, ShardId};
-use corelog_io::simulation::DiskFaults;
+use corelog_io::simulation::{DiskFaults, run_alone};
 use corelog_io::{executor, fs};
 use corelog_storage::journal::stored::StoredJournal;
 use corelog_storage::journal::{RingDamage, ack_buffers};
@@ -91,6 +91,65 @@ fn a_busy_partition_is_synced_within_flush_ms_without_padding_its_last_page() {
             let bytes = rewritten_bytes(&test, count, value_bytes).await;
             assert!(bytes < PAGE_BYTES as u64, "{bytes} bytes");
         });
+    }
+}
+
+/// Produces 60 batches round robin, 10 ms apart. Asserts that they pass through the buffer, and returns how often it was full and the count
+/// of disk writes.
+async fn route_counts(test: &TestWriter, partition_count: usize, value_bytes: usize) -> [u64; 2] {
+    let open = |index| test.open(&format!("t{index}"), &[("segment.bytes", "100000000")]);
+    let partitions: Vec<_> = (0..partition_count).map(open).collect();
+    for partition in partitions.iter().cycle().take(60) {
+        test.produce(partition, value_bytes).await.unwrap();
+        executor::sleep(Duration::from_millis(10)).await;
+    }
+    let count = |counter| test.metrics.counter(counter);
+    // The write of a full chunk can overtake the first use of the buffer's pages, and the buffer then takes only the rest of that batch.
+    assert!(count(Counter::AckBufferWriteBytes) > 45 * value_bytes as u64);
+    [
+        count(Counter::AckBufferFull),
+        test.metrics.latency(Latency::DiskWrite).count(),
+    ]
+}
+
+#[test]
+fn a_busy_partition_takes_the_same_route_and_writes_full_chunks_with_any_number_of_shards() {
+    for shard_count in [2, 15, 63] {
+        for value_bytes in [30_000, 70_000, 100_000, 200_000, 260_000] {
+            run_alone(async move |disk| {
+                let size_bytes =
+                    ack_buffers::size_bytes(Path::new(DATA), None, (shard_count, 3), u64::MAX);
+                let test = TestWriter::start(disk, size_bytes).await;
+                let chunk_count = (60 * (value_bytes + 100) / CHUNK_BYTES_MAX) as u64;
+                assert_eq!(
+                    route_counts(&test, 1, value_bytes).await,
+                    [0, chunk_count],
+                    "{shard_count} shards, {value_bytes} bytes"
+                );
+            });
+        }
+    }
+}
+
+#[test]
+fn entries_of_almost_a_third_of_a_small_buffer_pass_through_it_and_survive_a_kill() {
+    for (size_bytes, value_bytes) in [
+        (256 << 10, 80_000),
+        (520 << 10, 100_000),
+        (1 << 20, 260_000),
+    ] {
+        for partition_count in [1, 5] {
+            run_alone(async move |disk| {
+                let test = TestWriter::start(disk, size_bytes).await;
+                route_counts(&test, partition_count, value_bytes).await;
+                test.pass(2).await;
+                let test = test.restart_after_kill().await;
+                for index in 0..partition_count {
+                    let stored = stored_offsets(&test.open(&format!("t{index}"), &[]));
+                    assert_eq!(stored.len(), 60 / partition_count);
+                }
+            });
+        }
     }
 }
 
@@ -237,7 +296,7 @@ fn acks_wait_while_buffered_bytes_are_older_than_flush_ms() {
 #[test]
 fn a_failed_store_is_not_acknowledged_and_a_failed_write_loses_no_buffered_batch() {
     for failing in ["Store of", "Write of"] {
-        corelog_io::simulation::run_alone(async move |disk| {
+        run_alone(async move |disk| {
             let test = TestWriter::start(disk, TestWriter::ACK_BUFFER_BYTES).await;
             let partition = test.open("t", &[]);
             test.produce(&partition, 30_000).await.unwrap();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::disk_share::DiskShare;
 use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
 use crate::route::{Rings, Route};
@@ -10,6 +11,7 @@ use crate::write_back::WriteBack;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_base::model::limits::PAGE_BYTES;
+use corelog_io::clock::Monotonic;
 use corelog_io::executor;
 use corelog_io::simulation::DiskFaults;
 use corelog_storage::appender::Urgency;
@@ -197,13 +199,13 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
             "acks wait for memory, not for the whole backlog"
         );
         // Even with unlimited write-back memory, the backlog of unwritten chunks stops acks from memory.
-        let roomy = WriteBack::new(usize::MAX, 8);
+        let roomy = WriteBack::new(usize::MAX);
         test.writer.write_back.forget(&partition);
         roomy.recount(&partition);
-        assert!(!roomy.may_cache());
+        assert!(!roomy.may_cache(&DiskShare::new(8, Monotonic::ZERO)));
         assert!(roomy.has_memory(), "other topics still use the journal");
         roomy.forget(&partition);
-        assert!(roomy.may_cache());
+        assert!(roomy.may_cache(&DiskShare::new(8, Monotonic::ZERO)));
         test.writer.write_back.recount(&partition);
         test.disk.set_faults(DiskFaults::default());
         assert_eq!(

@@ -1,7 +1,7 @@
 //! Decides how long scrubbing waits. A configured rate holds for the whole broker. Without one, scrubbing takes a share of each disk's time,
 //! so it slows down when the disk is slow or busy, and it reads no faster than a daily pass needs.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use crate::context::ShardContext;
@@ -20,7 +20,7 @@ const PASS_PAUSE_FACTOR: u32 = 9;
 /// A smaller read counts as this large, so that thousands of tiny logs do not use up a volume's IOPS.
 const READ_COST_BYTES_MIN: u64 = 64 * 1024;
 
-/// Scrubbing uses one part in this many of a disk's time: while the shard serves clients, and while it does not.
+/// Scrubbing uses one part in this many of a disk's time: while the broker serves clients, and while it does not.
 const BUSY_PARTS: u32 = 10;
 const IDLE_PARTS: u32 = 2;
 
@@ -32,30 +32,37 @@ pub(super) struct ScrubPace<'a> {
     context: &'a ShardContext,
     log_dir: LogDirIndex,
     stored_bytes: u64,
-    served_count: u64,
+    /// Each pass over this disk holds a clone.
+    passes: Arc<()>,
 }
 
 impl<'a> ScrubPace<'a> {
     pub fn new(context: &'a ShardContext, log_dir: LogDirIndex, stored_bytes: u64) -> Self {
+        let passes = &context.budgets().scrub_passes;
+        let mut passes = passes.lock().unwrap_or_else(PoisonError::into_inner);
         Self {
             context,
             log_dir,
             stored_bytes,
-            served_count: context.disk().served_count(),
+            passes: passes.entry(log_dir.position()).or_default().clone(),
         }
+    }
+
+    /// How many shards are reading this disk now.
+    fn pass_count(&self) -> usize {
+        Arc::strong_count(&self.passes) - 1
     }
 
     fn is_configured(&self) -> bool {
         self.context.config().disk_rates.scrubbing > 0.0
     }
 
-    pub async fn after_read(&mut self, size_bytes: u64, took: Duration) {
+    pub async fn after_read(&self, size_bytes: u64, took: Duration) {
         let context = self.context;
         if self.is_configured() {
             return context.disk().pace(Background::Scrubbing, size_bytes).await;
         }
-        let served_count = context.disk().served_count();
-        let is_busy = std::mem::replace(&mut self.served_count, served_count) != served_count;
+        let is_busy = context.disk().has_clients();
         let parts = if is_busy { BUSY_PARTS } else { IDLE_PARTS };
         let for_disk = {
             let (now, shared) = (
@@ -67,11 +74,7 @@ impl<'a> ScrubPace<'a> {
             *until = now.max(*until) + (took * (parts - 1)).min(READ_COST_MAX);
             until.since(now)
         };
-        let needed = needed_time(
-            size_bytes,
-            self.stored_bytes,
-            context.router().shard_count(),
-        );
+        let needed = needed_time(size_bytes, self.stored_bytes, self.pass_count());
         executor::sleep(for_disk.max(needed.saturating_sub(took))).await;
     }
 
@@ -86,15 +89,16 @@ impl<'a> ScrubPace<'a> {
 }
 
 /// The time that a read may take for a shard that has `stored_bytes` on the disk.
-fn needed_time(size_bytes: u64, stored_bytes: u64, shard_count: u16) -> Duration {
+fn needed_time(size_bytes: u64, stored_bytes: u64, pass_count: usize) -> Duration {
     let daily = stored_bytes as f64 / PASS_INTERVAL.as_secs_f64();
-    let bytes_per_second = daily.max(SMALL_DISK_BYTES_PER_SECOND / f64::from(shard_count));
+    let bytes_per_second = daily.max(SMALL_DISK_BYTES_PER_SECOND / pass_count as f64);
     Duration::from_secs_f64(size_bytes.max(READ_COST_BYTES_MIN) as f64 / bytes_per_second)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn the_rate_grows_with_the_stored_bytes_so_that_a_pass_takes_at_most_a_day() {
@@ -102,5 +106,17 @@ mod tests {
             (needed_time(1 << 20, bytes, 2).as_secs_f64() * (bytes >> 20) as f64).round()
         };
         assert_eq!([80 << 20, 12 << 40].map(pass_seconds), [10.0, 86_400.0]);
+    }
+
+    #[test]
+    fn only_the_running_passes_share_the_rate_of_a_small_disk() {
+        TestShard::run(async |test| {
+            let context = &test.parts.context;
+            let (log_dir, _) = context.log_dirs().in_use().next().unwrap();
+            let [pace, other] = [(); 2].map(|()| ScrubPace::new(context, log_dir, 0));
+            assert_eq!(pace.pass_count(), 2);
+            drop(other);
+            assert_eq!(pace.pass_count(), 1);
+        });
     }
 }

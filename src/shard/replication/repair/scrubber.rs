@@ -81,7 +81,7 @@ impl Scrubber {
         if logs.is_empty() {
             return PASS_PAUSE_MIN;
         }
-        let mut pace = ScrubPace::new(&self.context, log_dir, stored_bytes);
+        let pace = ScrubPace::new(&self.context, log_dir, stored_bytes);
         let (started, mut read_at) = (now(), now());
         let (mut read_bytes, mut postponed_count, mut is_resumed) = (0, 0, false);
         while self.may_read(log_dir)

@@ -112,6 +112,7 @@ struct Gap {
 pub struct DamagedRing<'a> {
     pub window: &'a mut Window,
     pub header: RingHeader,
+    pub block_bytes_max: usize,
     /// Whether the file's header is valid, so that the oldest block still needed (the tail) is known. If not, a missing block may just have been
     /// freed, and need not be a loss.
     pub is_tail_known: bool,
@@ -231,7 +232,7 @@ impl DamagedRing<'_> {
         let left_bytes = self.header.size_bytes.saturating_sub(first.start);
         let (mut area, end) = if !wrapped.is_empty() {
             (wrapped, BlockEnd::Within)
-        } else if gap.is_last && left_bytes < self.header.block_bytes_max() as u64 {
+        } else if gap.is_last && left_bytes < self.block_bytes_max as u64 {
             return Ok(());
         } else if gap.is_last || positions.end < positions.start {
             (first, BlockEnd::Unknown)

@@ -28,7 +28,7 @@ use crate::replication::isr::review::IsrReview;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::replication::repair::repairer::Repairer;
 use crate::replication::repair::supplier::Supplier;
-use crate::shared_budgets::SharedBudgets;
+use crate::shared_budgets::{SharedBudgets, Usage};
 use crate::shares::host::ShareHost;
 use crate::tiering::schedule::Tiering;
 use crate::transaction_calls::calls::TransactionCalls;
@@ -77,6 +77,7 @@ pub struct Parts {
     pub fetchers: Rc<ReplicaFetchers>,
     pub review: Rc<IsrReview>,
     pub unavailable: UnavailableReplicas,
+    pub active_indexes: Usage,
     /// `None` without a remote store.
     pub tiering: Option<Rc<Tiering>>,
 }
@@ -115,7 +116,14 @@ impl Parts {
 
         let groups = GroupHost::new(&context, &table, &intake, &transaction_calls);
         let transactions = TransactionHost::new(&context, &table, &intake, &transaction_calls);
-        let roles = Roles::new(&context, &replies, &retention, &groups, &transactions);
+        let roles = Roles::new(
+            &context,
+            &table,
+            &replies,
+            &retention,
+            &groups,
+            &transactions,
+        );
         let hosting = Hosting::new(&context, &table, &writers, &replies, &roles, &strays);
         let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &hosting);
@@ -149,6 +157,7 @@ impl Parts {
         );
         let tiering = Tiering::new(&context, &table, &retention, &evictor);
         Rc::new(Self {
+            active_indexes: context.budgets().active_indexes.usage(),
             context,
             table,
             replies,

@@ -22,6 +22,7 @@ mod stored_batch;
 mod streams;
 mod switch;
 pub(super) mod table;
+mod tenures;
 pub(super) mod token;
 mod uploads;
 mod waits;

@@ -10,6 +10,7 @@ use rustc_hash::FxHashMap;
 
 use crate::command::{PartitionError, ReadClient};
 use crate::hosted::partition::HostedPartition;
+use crate::hosted::tenures::Tenures;
 use crate::topic_traffic::TrafficTable;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 use corelog_metadata::Loss;
@@ -20,6 +21,7 @@ pub struct PartitionTable {
     open: RefCell<FxHashMap<TopicPartition, Rc<HostedPartition>>>,
     pending: RefCell<FxHashMap<TopicPartition, Pending>>,
     traffic: TrafficTable,
+    tenures: Tenures,
 }
 
 /// Why a partition is being opened. Retries keep the reason of the first attempt.
@@ -102,6 +104,10 @@ impl PartitionTable {
         &self.traffic
     }
 
+    pub fn tenures(&self) -> &Tenures {
+        &self.tenures
+    }
+
     pub fn open_count(&self) -> usize {
         self.open.borrow().len()
     }
@@ -114,6 +120,7 @@ impl PartitionTable {
 
     /// Removes the partition. Returns whether it was in the table, either open or pending.
     pub fn remove(&self, id: TopicPartition) -> bool {
+        self.tenures.remove(id);
         self.open.borrow_mut().remove(&id).is_some()
             || self.pending.borrow_mut().remove(&id).is_some()
     }

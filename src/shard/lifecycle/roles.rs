@@ -9,6 +9,7 @@ use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
 use crate::lifecycle::replica_config::{flush_message_count, log_settings};
 use crate::partition_queue::PartitionQueue;
 use crate::transactions::host::TransactionHost;
@@ -31,6 +32,7 @@ const NEW_LEADER_GRACE: Duration = Duration::from_millis(50);
 
 pub struct Roles {
     context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     retention: Rc<Retention>,
     groups: Rc<GroupHost>,
@@ -43,6 +45,7 @@ pub struct Roles {
 impl Roles {
     pub fn new(
         context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
         retention: &Rc<Retention>,
         groups: &Rc<GroupHost>,
@@ -50,6 +53,7 @@ impl Roles {
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            table: table.clone(),
             replies: replies.clone(),
             retention: retention.clone(),
             groups: groups.clone(),
@@ -86,6 +90,12 @@ impl Roles {
     /// Makes the replica leader or follower, as `state` says. A new leader epoch restarts the role, even if the leader stays the same.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
         partition.switch().on_epoch(state.leader_epoch);
+        let tenures = self.table.tenures();
+        if state.leader == Some(self.context.me()) {
+            tenures.on_leading(partition.id(), state.leader_epoch);
+        } else {
+            tenures.remove(partition.id());
+        }
         if !self.context.hosts_assigned_replica(partition.id(), state)
             || partition.switch().is_suspended()
         {

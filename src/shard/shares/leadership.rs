@@ -1,5 +1,5 @@
 //! The leadership under which a share partition holds its locks. It lasts while this broker leads
-//! without interruption, also through a new leader epoch and a move to another log directory.
+//! without interruption, also through new leader epochs and moves between log directories.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,14 +16,13 @@ pub struct Leadership {
     epoch: Cell<LeaderEpoch>,
 }
 
-/// Each change of the leader raises the leader epoch. So if this broker leads in the very next
-/// epoch, no other broker can have delivered a record.
 pub enum Standing {
     Current,
-    /// The replica is switching to another log directory, where it will lead in the next epoch.
+    /// The replica is switching to another log directory, where it will lead in a later epoch.
     Switching,
-    /// This replica leads in the next epoch.
-    Renewed(Rc<HostedPartition>),
+    /// This replica leads in a later epoch. No other broker has led in between, so none can have
+    /// delivered a record.
+    Renewed(Rc<HostedPartition>, LeaderEpoch),
     Lost,
 }
 
@@ -49,41 +48,40 @@ impl Leadership {
     }
 
     pub fn standing(&self, context: &ShardContext) -> Standing {
-        let (partition, next) = (self.partition.borrow(), self.next_epoch());
-        if !partition.is_gone() && partition.leader_epoch() == Ok(self.epoch()) {
+        let (partition, epoch) = (self.partition.borrow(), self.epoch());
+        if !partition.is_gone() && partition.leader_epoch() == Ok(epoch) {
             return Standing::Current;
         }
-        let is_next_leader = || {
+        let id = partition.id();
+        let continues_in =
+            |later| (self.table.tenures().first_epoch(id, later)..later).contains(&epoch);
+        let will_lead = || {
             let image = context.newest_image();
-            let state = image.partition(partition.id());
-            state.is_some_and(|state| {
-                (state.leader, state.leader_epoch) == (Some(context.me()), next)
+            image.partition(id).is_some_and(|state| {
+                state.leader == Some(context.me()) && continues_in(state.leader_epoch)
             })
         };
-        match self.table.led(partition.id()) {
-            Ok(led) if led.leader_epoch() == Ok(next) => Standing::Renewed(led),
-            Err(PartitionError::NotLeader)
-                if partition.switch().is_suspended() && is_next_leader() =>
-            {
+        match self.table.led(id) {
+            Ok(led) => match led.leader_epoch() {
+                Ok(later) if continues_in(later) => Standing::Renewed(led, later),
+                _ => Standing::Lost,
+            },
+            Err(PartitionError::NotLeader) if partition.switch().is_suspended() && will_lead() => {
                 Standing::Switching
             }
-            Ok(_) | Err(_) => Standing::Lost,
+            Err(_) => Standing::Lost,
         }
     }
 
-    /// Continues with the replica of `Standing::Renewed`, if its log still has the records below
-    /// `end`. Returns whether it has them.
-    pub fn renew(&self, renewed: Rc<HostedPartition>, end: Offset) -> bool {
-        let is_intact = common_end(&renewed, self.epoch(), self.next_epoch()) >= end;
+    /// Continues with the replica and epoch of `Standing::Renewed`, if the log still has the
+    /// records below `end`. Returns whether it has them.
+    pub fn renew(&self, renewed: Rc<HostedPartition>, epoch: LeaderEpoch, end: Offset) -> bool {
+        let is_intact = common_end(&renewed, self.epoch(), epoch) >= end;
         if is_intact {
             self.partition.replace(renewed);
-            self.epoch.set(self.next_epoch());
+            self.epoch.set(epoch);
         }
         is_intact
-    }
-
-    fn next_epoch(&self) -> LeaderEpoch {
-        LeaderEpoch(self.epoch().0.saturating_add(1))
     }
 }
 
@@ -95,4 +93,28 @@ pub fn common_end(leader: &HostedPartition, earlier: LeaderEpoch, current: Leade
     end.map(|end| end.offset)
         .filter(|end| *end >= Offset::ZERO)
         .unwrap_or(replica.log().end().offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_shard::TestShard;
+
+    #[test]
+    fn leadership_outlasts_several_new_epochs_but_no_interruption() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let first = partition.leader_epoch().unwrap();
+            let leadership = Leadership::new(&shard.parts.table, partition.clone(), first);
+            let standing = || leadership.standing(&shard.parts.context);
+            for _ in 0..3 {
+                shard.elect(&partition, Some(TestShard::NODE)).await;
+                let current = partition.leader_epoch().unwrap();
+                assert!(matches!(standing(), Standing::Renewed(_, epoch) if epoch == current));
+            }
+            shard.elect(&partition, None).await;
+            shard.elect(&partition, Some(TestShard::NODE)).await;
+            assert!(matches!(standing(), Standing::Lost));
+        });
+    }
 }

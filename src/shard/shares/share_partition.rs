@@ -152,18 +152,18 @@ impl SharePartition {
     /// but it keeps its locks, and applies and stores acknowledgements.
     pub fn is_paused(&self) -> bool {
         let standing = self.leadership.standing(&self.context);
-        matches!(standing, Standing::Switching | Standing::Renewed(_))
+        matches!(standing, Standing::Switching | Standing::Renewed(..))
             && self.window.borrow().is_some()
             && self.end.borrow().is_none()
     }
 
     /// Ends a pause if this broker leads again.
     pub fn resume(&self) {
-        if let Standing::Renewed(renewed) = self.leadership.standing(&self.context)
+        if let Standing::Renewed(renewed, epoch) = self.leadership.standing(&self.context)
             && self.is_paused()
             && let Some(end) = self.with_window(|window| window.end())
         {
-            if self.leadership.renew(renewed, end) {
+            if self.leadership.renew(renewed, epoch, end) {
                 self.wake_polls();
             } else {
                 self.end(PartitionError::NotLeader.into());

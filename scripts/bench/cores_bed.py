@@ -14,8 +14,9 @@ from harness.cluster_work import metric_counts
 from harness.local_cluster import LocalCluster, until
 
 TOPIC = "cores"
+CACHE_BYTES = 256 << 20
 # Hundreds of threads on a few CPUs would miss the default deadlines. The default cache would depend on the machine.
-CONFIGS = ["broker.session.timeout.ms=20000", "controller.quorum.election.timeout.ms=3000", "log.tail.cache.bytes=268435456"]
+CONFIGS = ["broker.session.timeout.ms=20000", "controller.quorum.election.timeout.ms=3000", f"log.tail.cache.bytes={CACHE_BYTES}"]
 PERF_FLAGS = f"--topic {TOPIC} --read-duration 0s --audit watermark --baseline-seconds 0s"
 
 
@@ -29,6 +30,11 @@ class Bed:
     # The time for which a load is measured.
     seconds: float
     configs: Sequence[str]
+
+    @property
+    def report(self) -> pathlib.Path:
+        """Of the last run of corelog-perf."""
+        return self.folder / "report.json"
 
     def launcher(self, shard_count: int) -> pathlib.Path:
         """Each call overwrites the same file, so brokers get the new count at their next start."""
@@ -47,9 +53,8 @@ class Bed:
             shutil.rmtree(folder, ignore_errors=True)
 
     def perf_command(self, cluster: LocalCluster, flags: str) -> list[str]:
-        report = self.folder / "report.json"
-        report.unlink(missing_ok=True)
-        return [str(self.perf), "run", *flags.split(), *PERF_FLAGS.split(), "--json", str(report), "-b", cluster.bootstrap]
+        self.report.unlink(missing_ok=True)
+        return [str(self.perf), "run", *flags.split(), *PERF_FLAGS.split(), "--json", str(self.report), "-b", cluster.bootstrap]
 
     @contextlib.contextmanager
     def load(self, cluster: LocalCluster, flags: str) -> Iterator[None]:

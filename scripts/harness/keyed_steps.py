@@ -33,7 +33,8 @@ def varint(number: int) -> bytes:
 
 
 def batch_of(record_count: int) -> bytes:
-    bodies = (b"\0\0" + varint(index) + varint(3) + b"key" + varint(RECORD_BYTES) + bytes(RECORD_BYTES + 1) for index in range(record_count))
+    key_and_value = varint(3) + b"key" + varint(RECORD_BYTES) + bytes(RECORD_BYTES)
+    bodies = (b"\0\0" + varint(index) + key_and_value + b"\0" for index in range(record_count))
     now_ms = int(time.time() * 1000)
     covered = struct.pack(">hiqqqhii", 0, record_count - 1, now_ms, now_ms, -1, -1, -1, record_count)
     covered += b"".join(varint(len(body)) + body for body in bodies)
@@ -46,6 +47,19 @@ def end_offset(batches: bytes) -> int:
         base_offset, length, last_offset_delta = struct.unpack_from(">qi11xi", batches, position)
         end, position = base_offset + last_offset_delta + 1, position + 12 + length
     return end
+
+
+def send_batches(wire: Wire, topic: str, batches: dict[int, bytes]) -> None:
+    """One request with acks=all, and a batch for each of the partitions."""
+    partitions = array(int32(partition) + blob(batch) for partition, batch in batches.items())
+    wire.send(PRODUCE, 7, string(None) + int16(-1) + int32(TIMEOUT_S * 1000) + array([string(topic) + partitions]))
+
+
+def await_acks(wire: Wire) -> None:
+    response = wire.receive()
+    response.int32(), response.string()
+    errors = [response.take(">ihqqq")[1] for _ in range(response.int32())]
+    assert not any(errors), f"a produce request failed with errors {errors}"
 
 
 class Fetcher:
@@ -96,18 +110,14 @@ class Steps:
     def step(self, record_counts: collections.Counter[int]) -> None:
         self.batches |= {count: batch_of(count) for count in set(record_counts.values()) - self.batches.keys()}
         for wire, partitions in self.producers:
-            batches = array(int32(index) + blob(self.batches[record_counts[index]]) for index in partitions if record_counts[index])
-            wire.send(PRODUCE, 7, string(None) + int16(-1) + int32(TIMEOUT_S * 1000) + array([string(self.topic) + batches]))
+            send_batches(wire, self.topic, {index: self.batches[record_counts[index]] for index in partitions if record_counts[index]})
         unread_count = sum(record_counts.values()) if self.fetchers.get_map() else 0
         while unread_count:
             ready = self.fetchers.select(TIMEOUT_S)
             assert ready, f"the consumers lack {unread_count} records after {TIMEOUT_S} s"
             unread_count -= sum(key.data.receive() for key, _ in ready)
         for wire, _ in self.producers:
-            response = wire.receive()
-            response.int32(), response.string()
-            errors = [response.take(">ihqqq")[1] for _ in range(response.int32())]
-            assert not any(errors), f"a produce request failed with errors {errors}"
+            await_acks(wire)
         time.sleep(PAUSE_S)
 
 

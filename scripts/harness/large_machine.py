@@ -6,43 +6,19 @@ The shards share the real CPUs, so counts are meaningful and timings are not.
 from __future__ import annotations
 
 import pathlib
-import shlex
-import subprocess
-from collections.abc import Sequence
 
 import confluent_kafka
 
 from .certificates import Authority
 from .local_cluster import LocalCluster, run, until
-from .memory_limit import write_launcher
+from .many_cpus import build_library as build_library
+from .many_cpus import cpu_count_for as cpu_count_for
+from .many_cpus import launcher as launcher
 from .replicated import states
-from .suite import CHECKOUT
 
 # Hundreds of threads on a few CPUs would miss the default deadlines, and their default journals would take gigabytes.
 CONFIGS = ["broker.session.timeout.ms=20000", "controller.quorum.election.timeout.ms=3000", "log.journal.bytes=1048576"]
 TIMEOUT_S = 60
-
-
-def build_library(folder: pathlib.Path) -> pathlib.Path:
-    """Returns the library to preload. CORELOG_TEST_CPUS then sets the number of CPUs."""
-    folder.mkdir(parents=True, exist_ok=True)
-    library = folder / "many_cpus.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", library, CHECKOUT / "tests/support/many_cpus.c", "-ldl"], check=True)
-    return library
-
-
-def launcher(binary: str | pathlib.Path, folder: pathlib.Path, cpu_counts: Sequence[int]) -> pathlib.Path:
-    """Writes a program that runs `binary`. Node N of scripts/cluster sees the Nth count of CPUs, and any other command the first."""
-    library = build_library(folder)
-    cases = "".join(f"*/node-{node}/*) count={count} ;; " for node, count in enumerate(cpu_counts, 1))
-    choice = f'case "$*" in {cases}*) count={cpu_counts[0]} ;; esac'
-    start = f"LD_PRELOAD={shlex.quote(str(library))} CORELOG_TEST_CPUS=$count exec {shlex.quote(str(binary))}"
-    return write_launcher(folder / "corelog", f"{choice}\n{start}")
-
-
-def cpu_count_for(shard_count: int) -> int:
-    """With four or more CPUs, the controller takes one."""
-    return shard_count if shard_count < 4 else shard_count + 1
 
 
 def peer_tls(folder: pathlib.Path) -> list[str]:

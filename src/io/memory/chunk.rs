@@ -67,6 +67,11 @@ impl ChunkPool {
     }
 }
 
+/// Returns about `bytes` of the pool's free chunks to the allocator, where other threads can take them.
+pub fn release_free_chunks(pool: &ChunkPool, bytes: usize) {
+    pool.0.release(bytes);
+}
+
 /// A chunk (a page-aligned buffer for log data) that still accepts appends.
 pub struct OpenChunk {
     lease: Arc<Lease<PageMemory>>,
@@ -293,6 +298,14 @@ mod tests {
         fn shareable<T: Send + Sync + 'static>() {}
         shareable::<Chunk>();
         shareable::<ChunkSlice>();
+    }
+
+    #[test]
+    fn released_chunks_leave_the_pool_and_the_others_stay() {
+        let pool = ChunkPool::new(usize::MAX);
+        drop([(); 5].map(|()| pool.take(PAGE_BYTES)));
+        release_free_chunks(&pool, 3 * PAGE_BYTES);
+        assert_eq!(pool.free_bytes(), 2 * PAGE_BYTES);
     }
 
     #[test]

@@ -112,6 +112,20 @@ impl<M: Memory> Pool<M> {
             }
         }
     }
+
+    /// Returns about `bytes` of free buffers to the allocator, the largest first.
+    pub fn release(&self, bytes: usize) {
+        self.collect();
+        let kept_bytes = self.free_bytes.get().saturating_sub(bytes);
+        for class in self.free.borrow_mut().iter_mut().rev() {
+            while self.free_bytes.get() > kept_bytes
+                && let Some(memory) = class.pop()
+            {
+                self.free_bytes
+                    .update(|free| free - memory.capacity_bytes());
+            }
+        }
+    }
 }
 
 /// A buffer that is borrowed from a pool. Dropping the lease, on any thread, returns the buffer to that pool.

@@ -25,7 +25,7 @@ use crate::log::{LogId, SegmentKey};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_io::answer::Answer;
-use corelog_io::chunk::ChunkPool;
+use corelog_io::chunk::{ChunkPool, release_free_chunks};
 use corelog_io::page_allocator::block_bytes;
 use corelog_io::reached::Reached;
 
@@ -78,6 +78,7 @@ struct Contents {
     /// The memory that the last eviction freed beyond what was needed, which new entries may fill again. Otherwise each eviction of a large entry
     /// to make room for a small one would shrink the cache for good.
     headroom_bytes: usize,
+    pool: ChunkPool,
     packer: Packer,
     blocks: BTreeMap<CacheKey, Entry>,
     /// The eviction queue of each kind of block, indexed by [`Kind`].
@@ -114,7 +115,8 @@ impl Cache {
             consumed_bytes: 0,
             lagging_bytes: 0,
             headroom_bytes: 0,
-            packer: Packer::new(pool),
+            packer: Packer::new(pool.clone()),
+            pool,
             blocks: BTreeMap::new(),
             queues: Default::default(),
         })))
@@ -267,7 +269,10 @@ impl Cache {
     /// Evicts some of the shard's entries that are due, if the broker's cache is full. Returns whether this shard may have more to evict.
     pub fn evict_excess(&self) -> bool {
         let contents = &mut *self.0.borrow_mut();
+        let before_bytes = contents.tail_bytes;
         let has_more = contents.evict_down_to(usize::MAX, true);
+        // Another shard needs this memory, which would otherwise stay in this shard's pool.
+        release_free_chunks(&contents.pool, before_bytes - contents.tail_bytes);
         if !has_more {
             contents.share.recall_loans();
         }

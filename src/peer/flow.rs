@@ -21,8 +21,9 @@ use corelog_io::net::{Reader, Writer};
 /// Each end of the connection sends a message at least this often, so that the other end can detect a dead connection.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The size of the read-ahead buffer, which lets one system call read a whole small message.
-const READ_AHEAD_BYTES: usize = 2048;
+/// The size of the read-ahead buffer, which lets one system call read a whole small message with its batches. One of many shards gets a few KiB
+/// of each request with keys.
+const READ_AHEAD_BYTES: usize = 8 * 1024;
 
 pub struct Flow {
     inflow: Inflow,
@@ -99,7 +100,7 @@ impl Flow {
         );
         let watch = async {
             while silence.replace(silence.get() + HEARTBEAT_INTERVAL) < SILENCE_MAX {
-                executor::sleep(HEARTBEAT_INTERVAL).await;
+                executor::next_period(HEARTBEAT_INTERVAL).await;
                 request_heartbeat();
             }
             Err(StreamEnd::Closed)

@@ -39,6 +39,15 @@ pub fn next_tick() -> impl Future<Output = ()> {
     }
 }
 
+/// Sleeps until the executor's age is a multiple of `period`, so that all tasks with that period share one wake-up.
+pub async fn next_period(period: Duration) {
+    #[cfg(feature = "simulation")]
+    if simulation::here().is_some() {
+        return simulation::sleep(period).await;
+    }
+    Timer::at_multiple_of(period).await;
+}
+
 /// Returns the result of `future`. If `limit` passes first, drops the future and returns `Elapsed`.
 pub async fn timeout<T>(limit: Duration, future: impl Future<Output = T>) -> Result<T, Elapsed> {
     let in_time = async { Ok(future.await) };

@@ -5,7 +5,8 @@
 //! ```text
 //!                  leader                                 follower
 //! a subscription   send_state, gapless                    receive_state, run_check
-//! a connection     window, receipts, probes, liveness     reports
+//! a connection     window, receipts, probes, liveness,    reports
+//!                  merging
 //! ```
 //!
 //! Must never know: sockets, files, clocks, or which replicas are in sync.
@@ -14,6 +15,7 @@
 
 pub mod gapless;
 pub mod liveness;
+pub mod merging;
 pub mod probes;
 pub mod receipts;
 pub mod receive_state;

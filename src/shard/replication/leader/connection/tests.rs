@@ -263,10 +263,10 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
             watch: Arc::downgrade(&watch),
         };
         assert!(polls.watch(watched()));
-        polls.report_lost_contact();
+        polls.tick();
         assert!(changes.take(Default::default()).is_empty());
         (0..SILENT_HEARTBEAT_COUNT).for_each(|_| connection.on_heartbeat());
-        polls.report_lost_contact();
+        polls.tick();
         assert_eq!(changes.take(Default::default()), [7]);
         assert!(!polls.watch(watched()));
     });

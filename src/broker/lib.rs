@@ -51,6 +51,7 @@ use corelog_io::tls::TlsError;
 use corelog_registry::{RegistryError, RegistryServer, SchemaBackup};
 use corelog_server::connection_rules::RulesError;
 use corelog_shard::log_dirs::LogDirsError;
+use corelog_shard::shared_budgets::lendable_bytes;
 use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::stored::JournalError;
 use corelog_tiering::{OpenError, Store, StoreResources};
@@ -188,8 +189,8 @@ impl Broker {
             };
             memory_watch::start(cache.clone(), targets)
         });
-        // Lower `socket.request.max.bytes` if necessary, so that a single request fits into a shard's memory for requests.
-        config.limit_request_bytes(memory.share.request_bytes);
+        // Lower `socket.request.max.bytes` if necessary, so that a single request fits into the memory that a shard may borrow.
+        config.limit_request_bytes(lendable_bytes(memory.share.request_bytes, shard_count));
         let address = config.remote_store().filter(|_| shard_count > 0);
         let mut resources = StoreResources::of_broker(shard_count, memory.limit.bytes);
         if let Some(shares) = threads {

@@ -158,7 +158,12 @@ async fn receive(
             .pause_request_timeout(context.shard.clock(), unmuted)
             .await;
         let wanted_bytes = receiver.wanted_bytes();
-        let ready = admission.ready_to_receive(router, &mut unfinished, wanted_bytes);
+        let frame_bytes = receiver.frame_bytes();
+        let ready = async {
+            let quota = &admission.quota;
+            (quota.borrow_if_large(&mut unfinished, wanted_bytes, frame_bytes)).await;
+            (admission.ready_to_receive(router, &mut unfinished, wanted_bytes)).await;
+        };
         presence
             .pause_request_timeout(context.shard.clock(), ready)
             .await;
@@ -178,7 +183,7 @@ async fn receive(
         };
         let frames_bytes = frames.iter().map(Bytes::len).sum();
         let mut undispatched = admission.quota.take_bytes(frames_bytes);
-        unfinished = Unfinished::default();
+        unfinished.finish(&mut undispatched);
         let now = context.shard.clock().monotonic();
         presence
             .receiving_since

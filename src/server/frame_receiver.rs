@@ -75,13 +75,17 @@ impl FrameReceiver {
         }
     }
 
+    /// The size of the current frame, if its length is known.
+    pub(crate) fn frame_bytes(&self) -> usize {
+        self.buffer.len() + self.missing_bytes()
+    }
+
     /// The memory that the current frame will occupy after the next read. The caller must reserve that much request memory before the read.
     /// Returns 0 if the frame fits into the smallest buffer, which every connection has. A large buffer that was allocated before its frame
     /// arrived is charged only once a frame needs it.
     pub fn wanted_bytes(&self) -> usize {
-        let needed_bytes = self.buffer.len() + self.missing_bytes();
         let capacity = self.wanted_capacity().unwrap_or(self.buffer.capacity());
-        match needed_bytes.min(capacity) {
+        match self.frame_bytes().min(capacity) {
             small if small <= RECV_BUF_BYTES_MIN => 0,
             bytes => bytes,
         }

@@ -11,6 +11,7 @@ use corelog_base::model::limits::{
     REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
 };
 use corelog_io::event::Event;
+use corelog_shard::shared_budgets::{Pool, Reservation};
 
 /// The most dispatched but unanswered requests per connection. At the limit the shard stops reading from the connection.
 const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
@@ -31,6 +32,8 @@ pub struct ShardQuota {
     used: Rc<Usage>,
     /// Notified when a connection begins to wait for the shard's request memory.
     starved: Event,
+    /// The memory that all shards share for requests above `bytes_max`, and its size.
+    large_requests: Option<(Pool, usize)>,
 }
 
 /// One connection's limits on request memory and in-flight requests. Its usage also counts towards the shard's limits.
@@ -57,6 +60,7 @@ pub struct Permit {
     /// The memory that the decoded request needs in addition to `bytes`.
     decoded_bytes: usize,
     requests: usize,
+    loan: Option<Reservation>,
 }
 
 /// The request memory that a connection has reserved for a partly received frame.
@@ -64,6 +68,8 @@ pub struct Permit {
 pub struct Unfinished {
     permit: Option<Permit>,
     pass: Option<OverdraftPass>,
+    /// The memory for the whole frame, if it is larger than the shard's request memory.
+    loan: Option<Reservation>,
 }
 
 /// The right to receive the rest of a frame although the shard's request memory is used up. One connection at a time holds it. This prevents
@@ -83,7 +89,14 @@ impl ShardQuota {
             bytes_max,
             used: Rc::default(),
             starved: Event::new(),
+            large_requests: None,
         }
+    }
+
+    /// Makes a request that is larger than the shard's limit wait for its memory in `pool`, which has `pool_bytes`.
+    pub(crate) fn borrowing_from(mut self, pool: Pool, pool_bytes: usize) -> Self {
+        self.large_requests = Some((pool, pool_bytes));
+        self
     }
 
     pub fn connection(&self) -> ConnectionQuota {
@@ -120,6 +133,24 @@ impl ShardQuota {
 }
 
 impl ConnectionQuota {
+    /// Once a frame outgrows the shard's request memory, waits until the broker has memory for all its `frame_bytes`. Call this before
+    /// [`Self::ready_to_receive`], with the same `wanted_bytes`.
+    pub(crate) async fn borrow_if_large(
+        &self,
+        unfinished: &mut Unfinished,
+        wanted_bytes: usize,
+        frame_bytes: usize,
+    ) {
+        if wanted_bytes > self.shard.bytes_max
+            && unfinished.loan.is_none()
+            && let Some((pool, pool_bytes)) = &self.shard.large_requests
+        {
+            unfinished.pass = None;
+            let loan = pool.reserve(frame_bytes.min(*pool_bytes), *pool_bytes);
+            unfinished.loan = Some(loan.await);
+        }
+    }
+
     /// Waits until the connection may receive more of a frame, and charges `wanted_bytes`, the frame's size in memory after the next read.
     /// `wanted_bytes` is 0 for a frame that fits into the smallest buffer. A frame's own bytes never block it, so even a frame larger than the whole
     /// memory quota is received once no other request holds memory. Other connections' requests never keep a connection from sending a small request.
@@ -138,7 +169,7 @@ impl ConnectionQuota {
                 self.used.released.wait().await;
                 continue;
             }
-            if is_small || !is_full || unfinished.pass.is_some() {
+            if is_small || !is_full || unfinished.pass.is_some() || unfinished.loan.is_some() {
                 break;
             }
             if held_bytes > 0 {
@@ -180,6 +211,7 @@ impl ConnectionQuota {
             bytes,
             decoded_bytes: 0,
             requests: 0,
+            loan: None,
         };
         permit.add(bytes, 0);
         permit
@@ -187,6 +219,11 @@ impl ConnectionQuota {
 }
 
 impl Unfinished {
+    /// Ends the frame. Its request keeps the borrowed memory, through the permit for the `received` bytes.
+    pub(crate) fn finish(&mut self, received: &mut Permit) {
+        received.loan = std::mem::take(self).loan;
+    }
+
     fn bytes(&self) -> usize {
         self.permit.as_ref().map_or(0, Permit::bytes)
     }
@@ -211,6 +248,7 @@ impl Permit {
             bytes,
             decoded_bytes: 0,
             requests: 1,
+            loan: self.loan.take(),
         }
     }
 
@@ -225,6 +263,7 @@ impl Permit {
     pub fn release_bytes(&mut self) {
         let bytes = std::mem::take(&mut self.bytes) + std::mem::take(&mut self.decoded_bytes);
         self.give_back(bytes, 0);
+        self.loan = None;
     }
 
     pub fn bytes(&self) -> usize {
@@ -281,6 +320,27 @@ mod tests {
         wanted_bytes: usize,
     ) -> bool {
         block_on(poll_once(quota.ready_to_receive(unfinished, wanted_bytes))).is_some()
+    }
+
+    #[test]
+    fn frames_above_a_shards_limit_wait_for_the_memory_that_all_shards_share() {
+        let pool = Pool::default();
+        let shards = [(); 2].map(|()| ShardQuota::new(100).borrowing_from(pool.clone(), 1_000));
+        let [one, other] = shards.each_ref().map(ShardQuota::connection);
+        let (mut first, mut second) = (Unfinished::default(), Unfinished::default());
+        block_on(one.borrow_if_large(&mut first, 200, 600));
+        let _full = shards[0].connection().take_bytes(100);
+        assert!(is_received(&one, &mut first, 600), "the loan covers it");
+
+        block_on(other.borrow_if_large(&mut second, 100, 600));
+        let mut waiting = Box::pin(other.borrow_if_large(&mut second, 200, 600));
+        let mut received = one.take_bytes(600);
+        first.finish(&mut received);
+        let mut request = received.split_request(600);
+        drop(received);
+        assert_eq!(block_on(poll_once(&mut waiting)), None);
+        request.release_bytes();
+        assert_eq!(block_on(poll_once(&mut waiting)), Some(()));
     }
 
     #[test]

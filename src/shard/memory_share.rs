@@ -13,7 +13,7 @@ pub(crate) const TRANSACTIONAL_PRODUCER_BYTES: usize = 200;
 const REMOTE_INDEX_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The cap on `CacheLoans::download_bytes`. It is enough for two consumers that prefetch from the remote store at full speed.
-const DOWNLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
+pub(crate) const DOWNLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
@@ -42,7 +42,7 @@ pub struct MemoryShare {
     pub cleaner_key_bytes: usize,
 }
 
-/// Limits for data that has no memory reserved for it, because it is usually small. When such data grows, the cache shrinks to make room.
+/// A shard's shares for data that has no memory reserved for it, because it is usually small. When such data grows, the cache shrinks to make room.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CacheLoans {
     /// Cache buffers that stay allocated only because unsent records refer to a part of them. At the limit, reads copy their records instead.

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::share_sessions::ShareSessions;
 use crate::tiering::upload_pace::UploadPace;
-use crate::upload_pace::UploadPace;
 use corelog_io::answer::{AnswerSender, answer};
 use corelog_io::clock::Monotonic;
 use corelog_tiering::Store;
@@ -26,11 +25,6 @@ pub struct SharedBudgets {
     pub(crate) transactional_producers: Total,
     pub(crate) active_indexes: Total,
     pub(crate) downloads: Total,
-    /// Each running pass of scrubbing is an owner.
-    pub(crate) scrub_passes: Total,
-    /// The bytes that the shards have appended, and the pace that follows from them for the uploads of all shards.
-    pub(crate) appended: Total,
-    pub(crate) upload_pace: Arc<Mutex<Option<UploadPace>>>,
     /// For each log directory, by its position: the time until which scrubbing has used up its share of the disk.
     pub(crate) scrubbed_until: Arc<Mutex<BTreeMap<usize, Monotonic>>>,
     /// For each log directory: a token whose clones count the running passes of scrubbing.
@@ -92,10 +86,6 @@ impl Total {
         self.0.bytes.load(Ordering::Relaxed)
     }
 
-    pub fn owner_count(&self) -> usize {
-        self.0.owner_count.load(Ordering::Relaxed)
-    }
-
     pub fn usage(&self) -> Usage {
         self.0.owner_count.fetch_add(1, Ordering::Relaxed);
         Usage {
@@ -120,7 +110,8 @@ impl Usage {
     /// This owner's limit, if each owner has `share_bytes`: its share, or what the others leave of the [`lendable_bytes`] if that is more. A
     /// borrower cannot always give memory back, so the other half stays free for the others' shares.
     pub fn limit_bytes(&self, share_bytes: usize) -> usize {
-        lendable_bytes(share_bytes, self.total.owner_count())
+        let owner_count = self.total.0.owner_count.load(Ordering::Relaxed);
+        lendable_bytes(share_bytes, owner_count)
             .saturating_sub(self.of_others_bytes())
             .max(share_bytes)
     }

@@ -11,7 +11,7 @@ use super::oneshot::{OneshotSender, oneshot};
 pub struct Semaphore(Rc<Shared>);
 
 struct Shared {
-    limit: usize,
+    limit: Cell<usize>,
     /// With a soft limit: once this amount is free, a request of any size is granted. `None` if the limit is strict.
     needed_max: Option<usize>,
     used: Cell<usize>,
@@ -37,7 +37,7 @@ impl Semaphore {
 
     fn build(limit: usize, needed_max: Option<usize>) -> Self {
         Self(Rc::new(Shared {
-            limit,
+            limit: Cell::new(limit),
             needed_max,
             used: Cell::new(0),
             waiters: RefCell::default(),
@@ -45,7 +45,15 @@ impl Semaphore {
     }
 
     pub fn limit(&self) -> usize {
-        self.0.limit
+        self.0.limit.get()
+    }
+
+    /// Changes a soft limit to one that is at least the initial limit. Permits above a lower limit stay valid.
+    pub fn set_limit(&self, limit: usize) {
+        let fits = |needed_max| needed_max <= limit;
+        assert!(self.0.needed_max.is_some_and(fits), "every waiter fits");
+        self.0.limit.set(limit);
+        self.admit_waiters();
     }
 
     pub fn used(&self) -> usize {
@@ -65,7 +73,7 @@ impl Semaphore {
     /// Waits until `amount` is free, and acquires it. This can deadlock if the caller holds another permit of this semaphore while it waits.
     pub async fn acquire(&self, amount: usize) -> Permit {
         assert!(
-            self.needed(amount) <= self.0.limit,
+            self.needed(amount) <= self.limit(),
             "a request fits the limit"
         );
         if let Some(permit) = self.try_acquire(amount) {
@@ -99,7 +107,7 @@ impl Semaphore {
     }
 
     fn has_room(&self, amount: usize) -> bool {
-        self.used() + self.needed(amount) <= self.0.limit
+        self.used() + self.needed(amount) <= self.limit()
     }
 
     fn admit_waiters(&self) {

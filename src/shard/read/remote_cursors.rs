@@ -11,10 +11,12 @@ use crate::context::ShardContext;
 use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::long_poll::DataWaiter;
+use crate::memory_share::DOWNLOAD_BYTES_MAX;
 use crate::read::empty_batches::{hide, skip_to};
-use crate::read::reply::{done, nothing};
+use crate::read::reply::{counted, done, nothing};
 use crate::remote::objects::RemoteObjects;
 use crate::remote::scan::{Batches, Scan, Window};
+use crate::shared_budgets::Usage;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{IsolationLevel, Offset};
 use corelog_io::clock::Monotonic;
@@ -63,6 +65,7 @@ pub struct RemoteCursors {
     /// Limits the downloaded bytes that readers hold, from the start of a download until they have passed them on. A reader keeps its bytes even
     /// if the cache evicts them, so every download serves at least one read.
     budget: Semaphore,
+    usage: Usage,
     cursors: RefCell<BTreeMap<Position, RunningCursor>>,
     /// An upper bound on the number of recently used cursors. The download memory (`budget`) is divided by it to size each cursor's prefetch.
     active_count: Cell<usize>,
@@ -98,6 +101,7 @@ impl RemoteCursors {
             replies: replies.clone(),
             objects: objects.clone(),
             budget: Semaphore::with_soft_limit(context.cache_loans().download_bytes),
+            usage: context.budgets().downloads.usage(),
             cursors: RefCell::default(),
             active_count: Cell::new(0),
             is_sweeping: Cell::new(false),
@@ -199,7 +203,7 @@ impl RemoteCursors {
             .count(Counter::RemoteFetchBytes, run.len() as u64);
         ReadDone {
             aborted,
-            ..done(partition, self.context.pinned().lend(run))
+            ..counted(partition, done(partition, self.context.pinned().lend(run)))
         }
     }
 
@@ -272,6 +276,14 @@ impl RemoteCursors {
         Some(cursor)
     }
 
+    /// Shows the other shards what the cursors hold, and adjusts `budget` to what those shards leave.
+    fn renew_budget(&self) {
+        self.usage.set(self.budget.used());
+        let share_bytes = self.context.cache_loans().download_bytes;
+        let limit_bytes = self.usage.limit_bytes(share_bytes);
+        self.budget.set_limit(limit_bytes.min(DOWNLOAD_BYTES_MAX));
+    }
+
     /// How far the cursor may prefetch. The active cursors share half of `budget` for that. The rest is for ready batches and new cursors.
     fn window_of(&self, cursor: &Cursor) -> Window {
         let active_count = self.active_count.get().min(self.cursors.borrow().len());
@@ -292,7 +304,9 @@ impl RemoteCursors {
         while !self.cursors.borrow().is_empty() {
             executor::sleep(SWEEP_INTERVAL).await;
             self.sweep();
+            self.renew_budget();
         }
+        self.usage.set(0);
         self.is_sweeping.set(false);
     }
 
@@ -369,7 +383,10 @@ fn position(replica: &HostedReplica, item: &ReadItem) -> Position {
 
 /// A cursor's download task. It keeps half of the cursor's prefetch window ready as checked batches.
 async fn fill(owner: Weak<RemoteCursors>, cursor: Rc<Cursor>, mut scan: Scan) {
-    while let Some(window) = owner.upgrade().map(|owner| owner.window_of(&cursor)) {
+    while let Some(window) = (owner.upgrade())
+        .inspect(|owner| owner.renew_budget())
+        .map(|owner| owner.window_of(&cursor))
+    {
         if cursor.has_reached_local_log() || cursor.ready_bytes.get() >= window.bytes() / 2 {
             cursor.used.wait().await;
             continue;

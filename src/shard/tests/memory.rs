@@ -8,6 +8,7 @@ use crate::call::Call;
 use crate::command::{AppendItem, AppendReply, AppendRequest, PartitionError, ReadItem};
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::token::AppendReceipt;
+use crate::shared_budgets::Total;
 use crate::test_shard::{TestShard, batch, builder};
 use corelog_base::model::limits::CHUNK_BYTES_MAX;
 use corelog_base::model::{
@@ -195,6 +196,52 @@ fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
             let retried = shard.append(partition, from(6_999)).await;
             assert_eq!(retried.unwrap(), Offset(6_999), "the newest are kept");
         }
+    });
+}
+
+#[test]
+fn a_shard_keeps_more_producers_while_other_shards_have_none() {
+    TestShard::run(async |shard| {
+        let (context, now) = (&shard.parts.context, shard.parts.context.clock().now());
+        let budgets = context.budgets();
+        let totals = [
+            &budgets.idempotent_producers,
+            &budgets.transactional_producers,
+        ];
+        let _idle_shards = [(); 14].map(|()| totals.map(Total::usage));
+        let from = |id| {
+            let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
+            bytes::Bytes::from(builder.build())
+        };
+        let flooded = [shard.create("a", &[]).await, shard.create("b", &[]).await];
+        let fixture = Fixture::new(shard, Classic, &[]).await;
+        for id in 100..100
+            + 2 * fixture
+                .shard
+                .parts
+                .context
+                .cache_loans()
+                .transactional_count
+        {
+            let marker = Marker {
+                producer_id: ProducerId(id as i64),
+                producer_epoch: ProducerEpoch(0),
+                coordinator_epoch: CoordinatorEpoch(0),
+                outcome: Abort,
+            };
+            let mut state = fixture.partition.producers_mut();
+            state.transactions_mut().on_marker(&marker, Offset(-1), now);
+            state.transactions_mut().on_committed(Offset::ZERO);
+        }
+        for partition in &flooded {
+            let append = |id| fixture.shard.append(partition, from(id));
+            for ack in Vec::from_iter((0..7_000).map(append)) {
+                ack.await.unwrap();
+            }
+        }
+        fixture.send((1, 0), 0).await.unwrap();
+        let counts = flooded.map(|partition| partition.replica().producers().len());
+        assert_eq!(counts, [7_000; 2]);
     });
 }
 

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use crate::hosted::partition::HostedPartition;
+use crate::shared_budgets::Usage;
 use corelog_io::executor;
 
 /// Once over the memory limit, the indexes drop entries until they fit in the limit divided by this number. That leaves headroom, because the
@@ -17,7 +18,13 @@ pub(crate) fn spacings_bytes() -> impl Iterator<Item = u64> {
     (13..=31).map(|shift| 1 << shift)
 }
 
-pub async fn enforce(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
+/// Keeps the indexes within the shard's `share_bytes`, and what it may borrow from the other shards.
+pub async fn enforce(partitions: &[Rc<HostedPartition>], usage: &Usage, share_bytes: usize) {
+    thin(partitions, usage.limit_bytes(share_bytes)).await;
+    usage.set(memory_bytes(partitions));
+}
+
+async fn thin(partitions: &[Rc<HostedPartition>], limit_bytes: usize) {
     if memory_bytes(partitions) <= limit_bytes {
         return;
     }
@@ -49,6 +56,7 @@ fn memory_bytes<'a>(partitions: impl IntoIterator<Item = &'a Rc<HostedPartition>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared_budgets::Total;
     use crate::test_shard::TestShard;
     use corelog_base::model::Offset;
     use corelog_storage::index::index_files;
@@ -68,7 +76,13 @@ mod tests {
                     partition.checkpoint().await.unwrap();
                 }
                 assert!(memory_bytes(&partitions) > LIMIT_BYTES);
-                enforce(&partitions, LIMIT_BYTES).await;
+                let total = Total::default();
+                let usage = total.usage();
+                let idle_shards: Vec<_> = (0..62).map(|_| total.usage()).collect();
+                enforce(&partitions, &usage, LIMIT_BYTES).await;
+                assert!(total.bytes() > LIMIT_BYTES, "the shard borrows");
+                drop(idle_shards);
+                enforce(&partitions, &usage, LIMIT_BYTES).await;
                 assert!(memory_bytes(&partitions) <= LIMIT_BYTES);
             }
             let offsets = shard.offsets(partition, 0).await.unwrap();

@@ -7,6 +7,8 @@
 //! aborted transactions      a partition with more than an equal share of the limit refuses new transactions
 //! ```
 //!
+//! Each limit is the shard's share, or more while other shards leave theirs unused (`Usage::limit_bytes`).
+//!
 //! A transactional producer is not forgotten earlier, because its epochs fence the batches and markers that may still be in flight.
 
 use std::cell::Cell;
@@ -37,6 +39,8 @@ pub struct ProducerMemory {
     producer_count_max: usize,
     transactional_count_max: usize,
     aborted_bytes_max: usize,
+    idempotent_usage: Usage,
+    transactional_usage: Usage,
     aborted_usage: Usage,
     grown_bytes: Cell<usize>,
     /// When the partitions' memory was last recounted. `None` until the first count, which covers what recovery has loaded.
@@ -75,6 +79,8 @@ impl ProducerMemory {
             producer_count_max: limits.producer_count,
             transactional_count_max: limits.transactional_count,
             aborted_bytes_max: limits.aborted_bytes,
+            idempotent_usage: context.budgets().idempotent_producers.usage(),
+            transactional_usage: context.budgets().transactional_producers.usage(),
             aborted_usage: context.budgets().aborted_indexes.usage(),
             grown_bytes: Cell::new(0),
             counted_at: Cell::new(None),
@@ -137,18 +143,23 @@ impl ProducerMemory {
     }
 
     fn limit_transactional(&self, partitions: &[Rc<HostedPartition>]) {
-        let limit_count = self.transactional_count_max;
+        let share_bytes = self.transactional_count_max * TRANSACTIONAL_PRODUCER_BYTES;
+        let limit_count =
+            self.transactional_usage.limit_bytes(share_bytes) / TRANSACTIONAL_PRODUCER_BYTES;
         let count_of = |hosted: &Rc<HostedPartition>| {
             hosted.replica().producers().transactions().producer_count()
         };
-        let is_over = || partitions.iter().map(count_of).sum::<usize>() > limit_count;
-        if is_over() {
+        let total_count = || partitions.iter().map(count_of).sum::<usize>();
+        if total_count() > limit_count {
             let expiry = fencing_expiry(&self.context.config(), self.context.judging_time());
             for partition in partitions {
                 partition.producers_mut().transactions_mut().expire(expiry);
             }
         }
-        let share_count = is_over().then(|| limit_count / partitions.len());
+        let count = total_count();
+        self.transactional_usage
+            .set(count * TRANSACTIONAL_PRODUCER_BYTES);
+        let share_count = (count > limit_count).then(|| limit_count / partitions.len());
         self.transactional_share_count.set(share_count);
         if share_count.is_some() && self.may_warn() {
             tracing::warn!(
@@ -161,12 +172,7 @@ impl ProducerMemory {
     fn limit_aborted(&self, partitions: &[Rc<HostedPartition>]) {
         let index_bytes: usize = partitions.iter().map(|hosted| aborted_bytes(hosted)).sum();
         self.aborted_usage.set(index_bytes);
-        // A shard may exceed its own limit by borrowing from other shards. It cannot give that memory back, so borrowing ends when all shards
-        // together use half of their combined limits.
-        let lendable_bytes = self.context.of_all_shards(self.aborted_bytes_max) / 2;
-        let limit_bytes = lendable_bytes
-            .saturating_sub(self.aborted_usage.of_others_bytes())
-            .max(self.aborted_bytes_max);
+        let limit_bytes = self.aborted_usage.limit_bytes(self.aborted_bytes_max);
         let is_over = index_bytes > limit_bytes;
         self.aborted_share_bytes
             .set(is_over.then(|| limit_bytes / partitions.len()));
@@ -182,14 +188,17 @@ impl ProducerMemory {
     fn limit_idempotent(&self, partitions: &[Rc<HostedPartition>]) {
         let count_of = |hosted: &Rc<HostedPartition>| hosted.replica().producers().len();
         let count: usize = partitions.iter().map(count_of).sum();
-        if count <= self.producer_count_max {
+        self.idempotent_usage.set(count * PRODUCER_BYTES);
+        let share_bytes = self.producer_count_max * PRODUCER_BYTES;
+        let limit_count = self.idempotent_usage.limit_bytes(share_bytes) / PRODUCER_BYTES;
+        if count <= limit_count {
             return;
         }
         let mut writes = Vec::with_capacity(count);
         for partition in partitions {
             writes.extend(partition.replica().producers().last_writes());
         }
-        let excess_count = count - self.producer_count_max / 4 * 3;
+        let excess_count = count - limit_count / 4 * 3;
         let Some(last) = excess_count.min(writes.len()).checked_sub(1) else {
             return;
         };
@@ -199,7 +208,7 @@ impl ProducerMemory {
         }
         if self.may_warn() {
             tracing::warn!(
-                limit_count = self.producer_count_max,
+                limit_count,
                 "the memory for idempotent producers is full: forgetting those that wrote least recently; reuse producers or give the broker more memory"
             );
         }

@@ -5,6 +5,10 @@ use corelog_io::clock::Monotonic;
 /// A follower sends its leader a message (a report) at every heartbeat. After this many heartbeats without one, it counts as unreachable.
 pub const SILENT_HEARTBEAT_COUNT: u32 = 5;
 
+/// A follower's clients count for this many heartbeat intervals with a report. An interval without a report shows nothing, and a single report
+/// may cover only a moment. Both are common if many connections share the catch-up rate, because each then reports rarely.
+const FOLLOWER_BUSY_INTERVAL_COUNT: u32 = 2;
+
 #[derive(Debug)]
 pub struct Liveness {
     /// The number of heartbeats since the follower's last report.
@@ -12,7 +16,8 @@ pub struct Liveness {
     heard_at: Option<Monotonic>,
     /// The leader's count of client activity at the last heartbeat. It rises while any shard serves clients.
     served_count: u64,
-    follower_had_clients: bool,
+    /// For how many more intervals the follower's clients count.
+    follower_busy_count: u32,
 }
 
 /// What the leader learns about the follower at one heartbeat of the connection.
@@ -20,7 +25,7 @@ pub struct Liveness {
 pub struct Heartbeat {
     /// Whether the follower has just become unreachable. True only once until the follower reports again.
     pub fell_silent: bool,
-    /// The leader's broker or the follower's broker has served clients since the previous heartbeat.
+    /// The leader's broker has served clients since the previous heartbeat, or the follower's broker has recently reported some.
     pub had_clients: bool,
 }
 
@@ -30,7 +35,7 @@ impl Liveness {
             missed_count: 0,
             heard_at: None,
             served_count,
-            follower_had_clients: false,
+            follower_busy_count: 0,
         }
     }
 
@@ -42,7 +47,11 @@ impl Liveness {
     /// Records a report from the follower, and returns whether the follower counted as unreachable until now. A peer that is subscribed to no
     /// partition has not shown that it is a registered broker, so its reports do not change `heard_at`.
     pub fn on_report(&mut self, has_clients: bool, is_subscribed: bool, now: Monotonic) -> bool {
-        self.follower_had_clients |= has_clients;
+        if has_clients {
+            self.follower_busy_count = FOLLOWER_BUSY_INTERVAL_COUNT;
+        } else if self.missed_count > 0 {
+            self.follower_busy_count = self.follower_busy_count.saturating_sub(1);
+        }
         if is_subscribed {
             self.heard_at = Some(now);
         }
@@ -55,7 +64,7 @@ impl Liveness {
             std::mem::replace(&mut self.served_count, served_count) != served_count;
         Heartbeat {
             fell_silent: self.missed_count == SILENT_HEARTBEAT_COUNT,
-            had_clients: std::mem::take(&mut self.follower_had_clients) || leader_had_clients,
+            had_clients: self.follower_busy_count > 0 || leader_had_clients,
         }
     }
 }
@@ -78,13 +87,23 @@ mod tests {
     }
 
     #[test]
-    fn clients_of_the_leader_or_the_follower_are_reported_at_the_next_heartbeat_only() {
+    fn the_clients_of_the_leader_count_for_one_heartbeat() {
         let mut liveness = Liveness::new(3);
         assert!(!liveness.on_heartbeat(3).had_clients);
         assert!(liveness.on_heartbeat(4).had_clients);
-        liveness.on_report(true, true, Monotonic::ZERO);
-        liveness.on_report(false, true, Monotonic::ZERO);
-        assert!(liveness.on_heartbeat(4).had_clients);
         assert!(!liveness.on_heartbeat(4).had_clients);
+    }
+
+    #[test]
+    fn the_clients_of_the_follower_count_until_it_has_reported_none_in_two_intervals() {
+        let mut liveness = Liveness::new(0);
+        let intervals: [&[bool]; 5] = [&[true, false], &[], &[false, false], &[], &[false]];
+        let had_clients = intervals.map(|reports| {
+            for has_clients in reports {
+                liveness.on_report(*has_clients, true, Monotonic::ZERO);
+            }
+            liveness.on_heartbeat(0).had_clients
+        });
+        assert_eq!(had_clients, [true, true, true, true, false]);
     }
 }

@@ -25,7 +25,7 @@ from harness.loop_mount import LoopMount
 from . import memory
 
 CLAIMS = pathlib.Path("/run/corelog-lab")
-PROGRAMS = ("chattr", "e2fsck", "findmnt", "ip", "mkfs.ext4", "mount", "nft", "nsenter", "setpriv", "tc", "umount", "unshare")
+PROGRAMS = ("cc", "chattr", "e2fsck", "findmnt", "ip", "mkfs.ext4", "mount", "nft", "nsenter", "setpriv", "tc", "umount", "unshare")
 DEVICES = ("/dev/fuse", "/dev/loop-control")
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 EXIT_WAIT_S = 60

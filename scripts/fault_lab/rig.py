@@ -11,17 +11,19 @@ import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from harness import network
+from harness import large_machine, network
 from harness.failure import ClusterFailure
 from harness.local_cluster import LocalCluster
 from harness.memory_limit import write_launcher
 
-from . import machine
+from . import machine, shard_counts
 from .disk import Disk
 
 # All five are voters, so the controller survives a fault of two brokers, and a partition has two brokers to move to.
 BROKERS = (1, 2, 3, 4, 5)
 MEMORY_BYTES = 384 << 20
+# What each shard after the first adds to a broker's memory limit.
+SHARD_MEMORY_BYTES = 128 << 20
 # The bounds decide only whether something happens at all, so they leave room for an overloaded machine.
 RECOVERY_BOUND_S = 120
 POLL_S = 0.25
@@ -50,7 +52,7 @@ CONFIGS = [
 
 
 class Rig:
-    def __init__(self, binary: pathlib.Path, claim: machine.Claim, undo: contextlib.ExitStack) -> None:
+    def __init__(self, binary: pathlib.Path, claim: machine.Claim, undo: contextlib.ExitStack, counts: Iterator[int]) -> None:
         self.binary, self.claim, self.folder = binary, claim, claim.folder
         self.clients_log = self.folder / "clients.log"
         self.network = network.Network(self.folder, BROKERS, undo)
@@ -61,20 +63,41 @@ class Rig:
         self.spare_disk = Disk(claim, self.folder / "spare")
         self.store_configs = ["remote.log.storage.system.enable=true", f"remote.storage.url={self.store.data.as_uri()}"]
         self.memory = {broker: claim.create_group(broker) for broker in BROKERS}
+        self._memory_bytes = dict.fromkeys(BROKERS, MEMORY_BYTES)
+        self._counts, self._many_cpus = counts, large_machine.build_library(self.folder)
+        self._shard_counts = dict.fromkeys(BROKERS, 1)
+        self._mounts: dict[int, Sequence[object]] = dict.fromkeys(BROKERS, ())
+        # The notes of the current step, which list the starts with several shards.
+        self.start_notes: list[str] = []
         self.running: set[int] = set()
         # Brokers whose disk is failing. They may exit with an error, but not panic.
         self.may_exit: set[int] = set()
         for broker in BROKERS:
-            self.memory[broker].limit(MEMORY_BYTES)
             self.reboot(broker)
-            self._write_launcher(broker)
 
-    def _write_launcher(self, broker: int, mount: Sequence[object] = ()) -> None:
+    def limit_memory(self, broker: int, size_bytes: int) -> None:
+        """`size_bytes` is the limit with one shard."""
+        self._memory_bytes[broker] = size_bytes
+        self.memory[broker].limit(size_bytes + (self._shard_counts[broker] - 1) * SHARD_MEMORY_BYTES)
+
+    def _prepare_start(self, broker: int) -> None:
+        count = self._shard_counts[broker] = next(self._counts)
+        if count > 1:
+            self.start_notes.append(f"{count} shards on broker {broker}")
+        self.limit_memory(broker, self._memory_bytes[broker])
+        self._write_launcher(broker)
+
+    def _write_launcher(self, broker: int) -> None:
         def quoted(path: pathlib.Path) -> str:
             return shlex.quote(str(path))
 
-        mounts = [("--bind", self._boot_id(broker), "/proc/sys/kernel/random/boot_id"), *filter(None, [mount])]
-        boot = "".join(f"mount {shlex.join(map(str, arguments))} && " for arguments in mounts) + 'exec "$0" "$@"'
+        mounts = [("--bind", self._boot_id(broker), "/proc/sys/kernel/random/boot_id"), *filter(None, [self._mounts[broker]])]
+        boot = "".join(f"mount {shlex.join(map(str, arguments))} && " for arguments in mounts)
+        if (cpu_count := shard_counts.cpu_count(self._shard_counts[broker])) == 1:
+            boot += 'exec "$0" "$@"'
+        else:
+            # A list, because `cores=auto` would run fewer shards within the memory limit.
+            boot += f'LD_PRELOAD={quoted(self._many_cpus)} CORELOG_TEST_CPUS={cpu_count} exec "$0" "$@" --set cores=0-{cpu_count - 1}'
         write_launcher(
             self.folder / f"node-{broker}/launch",
             f"echo $$ >{quoted(self.memory[broker].path / 'cgroup.procs')} && "
@@ -87,6 +110,8 @@ class Rig:
         launcher = write_launcher(self.folder / "launch", 'exec "${3%/*}/launch"')
         own = [f"log.dirs={self.folder}/node-{{id}}/disk/data", f"cores={min(os.sched_getaffinity(0))}"]
         own += self.store_configs
+        for broker in BROKERS:
+            self._prepare_start(broker)
         try:
             self.cluster = LocalCluster(
                 launcher, self.folder, len(BROKERS), [*own, *CONFIGS, *configs], 9092, flags=["--host", network.HOST]
@@ -110,7 +135,7 @@ class Rig:
     def configure(self, broker: int, config: str, mount: Sequence[object] = ()) -> None:
         """The broker's next starts use this config file, and a mount that only this broker sees."""
         self.properties(broker).write_text(config)
-        self._write_launcher(broker, mount)
+        self._mounts[broker] = mount
 
     def _boot_id(self, broker: int) -> pathlib.Path:
         return self.folder / f"node-{broker}/boot_id"
@@ -125,6 +150,7 @@ class Rig:
     def start(self, *brokers: int) -> None:
         for broker in brokers:
             assert broker not in self.running
+            self._prepare_start(broker)
             self.cluster.script("restart", broker, "--no-wait")
             self.running.add(broker)
 
@@ -251,6 +277,6 @@ class Rig:
 
 
 @contextlib.contextmanager
-def assembled(binary: pathlib.Path, data: pathlib.Path) -> Iterator[Rig]:
+def assembled(binary: pathlib.Path, data: pathlib.Path, counts: Iterator[int]) -> Iterator[Rig]:
     with machine.claim(data) as claim, contextlib.ExitStack() as undo:
-        yield Rig(binary, claim, undo)
+        yield Rig(binary, claim, undo, counts)

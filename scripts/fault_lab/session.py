@@ -71,12 +71,13 @@ class Session:
             with contextlib.suppress(OSError):
                 print(step.outcome(), flush=True)
 
-    def run(self, binary: pathlib.Path, data: pathlib.Path, configs: list[str]) -> None:
+    def run(self, binary: pathlib.Path, data: pathlib.Path, configs: list[str], shard_counts: Iterator[int]) -> None:
         while self._continues():
             first_step = len(self._report.timeline)
-            with rig.assembled(binary, data) as assembled:
+            with rig.assembled(binary, data, shard_counts) as assembled:
                 with contextlib.suppress(ClusterFailure):
-                    with self._step("start of the cluster"):
+                    with self._step("start of the cluster") as step:
+                        assembled.start_notes = step.notes
                         assembled.start_cluster(configs)
                     while self._continues() and self._run_round(assembled):
                         for broker in rig.BROKERS:
@@ -111,6 +112,7 @@ class Session:
         assert name
         with self._step(name, is_fault=True) as step:
             current.notes, current.verdicts, began_s = step.notes, [], time.monotonic()
+            current.rig.start_notes = step.notes
             try:
                 FAULTS[name](current)
                 current.recover()

@@ -112,11 +112,11 @@ def memory_limit(lab: Round) -> None:
     """one broker is killed, and starts again with a lower memory limit"""
     broker = lab.pick_busy()
     lab.rig.kill(broker)
-    lab.rig.memory[broker].limit(LOW_MEMORY_BYTES)
+    lab.rig.limit_memory(broker, LOW_MEMORY_BYTES)
     lab.rig.start(broker)
     lab.rig.await_health()
     lab.hold()
-    lab.rig.memory[broker].limit(MEMORY_BYTES)
+    lab.rig.limit_memory(broker, MEMORY_BYTES)
 
 
 FAULTS = [slow_disk_short_timeouts, stalled_consumers, descriptor_limit, memory_limit]

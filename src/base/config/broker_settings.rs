@@ -175,7 +175,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::long("log.ack.buffer.bytes", "").unset().at_least(0).bytes().doc(
         "The size of each shard's ack buffer in each log directory, a file in the page cache from which small batches are acknowledged. Below 262144, or without \
-         a journal, every batch is written to disk before it is acknowledged. Unset: 16 MiB for all shards of a directory and at least 1 MiB for \
+         a journal, every batch is written to disk before it is acknowledged. Unset: 16 MiB for all shards of a directory and at least 1.5 MiB for \
          each, within the journal's size, 1/64 of the memory and the kernel's limit for dirty pages; 0 on copy-on-write and network file \
          systems, and with a cluster.level.pin below 6. Kafka has no such config.",
     ),
@@ -272,7 +272,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .ms()
         .doc("Interval at which an active partition checkpoints its recovery point. After a crash, \
              recovery scans the log from that point. A shard checkpoints earlier if recovery \
-             would have to scan more than 2 GiB."),
+             would have to scan more than 2 GiB for it, or its share of 4 GiB for the disk."),
     Setting::string("log.format", "human")
         .check(Check::OneOf(&["human", "json"]))
         .doc("Format of the broker's own log output: human or json. Kafka has no such config."),

@@ -367,7 +367,7 @@ impl Contents {
 
     fn next_victim(&self, ceiling_bytes: usize, may_survey: bool) -> Option<Victim> {
         let own_bytes = self.share.own_bytes();
-        if own_bytes > ceiling_bytes {
+        if own_bytes > ceiling_bytes.min(self.share.budget().limit_bytes()) {
             let candidates = Candidates::among(own_bytes, |kind| self.queue(kind).bytes);
             return self.oldest(candidates).map(|(_, victim)| victim);
         }

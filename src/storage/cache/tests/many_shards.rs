@@ -160,6 +160,14 @@ fn stalled_shards_cost_no_recent_write_until_the_overdraft_is_used() {
 }
 
 #[test]
+fn no_shard_exceeds_the_limit_alone_while_another_is_stalled() {
+    let mut broker = Broker::new(2);
+    broker.write(1, 1);
+    broker.write_while_others_stall(0, 2 * LIMIT_MIB);
+    assert!(broker.shards[0].cache.bytes() <= LIMIT_MIB * MIB);
+}
+
+#[test]
 fn a_lower_limit_keeps_the_newest_entries_of_the_broker() {
     for shard_count in SHARD_COUNTS {
         let mut broker = Broker::full(shard_count);

@@ -14,6 +14,7 @@ use corelog_shard::command::PartitionError;
 
 use corelog_base::model::{ShardId, TopicPartition};
 use corelog_shard::call::Call;
+use corelog_shard::countdown::{self, Joined};
 use corelog_shard::router::Router;
 
 /// A list that needs no allocation for a request with one topic or partition.
@@ -65,17 +66,24 @@ impl<T> ByOwner<T> {
             .groups
             .into_iter()
             .map(|(owner, indexes, items)| (indexes, ask(owner, items)));
-        Asked {
-            calls: calls.collect(),
-        }
+        let calls: Few<_> = calls.collect();
+        let joined = countdown::join(calls.iter().map(|(_, call)| call));
+        Asked { calls, joined }
     }
 }
 
 pub struct Asked<R> {
     calls: Few<(Indexes, Call<Vec<R>>)>,
+    /// Set if there are several calls. Only the last reply then wakes this shard.
+    joined: Option<Joined>,
 }
 
 impl<R> Asked<R> {
+    /// The caller must await the result before it collects the replies.
+    pub(crate) fn take_joined(&mut self) -> Option<Joined> {
+        self.joined.take()
+    }
+
     /// Waits for all shards, and stores each result in `answers` at its item's index.
     pub async fn collect_into(self, answers: &mut [Option<R>]) {
         self.for_each(|index, reply| answers[index] = Some(reply))
@@ -84,6 +92,9 @@ impl<R> Asked<R> {
 
     /// Waits for all shards, and passes each result to `take` with its item's index.
     pub(crate) async fn for_each(self, mut take: impl FnMut(usize, R)) {
+        if let Some(joined) = self.joined {
+            joined.all.await;
+        }
         for (indexes, call) in self.calls {
             let replies = call.await;
             assert_eq!(replies.len(), indexes.len(), "an owner answers each item");

@@ -10,11 +10,12 @@ use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use slab::Slab;
 
+use crate::countdown::Countdown;
 use corelog_base::model::ShardId;
 use corelog_io::answer::{Answer, AnswerSender, answer};
 
@@ -22,7 +23,20 @@ use corelog_io::answer::{Answer, AnswerSender, answer};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallSlot(u32);
 
-type Cell<T> = Arc<Mutex<Option<T>>>;
+type Cell<T> = Arc<Mutex<Content<T>>>;
+
+#[derive(Debug)]
+enum Content<T> {
+    Empty,
+    /// The reply is missing, and the caller awaits it together with others.
+    Joined(Arc<Countdown>),
+    Filled(T),
+}
+
+fn lock<T>(cell: &Cell<T>) -> MutexGuard<'_, Content<T>> {
+    cell.lock()
+        .expect("no thread panics while holding the lock")
+}
 
 /// The reply address of a call. If it is dropped without a reply, the call never completes.
 #[must_use]
@@ -52,18 +66,29 @@ impl<T> ReplyTo<T> {
         matches!(&self.0, Target::Core { cell, .. } if Arc::strong_count(cell) == 1)
     }
 
+    /// The countdown of the request, if it also awaits other shards.
+    pub(crate) fn countdown(&self) -> Option<Arc<Countdown>> {
+        let Target::Core { cell, .. } = &self.0 else {
+            return None;
+        };
+        match &*lock(cell) {
+            Content::Joined(countdown) => Some(countdown.clone()),
+            Content::Empty | Content::Filled(_) => None,
+        }
+    }
+
     /// Stores the reply. If a shard still waits for it, returns the shard and the call slot that must be woken.
     pub fn fill(self, value: T) -> Option<(ShardId, CallSlot)> {
         match self.0 {
             // Send no wake-up for a dropped call. Otherwise clients that send requests and disconnect could queue unlimited wake-ups.
             Target::Core { cell, .. } if Arc::strong_count(&cell) == 1 => None,
             Target::Core { cell, origin, slot } => {
-                let before = cell
-                    .lock()
-                    .expect("no thread panics while holding the lock")
-                    .replace(value);
-                assert!(before.is_none(), "a call was answered twice");
-                Some((origin, slot))
+                let before = std::mem::replace(&mut *lock(&cell), Content::Filled(value));
+                match before {
+                    Content::Empty => Some((origin, slot)),
+                    Content::Joined(countdown) => countdown.on_reply()?.fill(()),
+                    Content::Filled(_) => panic!("a call was answered twice"),
+                }
             }
             Target::Outside(sender) => {
                 sender.send(value);
@@ -81,11 +106,12 @@ pub struct CallTable {
 
 impl CallTable {
     pub fn open<T>(&self, origin: ShardId) -> (ReplyTo<T>, Call<T>) {
-        let cell = Cell::default();
+        let cell = Cell::new(Mutex::new(Content::Empty));
         let index = self.wakers.borrow_mut().insert(None);
         let slot = CallSlot(u32::try_from(index).expect("calls in flight are bounded"));
         let call = Call {
             cell: cell.clone(),
+            origin,
             slot,
             table: self.clone(),
         };
@@ -109,21 +135,34 @@ impl CallTable {
 #[must_use = "a call is only awaited by its caller"]
 pub struct Call<T> {
     cell: Cell<T>,
+    origin: ShardId,
     slot: CallSlot,
     table: CallTable,
+}
+
+impl<T> Call<T> {
+    pub(crate) fn open_another<R>(&self) -> (ReplyTo<R>, Call<R>) {
+        self.table.open(self.origin)
+    }
+
+    /// Lets a missing reply count towards `countdown`, instead of waking this call.
+    pub(crate) fn join(&self, countdown: &Arc<Countdown>) {
+        let mut content = lock(&self.cell);
+        if matches!(*content, Content::Empty) {
+            countdown.expect_reply();
+            *content = Content::Joined(countdown.clone());
+        }
+    }
 }
 
 impl<T> Future for Call<T> {
     type Output = T;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
-        if let Some(value) = self
-            .cell
-            .lock()
-            .expect("no thread panics while holding the lock")
-            .take()
-        {
-            return Poll::Ready(value);
+        let mut content = lock(&self.cell);
+        match std::mem::replace(&mut *content, Content::Empty) {
+            Content::Filled(value) => return Poll::Ready(value),
+            missing => *content = missing,
         }
         self.table.wakers.borrow_mut()[self.slot.0 as usize] = Some(context.waker().clone());
         Poll::Pending

@@ -271,7 +271,7 @@ pub enum ReadBounds {
     Granted { first_may_exceed: bool },
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadItem {
     pub partition: TopicPartition,
     pub offset: Offset,

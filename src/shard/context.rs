@@ -20,11 +20,12 @@ use crate::shared_budgets::{Reservation, SharedBudgets};
 use crate::unanswered_batches::UnansweredBatches;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
-use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicName, TopicPartition};
+use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TimestampMs, TopicName, TopicPartition};
 use corelog_base::record::DecompressionLimits;
 use corelog_controller::{ClusterWatch, ControllerClient};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::clock::Clock;
+use corelog_metadata::shards::ShardOwners;
 use corelog_metadata::{MetadataImage, Partition};
 use corelog_partition::followers::Followers;
 use corelog_storage::cache::{Cache, CacheBudget};
@@ -101,6 +102,8 @@ pub struct ShardContext {
     image: RefCell<Arc<MetadataImage>>,
     newest_image: RefCell<Arc<MetadataImage>>,
     me: NodeId,
+    /// The epoch of this process's registration.
+    broker_epoch: Option<BrokerEpoch>,
     controller: ControllerClient,
     lease: ShardLease,
     reviews: PartitionQueue,
@@ -128,6 +131,8 @@ impl ShardContext {
         disk: &Rc<DiskScheduler>,
     ) -> Rc<Self> {
         let cache_loans = setup.cache_loans();
+        let (me, shard_count) = (setup.config.node_id, setup.router.shard_count());
+        (setup.router.owners).replace(ShardOwners::of(&setup.image, me, shard_count));
         let ShardSetup {
             clock,
             metrics,
@@ -140,8 +145,9 @@ impl ShardContext {
             pinned: PinnedBuffers::new(cache_loans.pinned_bytes),
             unanswered: UnansweredBatches::new(memory.request_bytes),
             router: setup.router,
-            newest_image: RefCell::new(setup.image.clone()),
-            me: setup.config.node_id,
+            newest_image: RefCell::new(unshared(&setup.image)),
+            me,
+            broker_epoch: setup.image.nodes().broker(me).map(|broker| broker.epoch),
             controller: setup.controller,
             lease: ShardLease::new(setup.cluster),
             reviews: PartitionQueue::default(),
@@ -152,7 +158,7 @@ impl ShardContext {
             follower_reads: FollowerReads::default(),
             log_dirs,
             disk: disk.clone(),
-            config: RefCell::new(setup.config),
+            config: RefCell::new(unshared(&setup.config)),
             image: RefCell::new(setup.image),
             is_stopping: Cell::new(false),
             clock,
@@ -286,7 +292,17 @@ impl ShardContext {
     }
 
     pub(super) fn set_newest_image(&self, image: Arc<MetadataImage>) {
-        *self.newest_image.borrow_mut() = image;
+        self.router.owners.replace(self.owners_in(&image));
+        *self.newest_image.borrow_mut() = unshared(&image);
+    }
+
+    /// Which shards own this broker's replicas in `image`. Ignores the image if another process has registered with this node id.
+    pub(super) fn owners_in(&self, image: &MetadataImage) -> ShardOwners {
+        if image.nodes().broker(self.me).map(|broker| broker.epoch) == self.broker_epoch {
+            ShardOwners::of(image, self.me, self.router.shard_count())
+        } else {
+            self.router.owners.borrow().clone()
+        }
     }
 
     pub(super) fn me(&self) -> NodeId {
@@ -466,4 +482,10 @@ impl ShardContext {
             }
         }
     }
+}
+
+/// A copy with a reference count of its own. Each request clones the `Arc` several times, and all
+/// cores would otherwise write to one cache line.
+fn unshared<T: Clone>(shared: &Arc<T>) -> Arc<T> {
+    Arc::new(T::clone(shared))
 }

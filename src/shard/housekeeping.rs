@@ -89,7 +89,7 @@ impl Housekeeping {
         Writer::publish_gauges(&parts.writers);
         parts.mover.start_due();
         self.give_up_if_offline(parts);
-        parts.polls.report_lost_contact();
+        parts.polls.tick();
         context.cache().evict_excess();
         context.pool().trim();
         publish_gauges(parts);
@@ -116,8 +116,8 @@ impl Housekeeping {
         }
         let is_active = parts.writers.iter().any(|writer| writer.is_active());
         if is_active && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
-            let limit_bytes = context.cache_loans().active_index_bytes;
-            index_memory::enforce(&parts.table.all(), limit_bytes).await;
+            let share_bytes = context.cache_loans().active_index_bytes;
+            index_memory::enforce(&parts.table.all(), &parts.active_indexes, share_bytes).await;
         }
         if self.segment_tables.take_due(now, SEGMENT_TABLES_INTERVAL) {
             segment_tables::renew_in_background(parts.table.all());
@@ -178,7 +178,7 @@ impl Housekeeping {
     }
 }
 
-/// Shrinks the shard's cache as soon as memory is short, or another shard needs back cache memory that it has lent to this one. Runs for the
+/// Shrinks the shard's cache as soon as memory is short, or another shard needs the memory of this shard's old entries. Runs for the
 /// lifetime of the shard.
 pub async fn evict_on_demand(context: Rc<ShardContext>) {
     loop {

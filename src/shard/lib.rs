@@ -18,6 +18,7 @@ pub mod command;
 pub mod context;
 mod continuing_producers;
 mod coordinators;
+pub mod countdown;
 mod damage_report;
 mod follower_reads;
 mod groups;

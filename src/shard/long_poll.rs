@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
 
 use crate::call::ReplyTo;
+use crate::countdown::Countdown;
 use crate::session_watch::Watch;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
@@ -19,6 +20,16 @@ use corelog_partition::fetch_waiters::WaitsForBytes;
 pub struct LongPoll {
     missing_bytes: AtomicU64,
     reply: Mutex<Option<ReplyTo<()>>>,
+    /// Whether a produce request may delay the wake-up until its other shards have appended too.
+    may_be_held: bool,
+}
+
+/// A long poll that gains from waiting for the rest of a produce request. See `countdown`.
+pub fn of_several_partitions(poll: LongPoll) -> LongPoll {
+    LongPoll {
+        may_be_held: true,
+        ..poll
+    }
 }
 
 impl LongPoll {
@@ -28,6 +39,7 @@ impl LongPoll {
         Self {
             missing_bytes: AtomicU64::new(missing_bytes),
             reply: Mutex::new(Some(reply)),
+            may_be_held: false,
         }
     }
 
@@ -51,16 +63,24 @@ impl LongPoll {
 #[derive(Clone, Debug)]
 pub enum DataWaiter {
     Poll(Weak<LongPoll>),
-    /// A fetch session's watch on an idle partition. At the partition's first change, it turns into a `Poll` for the session's waiting fetch.
+    /// A consumer's watch on a partition. When the watch closes, it turns into a `Poll` for the
+    /// consumer's waiting fetch.
     Watch(Weak<Watch>),
 }
 
 impl DataWaiter {
+    /// Leaves the wake-up to the end of the request of `countdown`. Returns false if that is not
+    /// possible.
+    pub(crate) fn is_held_by(&self, countdown: &Countdown) -> bool {
+        matches!(self, Self::Poll(poll)
+            if poll.upgrade().is_some_and(|poll| poll.may_be_held) && countdown.hold(poll))
+    }
+
     /// Ends the wait, and returns the reply address that wakes the fetch. `None` if no fetch is waiting.
     pub fn take_reply(&self) -> Option<ReplyTo<()>> {
         let poll = match self {
             Self::Poll(poll) => poll.upgrade()?,
-            Self::Watch(watch) => watch.upgrade()?.report().upgrade()?,
+            Self::Watch(watch) => watch.upgrade()?.close().upgrade()?,
         };
         poll.missing_bytes.store(0, Ordering::Relaxed);
         poll.reply
@@ -72,6 +92,11 @@ impl DataWaiter {
 
 impl WaitsForBytes for DataWaiter {
     fn count(&mut self, bytes: u64) -> bool {
+        if let Self::Watch(watch) = self
+            && watch.upgrade().is_some_and(|watch| watch.on_grown(bytes))
+        {
+            return true;
+        }
         self.note_change();
         matches!(self, Self::Poll(poll) if poll.upgrade().is_some_and(|poll| poll.count(bytes)))
     }
@@ -85,7 +110,7 @@ impl WaitsForBytes for DataWaiter {
 
     fn note_change(&mut self) {
         if let Self::Watch(watch) = self {
-            let poll = watch.upgrade().map(|watch| watch.report());
+            let poll = watch.upgrade().map(|watch| watch.close());
             *self = Self::Poll(poll.unwrap_or_default());
         }
     }

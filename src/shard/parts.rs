@@ -13,10 +13,12 @@ use crate::lifecycle::applier::MetadataApplier;
 use crate::lifecycle::deleter::ReplicaDeleter;
 use crate::lifecycle::hosting::Hosting;
 use crate::lifecycle::moving::mover::Mover;
+use crate::lifecycle::ring_listing::RingListing;
 use crate::lifecycle::roles::Roles;
 use crate::lifecycle::truncations::Truncations;
 use crate::lifecycle::truncator::Truncator;
 use crate::log_dirs::LogDirs;
+use crate::read::deliveries::Deliveries;
 use crate::read::lookups::Lookups;
 use crate::read::polls::Polls;
 use crate::read::reader::Reader;
@@ -42,7 +44,7 @@ use crate::upkeep::segment_tables;
 use crate::upkeep::strays::Strays;
 use crate::upkeep::swapper::Swapper;
 use crate::write::intake::Intake;
-use corelog_writer::open_ring::OpenRing;
+use corelog_writer::open_ring::{OpenRing, partitions_file};
 use corelog_writer::{Buffers, Writer, WriterSetup};
 
 pub struct Parts {
@@ -84,13 +86,16 @@ pub struct Parts {
 
 impl Parts {
     pub fn new(setup: ShardSetup, log_dirs: ShardLogDirs, budgets: SharedBudgets) -> Rc<Self> {
-        let buffers = setup.new_buffers();
+        let (buffers, table) = (setup.new_buffers(), Rc::new(PartitionTable::default()));
+        let listing =
+            |ring: &Option<_>| RingListing::new(&table, ring.as_ref().map(partitions_file));
+        let listings = log_dirs.rings.iter().map(listing).collect();
         let writers = new_writers(&setup, &log_dirs.all, log_dirs.rings, &buffers);
         let scheduler = writers[0].scheduler();
         let context = ShardContext::new(setup, budgets, buffers, log_dirs.all, scheduler);
-        let table = Rc::new(PartitionTable::default());
         let continuing = Rc::new(ContinuingProducers::new(context.image().next_producer_id()));
-        let replies = Replies::new(&context, &continuing);
+        let deliveries = Deliveries::new(&context);
+        let replies = Replies::new(&context, &continuing, deliveries.clone());
         let transaction_calls = TransactionCalls::new(&context);
 
         let intake = Intake::new(&context, &continuing, &table, &replies, &transaction_calls);
@@ -98,7 +103,7 @@ impl Parts {
         let remote = RemoteObjects::new(&context);
         let cursors = RemoteCursors::new(&context, &replies, &remote);
         let reader = Reader::new(&context, &table, &cursors);
-        let polls = Polls::new(&context, &table, &replies, &cursors);
+        let polls = Polls::new(&context, &table, &replies, &cursors, &deliveries);
         let lookups = Lookups::new(&context, &table, &remote);
         let shares = ShareHost::new(
             &context,
@@ -124,7 +129,9 @@ impl Parts {
             &groups,
             &transactions,
         );
-        let hosting = Hosting::new(&context, &table, &writers, &replies, &roles, &strays);
+        let hosting = Hosting::new(
+            &context, &table, &writers, listings, &replies, &roles, &strays,
+        );
         let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &hosting);
         let mover = Mover::new(&context, &table, &hosting, &roles, &remover);

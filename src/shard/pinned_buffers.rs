@@ -15,6 +15,9 @@ use corelog_storage::reading::byte_run::ByteRun;
 /// Small overheads are ignored: batches that pin at most 1/`FREE_EXCESS_PART` more memory than their own size are neither counted nor copied.
 const FREE_EXCESS_PART: usize = 4;
 
+/// A copy of this size costs less than the round trip between two shards that it saves.
+const COPIED_AHEAD_BYTES_MAX: usize = 32 * 1024;
+
 pub struct PinnedBuffers {
     limit_bytes: usize,
     /// The extra memory that is pinned now. Only this shard increases it. The core that sends the records decreases it.
@@ -38,22 +41,40 @@ impl PinnedBuffers {
 
     /// Prepares `run` for a send that may wait for a slow peer. Counts the extra memory that it pins against `limit_bytes`, or copies the bytes
     /// if that would exceed the limit.
-    pub fn lend(&self, mut run: ByteRun) -> ByteRun {
+    pub fn lend(&self, run: ByteRun) -> ByteRun {
         let excess_bytes = run.buffer_bytes().saturating_sub(run.len());
         if run.is_empty() || excess_bytes <= run.len() / FREE_EXCESS_PART {
             return run;
         }
         if self.used_bytes() + excess_bytes > self.limit_bytes {
-            Reached::PinnedRecordsCopied.count();
-            let mut copy = ByteRun::starting_at(run.start());
-            copy.push(run.to_vec().into());
-            return copy;
+            return copy(&run);
         }
-        self.used_bytes.fetch_add(excess_bytes, Ordering::Relaxed);
-        run.wrap_last_piece(|piece| ChargedPiece {
-            piece,
-            excess_bytes,
-            used_bytes: self.used_bytes.clone(),
+        self.charge(run, excess_bytes)
+    }
+
+    /// Like `lend`, for records that no request has asked for yet. All of their memory counts, and
+    /// they may use half of the limit. Returns `None` at that limit.
+    pub fn lend_ahead(&self, run: ByteRun) -> Option<ByteRun> {
+        let free_bytes = (self.limit_bytes / 2).saturating_sub(self.used_bytes());
+        let run = if run.buffer_bytes() <= free_bytes {
+            run
+        } else if run.len() <= free_bytes.min(COPIED_AHEAD_BYTES_MAX) {
+            copy(&run)
+        } else {
+            return None;
+        };
+        let buffer_bytes = run.buffer_bytes();
+        Some(self.charge(run, buffer_bytes))
+    }
+
+    fn charge(&self, mut run: ByteRun, excess_bytes: usize) -> ByteRun {
+        run.wrap_last_piece(|piece| {
+            self.used_bytes.fetch_add(excess_bytes, Ordering::Relaxed);
+            ChargedPiece {
+                piece,
+                excess_bytes,
+                used_bytes: self.used_bytes.clone(),
+            }
         });
         run
     }
@@ -62,6 +83,13 @@ impl PinnedBuffers {
     pub fn used_bytes(&self) -> usize {
         self.used_bytes.load(Ordering::Relaxed)
     }
+}
+
+fn copy(run: &ByteRun) -> ByteRun {
+    Reached::PinnedRecordsCopied.count();
+    let mut copy = ByteRun::starting_at(run.start());
+    copy.push(run.to_vec().into());
+    copy
 }
 
 impl AsRef<[u8]> for ChargedPiece {

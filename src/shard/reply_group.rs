@@ -2,13 +2,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::call::ReplyTo;
+use crate::countdown::Countdown;
 
 pub struct ReplyGroup<T> {
     replies: RefCell<Vec<Option<T>>>,
     open_count: Cell<usize>,
-    reply: Cell<Option<ReplyTo<Vec<T>>>>,
+    reply: RefCell<Option<ReplyTo<Vec<T>>>>,
 }
 
 /// The slot for one item's reply.
@@ -53,7 +55,7 @@ impl<T> ReplyGroup<T> {
         Self {
             replies: RefCell::new((0..count).map(|_| None).collect()),
             open_count: Cell::new(count),
-            reply: Cell::new(Some(reply)),
+            reply: RefCell::new(Some(reply)),
         }
     }
 }
@@ -65,14 +67,21 @@ impl<T> ReplySlot<T> {
     }
 
     pub fn is_abandoned(&self) -> bool {
-        let group = match &self.0 {
-            Place::Only(reply) => return reply.is_abandoned(),
-            Place::InGroup { group, .. } => group,
-        };
-        let reply = group.reply.take();
-        let is_abandoned = reply.as_ref().is_some_and(ReplyTo::is_abandoned);
-        group.reply.set(reply);
-        is_abandoned
+        self.inspect_reply(ReplyTo::is_abandoned)
+    }
+
+    pub(crate) fn countdown(&self) -> Option<Arc<Countdown>> {
+        self.inspect_reply(ReplyTo::countdown)
+    }
+
+    fn inspect_reply<R>(&self, inspect: impl FnOnce(&ReplyTo<Vec<T>>) -> R) -> R {
+        match &self.0 {
+            Place::Only(reply) => inspect(reply),
+            Place::InGroup { group, .. } => {
+                let reply = group.reply.borrow();
+                inspect(reply.as_ref().expect("this item has no reply yet"))
+            }
+        }
     }
 
     /// Stores the item's reply. Returns the replies of the whole command if this was the last missing one.

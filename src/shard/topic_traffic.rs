@@ -3,6 +3,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustc_hash::FxHashMap;
 
@@ -14,7 +16,19 @@ use corelog_base::model::TopicId;
 pub struct TopicTraffic {
     bytes_in: Cell<u64>,
     records_in: Cell<u64>,
-    bytes_out: Cell<u64>,
+    bytes_out: SentBytes,
+}
+
+/// The bytes that consumers have read. A connection's shard adds those that it takes from a watch.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SentBytes(Arc<AtomicU64>);
+
+impl SentBytes {
+    pub fn add(&self, size_bytes: usize) {
+        if size_bytes > 0 {
+            self.0.fetch_add(size_bytes as u64, Ordering::Relaxed);
+        }
+    }
 }
 
 impl TopicTraffic {
@@ -23,15 +37,15 @@ impl TopicTraffic {
         self.records_in.update(|sum| sum + record_count);
     }
 
-    pub fn count_read(&self, size_bytes: usize) {
-        self.bytes_out.update(|sum| sum + size_bytes as u64);
+    pub(crate) fn sent_bytes(&self) -> &SentBytes {
+        &self.bytes_out
     }
 
     fn get(&self) -> Traffic {
         Traffic {
             bytes_in: self.bytes_in.get(),
             records_in: self.records_in.get(),
-            bytes_out: self.bytes_out.get(),
+            bytes_out: self.bytes_out.0.load(Ordering::Relaxed),
         }
     }
 }

@@ -70,7 +70,7 @@ fn sizes(answer: &FetchResponse) -> Vec<usize> {
 }
 
 /// Returns the base offset of each batch, and the offset after the last batch.
-fn walk(mut records: Bytes) -> (Vec<i64>, i64) {
+pub fn walk(mut records: Bytes) -> (Vec<i64>, i64) {
     let (mut offsets, mut next) = (Vec::new(), 0);
     while !records.is_empty() {
         let header = RecordBatchHeader::parse(&records).unwrap();

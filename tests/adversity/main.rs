@@ -36,6 +36,7 @@ mod rust_client;
 mod segment_roll;
 mod settings;
 mod small_disk;
+mod tailing_fetches;
 mod tools;
 mod topics_on_full_disk;
 mod unread_replies;

@@ -228,6 +228,12 @@ pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[
     ),
 ];
 
+/// Like `ONCE_FAILED`, for `--defaults`.
+pub const ONCE_FAILED_WITH_DEFAULTS: &[(u64, &str)] = &[(
+    106_270_303,
+    "share locks did not outlast two moves in quick succession",
+)];
+
 /// The violations which mean that acknowledged records are lost or unreadable.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 /// Recovery has kept the records after the lost ones.

@@ -33,7 +33,10 @@ use crate::counts::Counts;
 use crate::fetch_session::FetchSession;
 use crate::ledger::Place;
 use crate::scenario::Report;
+use crate::shard_counts::ShardCounts;
 use crate::wire::Client;
+
+mod held_fetches;
 
 const TOPIC: &str = "throttled";
 const PARTITION_COUNT: i32 = 4;
@@ -62,6 +65,9 @@ struct Clients {
 
 pub fn run(seed: u64) -> Report {
     let mut stage = Stage::new(seed, false, None, 3);
+    // A produce request holds fetches only if it reaches several shards.
+    let leader = &mut stage.machines[stage.first_broker];
+    leader.shard_counts = ShardCounts::Fixed(2 + seed as usize % 3);
     let played = play(&mut stage);
     stage.report(played, &Counts::default())
 }
@@ -102,7 +108,11 @@ fn play(stage: &mut Stage) -> Option<()> {
     })?;
     finish(stage, &clients, Clients::check_rates)?;
     await_isr(stage, true, 3_000)?;
-    finish(stage, &clients, Clients::check_follower_reads)
+    finish(stage, &clients, Clients::check_follower_reads)?;
+    finish(stage, &clients, held_fetches::check_completed_together)?;
+    let cut = [clients.leader, lagging].map(|broker| Host(broker as u16));
+    stage.set_links(|from, to| !(cut.contains(&from) && cut.contains(&to)));
+    finish(stage, &clients, held_fetches::check_stalled_partition)
 }
 
 fn finish<F: Future<Output = ()> + 'static>(
@@ -128,6 +138,24 @@ fn batch() -> Vec<u8> {
     BatchBuilder::new()
         .record(TimestampMs(0), None, Some(&[7; VALUE_BYTES]))
         .build()
+}
+
+/// One batch for each of these partitions of each topic, with acks=all.
+fn produce_request(topics: &[&str], partitions: std::ops::Range<i32>) -> ProduceRequest {
+    let topics = topics.iter().map(|topic| {
+        let partitions = partitions.clone().map(|index| {
+            PartitionProduceData::default()
+                .with_index(index)
+                .with_records(Some(batch().into()))
+        });
+        TopicProduceData::default()
+            .with_name(topic_name(topic))
+            .with_partition_data(partitions.collect())
+    });
+    ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(2_000)
+        .with_topic_data(topics.collect())
 }
 
 impl Clients {
@@ -270,18 +298,7 @@ impl Clients {
 
     /// Appends one batch to each partition with acks=all, and returns the offset of the first.
     async fn produce(&self, client: &mut Client, partitions: std::ops::Range<i32>) -> i64 {
-        let partitions = partitions.map(|index| {
-            PartitionProduceData::default()
-                .with_index(index)
-                .with_records(Some(batch().into()))
-        });
-        let data = TopicProduceData::default()
-            .with_name(topic_name(TOPIC))
-            .with_partition_data(partitions.collect());
-        let request = ProduceRequest::default()
-            .with_acks(-1)
-            .with_timeout_ms(2_000)
-            .with_topic_data(vec![data]);
+        let request = produce_request(&[TOPIC], partitions);
         let response = client.ask(9, &request).await.unwrap();
         let results = &response.responses[0].partition_responses;
         assert!(

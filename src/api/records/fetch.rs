@@ -14,9 +14,11 @@ use futures_lite::future;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
+use super::fetch_answers::{counted, is_urgent, keep_within};
 use super::fetch_reply::{encode, refuse, refuse_each, response_of};
 use super::fetch_selection::{Consumer, Selection};
-use super::fetch_session_cache::Session;
+use super::fetch_session_cache::{Session, Sessionless};
+use super::fetch_watches::{self, Watches};
 use super::read_client;
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
@@ -27,16 +29,18 @@ use crate::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use corelog_base::metrics::{Gauge, ShardMetrics, Stage};
 use corelog_base::protocol::response;
 use corelog_io::executor;
-use corelog_shard::command::{
-    Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
-};
-use corelog_shard::long_poll::LongPoll;
+use corelog_shard::command::{Command, ReadBounds, ReadItem, ReadReply, ReadRequest};
+use corelog_shard::long_poll::{self, LongPoll};
+use corelog_shard::session_watch::NewsSize;
 
 /// The bookkeeping memory of each piece (buffer slice) of a response. It is charged to the reply budget, the memory limit for unsent
 /// responses. The record buffers that the pieces point into are charged separately, by the shards that own the partitions.
 pub(crate) const PIECE_OVERHEAD_BYTES: usize = 128;
 
-/// The most buffers in one fetch response. At this limit the response ends after a whole batch, and the client fetches the rest later.
+/// The most buffers that one fetch response takes from watches.
+const WATCHED_PIECES_MAX: usize = 4 * 1024;
+
+/// The most buffers that one fetch response reads. At this limit the response ends after a whole batch, and the client fetches the rest later.
 const READ_PIECES_MAX: usize = 16 * 1024;
 
 /// Clients (librdkafka) accept a response that exceeds `max_bytes` by this much, for everything other than records. If the headers of many
@@ -53,6 +57,8 @@ struct Fetch {
     id: RequestId,
     selection: Selection,
     session: Option<Box<Session>>,
+    /// Set for a consumer without a session that has caught up (`is_tailing`).
+    sessionless: Option<Box<Sessionless>>,
     /// The bytes that must be available before the response is sent, capped at what the response can hold.
     min_bytes: u64,
     /// The request's `max_bytes`, capped by `fetch.max.bytes` and by the client's fetch quota.
@@ -92,7 +98,7 @@ pub fn dispatch(
     let mut fetch = Fetch::new(context.clone(), id, request, None, held);
     // The result can be ignored: the connection checked that the reply budget has free bytes before it dispatched the request.
     let _has_room = fetch.reserve_reply_bytes();
-    let first_round = fetch.first_round();
+    let first_round = fetch.ask(fetch.enough_bytes());
     Box::pin(fetch.complete(first_round, poll_ended))
 }
 
@@ -117,21 +123,21 @@ async fn fetch_with_session(
         fetch.held.settle(REPLY_GRANT_BYTES_MIN);
         fetch.max_bytes = fetch.asked_bytes().min(REPLY_GRANT_BYTES_MIN);
     }
-    let first_round = fetch.first_round();
+    let first_round = fetch.ask(fetch.enough_bytes());
     fetch.complete(first_round, poll_ended).await
 }
 
 /// One read of all selected partitions, in flight.
 struct Round {
     asked: Asked<ReadReply>,
-    item_count: usize,
+    /// The answers that needed no message.
+    answers: Vec<Option<ReadReply>>,
 }
 
 impl Round {
-    async fn answers(self) -> Vec<Option<ReadReply>> {
-        let mut answers: Vec<_> = (0..self.item_count).map(|_| None).collect();
-        self.asked.collect_into(&mut answers).await;
-        answers
+    async fn answers(mut self) -> Vec<Option<ReadReply>> {
+        self.asked.collect_into(&mut self.answers).await;
+        self.answers
     }
 }
 
@@ -165,7 +171,12 @@ impl Fetch {
         } else {
             min_bytes(request.min_bytes, response_bytes_max, room_bytes)
         };
+        let is_watched = session.is_none() && context.is_tailing.get() && min_bytes > 0;
+        let sessionless = is_watched
+            .then(|| context.fetch_session.begin_sessionless(&selection.asked))
+            .flatten();
         Self {
+            sessionless,
             min_bytes,
             response_bytes_max,
             max_bytes: 0,
@@ -185,19 +196,12 @@ impl Fetch {
             .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
     }
 
-    /// Starts the first read of the partitions. Returns `None` if the fetch should instead begin with the long poll, because its consumer has
-    /// caught up (`is_tailing`) and a read would probably wake the partitions' shards for nothing. A fetch in a fetch session always reads
-    /// first, because it reads only the partitions that have changed.
-    fn first_round(&mut self) -> Option<Round> {
-        let waits_first =
-            self.session.is_none() && self.context.is_tailing.get() && self.min_bytes == 1;
-        (!waits_first).then(|| self.ask(self.enough_bytes()))
-    }
-
     /// Adds the fetch session's partitions that have changed since their last read to `self.selection`, the partitions to read.
     /// If `poll` is a waiting long poll, later records in the session's other partitions count towards its `min_bytes`.
     fn select_changed(&mut self, poll: Weak<LongPoll>) {
-        if let Some(session) = &mut self.session
+        if let Some(sessionless) = &self.sessionless {
+            sessionless.watches.wait_in(poll);
+        } else if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)
         {
             let consumer = self.selection.consumer();
@@ -222,28 +226,37 @@ impl Fetch {
         true
     }
 
-    /// Sends a read to the owning shards. A shard returns its records if it has at least `min_bytes`, and otherwise only reports their size
-    /// ("counts" them). If there are several shards, a shard whose records exceed its share of `max_bytes` also only reports their size.
+    /// Takes the answers that the watches have, and sends a read of the other partitions to their
+    /// shards. A shard returns its records if it has at least `min_bytes`, and otherwise only reports
+    /// their size ("counts" them). It also only counts records that exceed its share of `max_bytes`.
     fn ask(&mut self, min_bytes: u64) -> Round {
-        if let Some(session) = &mut self.session {
-            session.partitions.watch(&self.context, &self.selection);
-        }
+        let (context, items) = (&self.context, &self.selection.asked);
+        let mut answers: Vec<_> = items.iter().map(|_| None).collect();
+        let room = NewsSize {
+            bytes: self.max_bytes,
+            piece_count: WATCHED_PIECES_MAX,
+        };
+        let taken = watches(&mut self.session, &mut self.sessionless)
+            .map(|watches| {
+                fetch_watches::answer(context, watches, items, min_bytes, room, &mut answers)
+            })
+            .unwrap_or_default();
         let mut by_owner = ByOwner::default();
-        for (index, item) in self.selection.asked.iter().enumerate() {
-            by_owner.push(self.context.shard.router(), item.partition, index, *item);
+        for (index, item) in items.iter().enumerate() {
+            if answers[index].is_none() {
+                by_owner.push(context.shard.router(), item.partition, index, *item);
+            }
         }
-        let bounds = match by_owner.len() {
-            0 | 1 => ReadBounds::Whole {
+        let bounds = match (by_owner.len(), taken.bytes) {
+            (0, _) | (1, 0) => ReadBounds::Whole {
                 max_bytes: self.max_bytes,
             },
-            owner_count => ReadBounds::Share {
-                share_bytes: self.max_bytes / owner_count,
+            (owner_count, taken_bytes) => ReadBounds::Share {
+                share_bytes: (self.max_bytes - taken_bytes) / owner_count,
             },
         };
-        Round {
-            asked: self.read(by_owner, min_bytes, |_| bounds),
-            item_count: self.selection.asked.len(),
-        }
+        let asked = self.read(by_owner, min_bytes, |_| bounds);
+        Round { asked, answers }
     }
 
     /// Sends one read request to each shard in `by_owner`. `bounds(n)` returns the size limits for the n-th of those shards.
@@ -271,15 +284,11 @@ impl Fetch {
 
     async fn complete(
         mut self,
-        first_round: Option<Round>,
+        first_round: Round,
         poll_ended: impl Future<Output = ()>,
     ) -> Result<Reply, response::ResponseError> {
         let mut poll_ended = pin!(poll_ended);
-        let mut has_asked = first_round.is_some();
-        let mut answers = match first_round {
-            Some(round) => round.answers().await,
-            None => Vec::new(),
-        };
+        let mut answers = first_round.answers().await;
         let mut must_wait = !self.is_enough(&answers);
         let (mut waited, mut may_wait_for_download) = (Duration::ZERO, true);
         loop {
@@ -297,11 +306,8 @@ impl Fetch {
                 self.select_changed(Weak::new());
                 // If unsent responses fill the reply budget, respond without records. The client's next fetch then waits for free budget.
                 if !self.reserve_reply_bytes() {
-                    // Make the next fetch read at once. If it long-polled first, the reply budget could be full again by the time it reads.
-                    self.context.is_tailing.set(false);
-                    // The response still needs each partition's offsets and errors. Ask the shards for them, without reading records, if there
-                    // was no first read or if the fetch session may have added partitions since.
-                    if !has_asked || self.session.is_some() {
+                    // The session may have added partitions, whose offsets and errors the response needs.
+                    if self.session.is_some() {
                         self.max_bytes = 0;
                         self.context.shard.router().ready().await;
                         answers = self.ask(u64::MAX).answers().await;
@@ -321,7 +327,7 @@ impl Fetch {
             // The client's `max_wait_ms` was too short for the remote store, so wait longer. A record in any partition ends this wait.
             let wait = Duration::from_millis(self.context.config().remote_log.fetch_max_wait_ms);
             (self.min_bytes, self.max_wait) = (1, wait.saturating_sub(waited));
-            (must_wait, has_asked) = (!self.max_wait.is_zero(), true);
+            must_wait = !self.max_wait.is_zero();
         }
     }
 
@@ -355,17 +361,27 @@ impl Fetch {
         let _waiting = WaitingFetch::new(shard.metrics().clone());
         let waiting_since = shard.clock().monotonic();
         let (reply, wakeup) = shard.router().open_call();
-        let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
-        if let Some(session) = &mut self.session {
-            session.partitions.unwatch_selected();
+        let mut poll = LongPoll::new(self.enough_bytes(), reply);
+        let partition_count = (self.session.as_ref())
+            .map_or(self.selection.asked.len(), |session| {
+                session.partitions.count()
+            });
+        if partition_count > 1 {
+            poll = long_poll::of_several_partitions(poll);
         }
+        let poll = Arc::new(poll);
         self.select_changed(Arc::downgrade(&poll));
         if self.selection.has_refusal() {
             return Duration::ZERO;
         }
         let mut by_owner = ByOwner::default();
+        let mut watches = watches(&mut self.session, &mut self.sessionless);
         for (index, item) in self.selection.asked.iter().enumerate() {
-            by_owner.push(shard.router(), item.partition, index, *item);
+            let is_watched = (watches.as_deref_mut())
+                .is_some_and(|watches| fetch_watches::keep_for_poll(watches, index, item));
+            if !is_watched {
+                by_owner.push(shard.router(), item.partition, index, *item);
+            }
         }
         let wakeup = async {
             shard.router().ready().await;
@@ -432,6 +448,7 @@ impl Fetch {
             id,
             selection,
             session,
+            sessionless,
             mut held,
             ..
         } = self;
@@ -445,6 +462,7 @@ impl Fetch {
         if sent_bytes >= TAILING_RESPONSE_BYTES_MAX {
             context.is_tailing.set(false);
         }
+        context.fetch_session.park_sessionless(sessionless);
         let mut response = response_of(&context, id.version, selection, answers);
         if let Some(mut session) = session {
             session
@@ -464,41 +482,22 @@ impl Fetch {
     }
 }
 
+fn watches<'a>(
+    session: &'a mut Option<Box<Session>>,
+    sessionless: &'a mut Option<Box<Sessionless>>,
+) -> Option<&'a mut dyn Watches> {
+    match (session, sessionless) {
+        (Some(session), _) => Some(&mut session.partitions),
+        (None, Some(sessionless)) => Some(&mut sessionless.watches),
+        (None, None) => None,
+    }
+}
+
 /// Caps the request's `min_bytes` at the response's `max_bytes` and at `room_bytes`, the sum of all `partition_max_bytes`. So a fetch never
 /// waits for more bytes than its response can hold.
 fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
     min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
-}
-
-/// Whether a partition has a result that the client must see at once: an error, a diverging epoch or a preferred read replica.
-fn is_urgent(answers: &[Option<ReadReply>]) -> bool {
-    answers.iter().flatten().any(|answer| match answer {
-        Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
-        // OFFSET_NOT_AVAILABLE is not urgent: the long poll can wait for the high watermark of a new leader or of a follower to advance.
-        Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
-    })
-}
-
-/// The results of the partitions for which the shard reported the size of available records without reading them.
-fn counted(answers: &[Option<ReadReply>]) -> impl Iterator<Item = &ReadDone> {
-    let done = answers.iter().flatten().flatten();
-    done.filter(|it| it.unread.bytes > 0)
-}
-
-/// Drops the records of partitions that do not fit in `max_bytes`. A partition's first batch can turn out larger than expected.
-fn keep_within(max_bytes: usize, answers: &mut [Option<ReadReply>]) {
-    let mut left_bytes = max_bytes;
-    let mut is_first = true;
-    for done in answers.iter_mut().flatten().flatten() {
-        if done.records_bytes > left_bytes && !is_first {
-            done.records.clear();
-            done.aborted.clear();
-            done.records_bytes = 0;
-        }
-        is_first &= done.records_bytes == 0;
-        left_bytes = left_bytes.saturating_sub(done.records_bytes);
-    }
 }
 
 /// Counts a fetch in the `FetchesWaiting` gauge until dropped, so the gauge stays correct if the client disconnects during the wait.
@@ -521,39 +520,7 @@ impl Drop for WaitingFetch {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
-    use corelog_base::model::Offset;
-
-    fn answer(records_bytes: usize) -> Option<ReadReply> {
-        let records = Bytes::from(vec![0; records_bytes]);
-        Some(Ok(ReadDone {
-            last_stable_offset: corelog_base::model::Offset::ZERO,
-            aborted: Vec::new(),
-            high_watermark: Offset::ZERO,
-            log_start: Offset::ZERO,
-            records: [records].into_iter().collect(),
-            records_bytes,
-            unread: Default::default(),
-            diverging_epoch: None,
-            preferred_replica: None,
-        }))
-    }
-
-    fn kept(max_bytes: usize, sizes: &[usize]) -> Vec<usize> {
-        let mut answers: Vec<_> = sizes.iter().map(|bytes| answer(*bytes)).collect();
-        keep_within(max_bytes, &mut answers);
-        let done = answers.iter().flatten().flatten();
-        done.map(|it| it.records_bytes).collect()
-    }
-
-    #[test]
-    fn only_the_first_partition_with_records_may_exceed_max_bytes() {
-        assert_eq!(kept(100, &[0, 150, 10, 10]), [0, 150, 0, 0]);
-        assert_eq!(kept(100, &[60, 50, 40, 1]), [60, 0, 40, 0]);
-        assert_eq!(kept(100, &[60, 40]), [60, 40]);
-    }
 
     #[test]
     fn min_bytes_is_capped_at_what_fits_in_the_response() {

@@ -30,7 +30,7 @@ pub struct Position {
 }
 
 /// The kind of client that fetches, and its isolation level.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Consumer {
     pub client: ReadClient,
     pub isolation: IsolationLevel,

@@ -4,15 +4,16 @@
 //! reads only the active partitions, so its cost depends on how many have changed.
 //!
 //! ```text
-//!            the client's offset is the high watermark of the last read
+//!            the client's offset is the end of the last read
 //!   active  ----------------------------------------------------------->  watched
 //!           <-----------------------------------------------------------
 //!            the owner reported a change, or the client moved elsewhere
 //! ```
 //!
-//! Before each read, the session asks the owning shard to watch the partition, in the same batch of messages. So a consumer that keeps up
-//! waits without a message to any shard, and then reads only from the shards that reported a change. A partition stays active while it has
-//! an error or records that the client has not moved past, and each response repeats that error or those records.
+//! Before each read, the session asks the owning shard to watch the partition, in the same batch of
+//! messages. The watch then delivers the partition's new records (`fetch_watches`). A partition stays
+//! active while it has an error or records that the client has not moved past, and each response
+//! repeats that error or those records.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -25,20 +26,20 @@ use kafka_protocol::protocol::StrBytes;
 use slab::Slab;
 
 use super::fetch_selection::{Consumer, Position, Selection, room_bytes};
+use super::fetch_watches::Watches;
 use crate::context::ApiContext;
-use crate::owners::{ByOwner, Few};
+use crate::owners::Few;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, PartitionIndex, TopicId};
 use corelog_base::protocol::fetch_response::{FetchedPartition, FetchedTopic};
 use corelog_io::clock::Monotonic;
 use corelog_metadata::Acls;
-use corelog_shard::command::Command;
 use corelog_shard::long_poll::LongPoll;
-use corelog_shard::session_watch::{SessionChanges, Watch};
+use corelog_shard::session_watch::{SessionChanges, Watch, is_quiet_at};
 
 /// The memory charged for each partition of a session, in addition to the length of its topic's name. It covers the `Entry`, its nodes in
 /// the session's two B-trees, its `Watch` and the waiter on the owning shard, with the spare capacity of each.
-const SESSION_PARTITION_BYTES: usize = 384;
+pub(super) const SESSION_PARTITION_BYTES: usize = 512;
 
 /// A session reads all its partitions this often. This is only a safety net, which bounds the delay if a shard fails to report a change.
 const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -64,15 +65,15 @@ struct Entry {
     last_sent: Option<PartitionOffsets>,
     /// The partition's place in the session's read order. A fetch reads the partitions with lower ranks first.
     rank: u64,
-    /// The request to the owning shard to report this partition's next change. Set just before a read, and cleared when a change is reported.
+    /// The request to the owning shard to report this partition's next change. Set just before a read.
     watch: Option<Arc<Watch>>,
 }
 
 impl Entry {
-    /// Whether a read at the client's position would find nothing new, assuming that the owning shard has reported no change.
+    /// Whether a read at the client's position would find nothing new.
     fn is_idle(&self) -> bool {
-        let high_watermark = self.last_sent.map(|offsets| offsets.high_watermark);
-        self.watch.is_some() && high_watermark == Some(self.position.offset)
+        let watch = self.watch.as_ref().filter(|_| self.last_sent.is_some());
+        watch.is_some_and(|watch| is_quiet_at(watch, self.position.offset))
     }
 }
 
@@ -83,6 +84,9 @@ pub struct SessionPartitions {
     active: BTreeMap<u64, usize>,
     /// The keys in `entries` of the partitions that `select` last returned, in the same order.
     selected: Few<usize>,
+    /// Those of `selected` that are not rejected: the keys of `Selection::asked`.
+    asked: Few<usize>,
+    consumer: Consumer,
     /// The topic that the last request named last, which the next one probably names again.
     last_topic: Option<Rc<SessionTopic>>,
     next_rank: u64,
@@ -120,6 +124,8 @@ impl SessionPartitions {
             keys: BTreeMap::new(),
             active: BTreeMap::new(),
             selected: Few::new(),
+            asked: Few::new(),
+            consumer: Consumer::default(),
             last_topic: None,
             next_rank: 0,
             changes: SessionChanges::default(),
@@ -180,8 +186,7 @@ impl SessionPartitions {
         let changed = self.changes.take(poll);
         for &key in &changed {
             // The partition may have left the session. If another partition has reused its key, that partition gets one harmless extra read.
-            if let Some(entry) = self.entries.get_mut(key) {
-                entry.watch = None;
+            if let Some(entry) = self.entries.get(key) {
                 self.active.insert(entry.rank, key);
             }
         }
@@ -190,7 +195,8 @@ impl SessionPartitions {
 
     /// Returns the partitions that the fetch must read (the active ones), in read order.
     pub fn select(&mut self, context: &ApiContext, version: i16, consumer: Consumer) -> Selection {
-        if context.follow_acls(&mut self.acls) {
+        let is_other_consumer = std::mem::replace(&mut self.consumer, consumer) != consumer;
+        if context.follow_acls(&mut self.acls) || is_other_consumer {
             self.activate_all();
         }
         self.selected = self.active.values().copied().collect();
@@ -203,34 +209,14 @@ impl SessionPartitions {
             let positions = keys.iter().map(|key| entries[*key].position);
             selection.add_topic(context, version, topic.name.clone(), topic.id, positions);
         }
-        selection
-    }
-
-    /// Asks the owning shards to report the next change of each partition in `selection`, which must be the latest selection. Call this just
-    /// before a read.
-    pub fn watch(&mut self, context: &ApiContext, selection: &Selection) {
-        let (shard, mut by_owner) = (&context.shard, ByOwner::default());
+        self.asked.clear();
         for (&key, item) in self.selected.iter().zip(selection.items_by_slot()) {
-            let watch = &mut self.entries[key].watch;
-            *watch = item.map(|_| self.changes.watch(key));
-            if let Some((item, watch)) = item.zip(watch.as_ref()) {
-                by_owner.push(
-                    shard.router(),
-                    item.partition,
-                    key,
-                    (item, Arc::downgrade(watch)),
-                );
+            match item {
+                Some(_) => self.asked.push(key),
+                None => self.entries[key].watch = None,
             }
         }
-        by_owner.tell(|owner, watches| shard.tell(owner, Command::WatchChanges(watches)));
-    }
-
-    /// Cancels the change reports for the partitions that `select` last returned. The long poll registers for those partitions separately, so
-    /// their new bytes would otherwise count twice towards `min_bytes`.
-    pub fn unwatch_selected(&mut self) {
-        for &key in &self.selected {
-            self.entries[key].watch = None;
-        }
+        selection
     }
 
     /// Ends a fetch by making its response incremental: removes the partitions with no records, no error and unchanged offsets from `topics`.
@@ -283,10 +269,12 @@ impl SessionPartitions {
         self.room_bytes -= room_bytes(entry.position.max_bytes);
         self.room_bytes += room_bytes(position.max_bytes);
         let before = std::mem::replace(&mut entry.position, position);
-        if position.differs_only_in_offset(before) && entry.is_idle() {
+        if !position.differs_only_in_offset(before) {
+            entry.watch = None;
+        }
+        if entry.is_idle() {
             self.active.remove(&entry.rank);
         } else {
-            entry.watch = None;
             self.active.insert(entry.rank, key);
         }
     }
@@ -306,6 +294,16 @@ impl SessionPartitions {
         let rank = std::mem::replace(&mut self.entries[key].rank, self.next_rank);
         self.active.remove(&rank);
         self.active.insert(self.next_rank, key);
+    }
+}
+
+impl Watches for SessionPartitions {
+    fn watch_of(&mut self, index: usize) -> &mut Option<Arc<Watch>> {
+        &mut self.entries[self.asked[index]].watch
+    }
+
+    fn new_watch(&self, index: usize) -> Arc<Watch> {
+        self.changes.watch(self.asked[index])
     }
 }
 

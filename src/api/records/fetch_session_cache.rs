@@ -12,6 +12,8 @@
 //! Two limits apply: `max.incremental.fetch.session.cache.slots` sessions on the broker, and the memory that all shards have for
 //! sessions. At either limit the shard evicts its stale sessions, least recently used first. If that is not enough, a new session is declined,
 //! and a session that has grown is evicted.
+//!
+//! The watches of consumers without a session use the same memory, while at least half of it is free.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -24,9 +26,11 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
 use super::fetch_selection::TOPIC_IDS_FROM;
-use super::fetch_session::{SessionPartitions, memory_bytes_max};
+use super::fetch_session::{SESSION_PARTITION_BYTES, SessionPartitions, memory_bytes_max};
+use super::fetch_watches::ConnectionWatches;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_io::clock::Monotonic;
+use corelog_shard::command::ReadItem;
 use corelog_shard::share_sessions::{SessionOwner, ShareSessions};
 
 /// The session id of a fetch without a session.
@@ -72,6 +76,8 @@ struct Budget {
 pub struct ConnectionSession {
     cache: Rc<SessionCache>,
     parked: Cell<Option<ParkedKey>>,
+    /// The watches of a consumer without a session, between its fetches.
+    sessionless: Cell<Option<Box<Sessionless>>>,
     /// Identifies this connection as the owner of share sessions (KIP-932). Set when the connection opens its first one.
     share_owner: std::cell::OnceCell<SessionOwner>,
 }
@@ -82,6 +88,19 @@ pub struct Session {
     next_epoch: i32,
     uses_topic_ids: bool,
     reservation: Reservation,
+}
+
+/// The watches of a consumer without a session, and their memory, which is released on drop.
+pub(super) struct Sessionless {
+    pub watches: ConnectionWatches,
+    slots: SessionSlots,
+    bytes: usize,
+}
+
+impl Drop for Sessionless {
+    fn drop(&mut self) {
+        (self.slots.0.used_bytes).fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 /// One fetch session's slot (`max.incremental.fetch.session.cache.slots`) and memory. Both are released on drop.
@@ -188,6 +207,7 @@ impl SessionCache {
         Rc::new(ConnectionSession {
             cache: self.clone(),
             parked: Cell::new(None),
+            sessionless: Cell::new(None),
             share_owner: std::cell::OnceCell::new(),
         })
     }
@@ -271,6 +291,37 @@ impl ConnectionSession {
             None if request.session_epoch == INITIAL_EPOCH => Ok(None),
             None => Err(self.evict(session)),
         }
+    }
+
+    /// Returns the watches for a fetch of `items` without a session, if there is memory for them.
+    /// The caller owns them until [`Self::park_sessionless`].
+    pub(super) fn begin_sessionless(&self, items: &[ReadItem]) -> Option<Box<Sessionless>> {
+        let Budget {
+            slots, bytes_max, ..
+        } = &*self.cache.budget;
+        let mut sessionless = self.sessionless.take().unwrap_or_else(|| {
+            Box::new(Sessionless {
+                watches: ConnectionWatches::default(),
+                slots: slots.clone(),
+                bytes: 0,
+            })
+        });
+        let bytes = items.len() * SESSION_PARTITION_BYTES;
+        if bytes != sessionless.bytes {
+            let resize = |used_bytes: usize| {
+                Some(used_bytes - sessionless.bytes + bytes).filter(|sum| *sum <= bytes_max / 2)
+            };
+            let used_bytes = &slots.0.used_bytes;
+            (used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resize)).ok()?;
+            sessionless.bytes = bytes;
+        }
+        sessionless.watches.select(items);
+        Some(sessionless)
+    }
+
+    /// Keeps the watches for the connection's next fetch. `None` cancels those that it has.
+    pub(super) fn park_sessionless(&self, sessionless: Option<Box<Sessionless>>) {
+        self.sessionless.set(sessionless);
     }
 
     /// Keeps the session for the connection's next fetch.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
 
-use super::produce_copies;
 use super::produce_reply::{Refusal, Results, Slot, add_topic, respond};
 use super::produce_request::Produce;
+use super::{held_fetches, produce_copies};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
 use crate::owners::ByOwner;
@@ -108,7 +108,7 @@ pub(crate) fn start(
         }
     }
     let sent_at = context.shard.clock().monotonic();
-    let asked = by_owner.ask(|owner, items| {
+    let mut asked = by_owner.ask(|owner, items| {
         context.shard.call(owner, |reply| {
             Command::Append(
                 AppendRequest {
@@ -122,8 +122,13 @@ pub(crate) fn start(
             )
         })
     });
+    let joined = asked.take_joined();
+    let replied = joined.map(|joined| held_fetches::until_replied(&context.shard, joined));
     let (acks, context) = (request.acks, context.clone());
     Box::pin(async move {
+        if let Some(replied) = replied {
+            replied.await;
+        }
         asked
             .for_each(|index, answer| {
                 results.slots[index].answer =

@@ -1,6 +1,6 @@
 //! The sending ends of the queues from one executor to the other executors.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::atomic::Ordering;
 
@@ -46,6 +46,9 @@ pub(super) struct TargetQueue<T: Send + 'static> {
     /// Messages that were pushed since the last flush, or that the last flush could not send because the queue had no free slot.
     pending: RefCell<Vec<T>>,
     waiting: Waiting,
+    /// Whether `waiting` was at the limit when this executor last saw it. The receiver only lowers
+    /// it, so checking a queue with room touches no memory that another core writes.
+    was_full: Cell<bool>,
     room: Event,
 }
 
@@ -55,12 +58,17 @@ impl<T: Send + 'static> TargetQueue<T> {
             sender,
             pending: RefCell::default(),
             waiting,
+            was_full: Cell::new(false),
             room: Event::new(),
         }
     }
 
     fn is_full(&self) -> bool {
-        self.waiting.load(Ordering::Acquire) >= MESH_QUEUE_MESSAGES_MAX
+        if self.was_full.get() {
+            let waiting_count = self.waiting.load(Ordering::Acquire);
+            self.was_full.set(waiting_count >= MESH_QUEUE_MESSAGES_MAX);
+        }
+        self.was_full.get()
     }
 
     /// Sends the pending messages as one batch. Returns false if they are still pending because the queue has no free slot.
@@ -129,7 +137,8 @@ impl<T: Send + 'static> Outbox<T> {
     /// The requests that `target` has in flight bound the number of responses.
     pub fn push_answer(&self, target: usize, message: T) {
         let queue = self.queue(target);
-        queue.waiting.fetch_add(1, Ordering::Relaxed);
+        let waiting_count = queue.waiting.fetch_add(1, Ordering::Relaxed) + 1;
+        queue.was_full.set(waiting_count >= MESH_QUEUE_MESSAGES_MAX);
         queue.pending.borrow_mut().push(message);
         self.0.pushed.raise();
     }

@@ -15,18 +15,30 @@ use corelog_io::planted::Planted;
 use corelog_partition::leader::Acks;
 use corelog_partition::replica;
 
+/// The read path's part in a commit.
+pub trait DeliversRecords {
+    /// Gives the new records to the watches among `waiters`. Leaves only the long polls to wake.
+    fn deliver(&self, partition: &HostedPartition, waiters: &mut Vec<DataWaiter>);
+}
+
 pub struct Replies {
     context: Rc<ShardContext>,
     continuing: Rc<ContinuingProducers>,
+    deliveries: Rc<dyn DeliversRecords>,
     /// Empty. Keeps the memory of the previous `advance`.
     spare: Cell<HostedProgress>,
 }
 
 impl Replies {
-    pub fn new(context: &Rc<ShardContext>, continuing: &Rc<ContinuingProducers>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        continuing: &Rc<ContinuingProducers>,
+        deliveries: Rc<dyn DeliversRecords>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             continuing: continuing.clone(),
+            deliveries,
             spare: Cell::default(),
         })
     }
@@ -37,13 +49,20 @@ impl Replies {
         let mut progress = self.spare.take();
         replica::advance(&mut partition.replica_mut(), &mut progress);
         partition.changes().notify();
+        let mut countdown = None;
+        if !progress.waiters.is_empty() {
+            // Deliver first, so that a fetch that follows an ack finds the acknowledged records.
+            self.deliveries.deliver(partition, &mut progress.waiters);
+            countdown = progress.acks.first().and_then(AppendToken::countdown);
+        }
         for token in progress.acks.drain(..) {
             self.acknowledge(partition, token);
         }
-        progress
-            .waiters
-            .drain(..)
-            .for_each(|waiter| self.wake(&waiter));
+        for waiter in progress.waiters.drain(..) {
+            if !(countdown.as_ref()).is_some_and(|countdown| waiter.is_held_by(countdown)) {
+                self.wake(&waiter);
+            }
+        }
         partition.streams().notify();
         let needs_sync = progress.needs_sync;
         self.spare.set(progress);

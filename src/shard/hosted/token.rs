@@ -2,9 +2,11 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::command::{AppendReply, PartitionError};
 use crate::context::ShardContext;
+use crate::countdown::Countdown;
 use crate::reply_group::ReplySlot;
 use crate::unanswered_batches::BatchCost;
 use corelog_base::metrics::{Gauge, Stage};
@@ -75,6 +77,11 @@ impl AppendToken {
     /// Whether the batch came from a producer whose connection has closed.
     pub fn is_abandoned(&self) -> bool {
         !self.is_of_broker() && self.slot.is_abandoned()
+    }
+
+    /// The countdown of the batch's request, if that has batches for other shards too.
+    pub(crate) fn countdown(&self) -> Option<Arc<Countdown>> {
+        self.slot.countdown()
     }
 
     pub fn with_growth(self, growth: Option<Permit>) -> Self {

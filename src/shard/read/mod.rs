@@ -6,6 +6,7 @@
 //! After a crash: nothing to recover, because reads change nothing.
 
 mod count;
+pub(super) mod deliveries;
 mod empty_batches;
 mod follower_position;
 pub(super) mod lookups;

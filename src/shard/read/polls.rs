@@ -6,15 +6,14 @@ use std::sync::Weak;
 
 use crate::command::{PartitionError, ReadItem, WatchItem};
 use crate::context::ShardContext;
-use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::long_poll::{DataWaiter, LongPoll};
 use crate::read::count::counted_bytes;
+use crate::read::deliveries::Deliveries;
 use crate::read::position::check_position;
 use crate::read::remote_cursors::{RemoteCursors, Supply};
 use crate::session_watch::Watch;
-use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_partition::fetch_waiters::WaitsForBytes;
 
@@ -26,6 +25,7 @@ pub struct Polls {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     cursors: Rc<RemoteCursors>,
+    deliveries: Rc<Deliveries>,
     has_had_watches: Cell<bool>,
 }
 
@@ -35,12 +35,14 @@ impl Polls {
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
         cursors: &Rc<RemoteCursors>,
+        deliveries: &Rc<Deliveries>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
             cursors: cursors.clone(),
+            deliveries: deliveries.clone(),
             has_had_watches: Cell::new(false),
         })
     }
@@ -80,30 +82,23 @@ impl Polls {
         true
     }
 
-    /// Registers a fetch session's watch until the partition's next change. If a read at the high watermark would fail, the watch fires at once.
+    /// Opens a consumer's watch. If a read at the partition's end would fail, closes it at once.
     pub fn watch_changes(&self, item: &ReadItem, watch: Weak<Watch>) {
-        let mut waiter = DataWaiter::Watch(watch);
-        let is_valid = |partition: &Rc<HostedPartition>| {
-            let at_end = ReadItem {
-                offset: partition.replica().high_watermark(),
-                last_fetched_epoch: LeaderEpoch::UNKNOWN,
-                ..*item
-            };
-            matches!(check_position(partition, &at_end, &self.context), Ok(None))
-        };
-        let Some(partition) = self.table.get(item.partition).filter(is_valid) else {
-            return waiter.note_change();
-        };
         self.has_had_watches.set(true);
-        let room_bytes = item.max_bytes.max(1) as u64;
-        partition
-            .replica_mut()
-            .wait_for_data(waiter, room_bytes, item.isolation);
+        match self.table.get(item.partition) {
+            Some(partition) => self.deliveries.open(&partition, item, watch),
+            None => DataWaiter::Watch(watch).note_change(),
+        }
+    }
+
+    pub fn tick(&self) {
+        self.report_lost_contact();
+        self.deliveries.expire();
     }
 
     /// Fires the fetch sessions' watches on leaders that have lost contact with the cluster, so that their consumers look for a new leader. The
     /// broker's lease expires without an event, so this runs on every tick. It looks at partitions only while the shard has no lease.
-    pub fn report_lost_contact(&self) {
+    fn report_lost_contact(&self) {
         let context = &self.context;
         if !self.has_had_watches.get() || context.no_election_possible() || context.holds_lease() {
             return;

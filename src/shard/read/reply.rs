@@ -21,7 +21,6 @@ pub fn nothing() -> ByteRun {
 pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
     let replica = partition.replica();
     Reached::ReadFromFollower.count_if(!run.is_empty() && replica.follower().is_some());
-    partition.traffic().count_read(run.len());
     ReadDone {
         high_watermark: replica.high_watermark(),
         last_stable_offset: replica.last_stable_offset(),
@@ -41,6 +40,21 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
 
 /// Like `done`, with the aborted transactions that a `read_committed` consumer must filter out of `run`.
 pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) -> ReadDone {
+    counted(partition, uncounted_with_records(partition, item, run))
+}
+
+/// Adds the records to the topic's traffic.
+pub fn counted(partition: &HostedPartition, done: ReadDone) -> ReadDone {
+    partition.traffic().sent_bytes().add(done.records_bytes);
+    done
+}
+
+/// `with_records` for records that the consumer may never fetch.
+pub fn uncounted_with_records(
+    partition: &HostedPartition,
+    item: &ReadItem,
+    run: ByteRun,
+) -> ReadDone {
     let replica = partition.replica();
     let is_copied = replica
         .log()
@@ -64,7 +78,7 @@ pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) 
 }
 
 /// The offset after the last batch of `run`.
-fn end_offset(run: &ByteRun) -> Option<Offset> {
+pub fn end_offset(run: &ByteRun) -> Option<Offset> {
     let (mut cursor, mut position, mut end) = (run.cursor(), run.start(), None);
     let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
     while cursor.copy_at(position, &mut bytes) {

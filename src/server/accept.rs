@@ -1,5 +1,5 @@
-//! Runs one shard's part of the client listeners. The shard accepts connections, rejects connections over the limit, and closes connections
-//! that time out.
+//! Runs one shard's part of the client listeners. The shard accepts connections, rejects those over a limit, and passes the others to the
+//! shard with the fewest (`shard_choice`). It serves the connections that it gets, and closes those that time out.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -13,6 +13,7 @@ use crate::handshake;
 use crate::in_flight::ShardQuota;
 use crate::login::Login;
 use crate::pending_logins::PendingLogins;
+use crate::per_ip::CountedConnection;
 use crate::roster::{OpenConnections, SweepLimits};
 use corelog_api::context::ApiContext;
 use corelog_api::reply_budget::ShardReplies;
@@ -25,9 +26,13 @@ use corelog_io::executor::{self, Task};
 use corelog_io::net::{Accepted, Listener};
 use corelog_io::recv::RecvPool;
 use corelog_shard::runtime::Shard;
+use corelog_shard::shared_budgets::lendable_bytes;
 
 /// How long a listener pauses after `accept` has failed, for example for lack of file descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
+
+/// How long a listener pauses while the queue of the shard with the fewest connections is full.
+const FULL_QUEUE_PAUSE: Duration = Duration::from_millis(2);
 
 /// The interval at which the shard checks its connections for timeouts.
 const SWEEP_MS: u64 = 250;
@@ -51,10 +56,17 @@ const UNANSWERED_MAX: Duration = Duration::from_secs(1);
 
 pub struct Server {
     state: Rc<State>,
-    /// One accept task per listener. Each task owns its listener.
+    /// Two tasks per listener: one owns the listener and accepts, and one serves the connections that this shard gets.
     accepting: RefCell<Vec<Task<()>>>,
     /// The task that runs `free_request_memory`. It ends when the server is dropped.
     _freeing: Task<()>,
+}
+
+/// A connection that is within all limits, and that no shard serves yet.
+pub(super) struct NewConnection {
+    accepted: Accepted,
+    /// Count the connection for the limits of the broker, of its address and of its listener.
+    permits: (DescriptorPermit, CountedConnection, DescriptorPermit),
 }
 
 struct State {
@@ -104,7 +116,10 @@ impl Server {
         let state = Rc::new(State {
             shard,
             roster: OpenConnections::default(),
-            quota: ShardQuota::new(memory.request_bytes),
+            quota: ShardQuota::new(memory.request_bytes).borrowing_from(
+                rules.large_requests.clone(),
+                lendable_bytes(memory.request_bytes, rules.shard_count),
+            ),
             replies: ShardReplies::with_limits(REPLY_BYTES_PER_CONNECTION_MAX, memory.reply_bytes),
             pool: RecvPool::new(memory.free_buffers_bytes),
             descriptors,
@@ -127,8 +142,14 @@ impl Server {
 
     /// Starts accepting connections on `listener`.
     pub fn listen(&self, listener: Listener, context: ApiContext) {
-        let accepting = executor::spawn_local(self.state.clone().accept(listener, context));
-        self.accepting.borrow_mut().push(accepting);
+        let index = (self.state.shard.config().listeners.iter())
+            .position(|configured| configured.name == *context.listener)
+            .expect("every listener is configured");
+        let tasks = [
+            executor::spawn_local(self.state.clone().serve(index, context)),
+            executor::spawn_local(self.state.clone().accept(index, listener)),
+        ];
+        self.accepting.borrow_mut().extend(tasks);
     }
 
     /// Stops accepting connections and waits up to `limit` until all received requests are answered. Then closes the connections and the
@@ -139,9 +160,11 @@ impl Server {
             roster,
             quota,
             is_draining,
+            rules,
             ..
         } = &*self.state;
         is_draining.set(true);
+        rules.shard_choice.close(shard.router().me());
         let started = shard.clock().monotonic();
         while (quota.used_bytes() > 0 || quota.used_requests() > 0)
             && shard.clock().monotonic().since(started) < limit
@@ -157,12 +180,8 @@ impl Server {
 }
 
 impl State {
-    async fn accept(self: Rc<Self>, listener: Listener, context: ApiContext) {
-        let index = (self.shard.config().listeners.iter())
-            .position(|configured| configured.name == *context.listener)
-            .expect("every listener is configured");
+    async fn accept(self: Rc<Self>, index: usize, listener: Listener) {
         let own_rules = &self.rules.listeners[index];
-        let tls = context.cluster.listener_tls(&context.listener).cloned();
         while !self.is_draining.get() {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -222,6 +241,30 @@ impl State {
                 self.close_after(wait, accepted, place);
                 continue;
             }
+            let mut new = NewConnection {
+                accepted,
+                permits: (place, counted, in_listener),
+            };
+            drop((config, image));
+            while let Err(refused) = self.rules.shard_choice.offer(index, new, self.now()) {
+                new = refused;
+                executor::sleep(FULL_QUEUE_PAUSE).await;
+            }
+        }
+    }
+
+    /// Starts a task for each connection of listener `index` that this shard gets.
+    async fn serve(self: Rc<Self>, index: usize, context: ApiContext) {
+        let (own_rules, me) = (&self.rules.listeners[index], self.shard.router().me());
+        let tls = context.cluster.listener_tls(&context.listener).cloned();
+        loop {
+            let (new, in_shard) = self.rules.shard_choice.next(me, index).await;
+            let NewConnection { accepted, permits } = new;
+            self.pause_for_flood(index).await;
+            if self.is_draining.get() {
+                return;
+            }
+            let (metrics, peer) = (self.shard.metrics(), accepted.peer_addr());
             let login = (own_rules.login.clone())
                 .map(|listener| Box::new(Login::new(listener, self.pending_logins.clone())));
             metrics.count(Counter::ConnectionsAccepted, 1);
@@ -247,7 +290,7 @@ impl State {
                 ..context.clone()
             };
             executor::spawn_local(async move {
-                let _given_back_last = (place, counted, in_listener);
+                let _given_back_last = (permits, in_shard);
                 if let Some(tls) = tls {
                     // Boxed, so that a plaintext connection's task stays small.
                     let handshake = handshake::run(
@@ -288,13 +331,20 @@ impl State {
 
     /// Waits as long as the connection rate limits require. Meanwhile further connections wait in the listener's backlog.
     async fn pause_for_rate(&self, listener: usize) {
-        let mut pause = self
-            .rules
-            .rates
-            .reserve(&self.shard.config(), listener, self.now());
+        let (rates, config) = (&self.rules.rates, self.shard.config());
+        self.pause(rates.reserve(&config, listener, self.now()))
+            .await;
+    }
+
+    /// Slows a SASL or TLS listener down while many of this shard's connections end without a login.
+    async fn pause_for_flood(&self, listener: usize) {
         if self.shard.config().listeners[listener].protocol != SecurityProtocol::Plaintext {
-            pause = pause.max(self.pending_logins.accept_pause(self.now()));
+            self.pause(self.pending_logins.accept_pause(self.now()))
+                .await;
         }
+    }
+
+    async fn pause(&self, pause: Duration) {
         if !pause.is_zero() {
             self.shard.metrics().count(Counter::ConnectionsThrottled, 1);
             executor::sleep(pause).await;
@@ -362,7 +412,8 @@ impl State {
             self.shard
                 .metrics()
                 .count(Counter::ConnectionsRejected, swept.slow_count as u64);
-            let now = self.now();
+            let (me, now) = (self.shard.router().me(), self.now());
+            self.rules.shard_choice.relieve_stalled(me, now);
             fenced_at = self
                 .shard
                 .is_fenced_for_hung_disk()

@@ -3,14 +3,17 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use crate::accept::NewConnection;
 use crate::connection_rates::ConnectionRates;
 use crate::per_ip::{ConnectionsPerIp, UnresolvedOverride};
+use crate::shard_choice::ShardChoice;
 use corelog_api::sasl_session::ListenerLogin;
 use corelog_base::config::{BrokerConfig, ConfigError};
 use corelog_controller::ScramChange;
 use corelog_io::descriptors::DescriptorShare;
 use corelog_io::worker_pool::WorkerPool;
 use corelog_sasl::{Authenticator, SetupError};
+use corelog_shard::shared_budgets::Pool;
 
 /// Password and token checks get one worker thread per this many shards, and at least one thread.
 pub const SHARDS_PER_LOGIN_WORKER: usize = 4;
@@ -35,6 +38,9 @@ pub struct ConnectionRules {
     /// The rules of each listener, in the order of `BrokerConfig::listeners`.
     pub(super) listeners: Vec<ListenerRules>,
     pub(super) shard_count: usize,
+    /// The memory for requests that are larger than one shard's.
+    pub(super) large_requests: Pool,
+    pub(super) shard_choice: ShardChoice<NewConnection>,
 }
 
 #[derive(Clone)]
@@ -70,6 +76,8 @@ impl ConnectionRules {
             rates: ConnectionRates::default(),
             listeners,
             shard_count,
+            large_requests: Pool::default(),
+            shard_choice: ShardChoice::new(shard_count, config.listeners.len()),
         })
     }
 

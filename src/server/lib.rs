@@ -2,7 +2,7 @@
 //!
 //! Owns: sockets, receive buffers, the order of responses, the limits on connections and in-flight requests, and the login phase.
 //! Must never know: what a request means.
-//! Runs on: the shard that accepted the connection.
+//! Runs on: the shard that had the fewest connections when the connection arrived.
 //! After a crash: nothing survives. Clients reconnect.
 
 pub mod accept;
@@ -21,3 +21,4 @@ mod rate;
 mod released_names;
 pub mod response_order;
 pub mod roster;
+mod shard_choice;

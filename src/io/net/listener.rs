@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::AsFd;
+use std::sync::Arc;
 use std::time::Duration;
 
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
@@ -20,6 +21,9 @@ const TCP_KEEPALIVE_AFTER_S: u64 = 300;
 /// The most connections that wait for `accept` on one listener. Beyond this, the kernel makes clients retry.
 const ACCEPT_BACKLOG: i32 = 1024;
 
+/// How many executors accept from one socket, so that a stuck executor leaves no connection in a backlog. A connection wakes all of them.
+const LISTENERS_PER_SOCKET: usize = 2;
+
 /// A listening socket that is not attached to an executor yet.
 #[derive(Debug)]
 pub struct BoundListener {
@@ -29,13 +33,13 @@ pub struct BoundListener {
 
 #[derive(Debug)]
 enum Bound {
-    Real(Socket),
+    Real(Arc<TcpListener>),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedListener),
 }
 
-/// Listens on `address` with `count` sockets, one per executor. The kernel spreads connections over them. With port 0, all sockets share
-/// the port that the first socket gets.
+/// Listens on `address` with `count` listeners, one per executor. At least `LISTENERS_PER_SOCKET` of them share each socket, and the kernel
+/// spreads connections over the sockets. With port 0, all sockets share the port that the first socket gets.
 ///
 /// Fails with `AddressInUse` if another process listens there, even another broker of the same user. The first socket binds the address
 /// exclusively, and only then enables SO_REUSEPORT for the other sockets.
@@ -54,16 +58,15 @@ pub fn bind(address: SocketAddr, count: usize) -> Result<Vec<BoundListener>, Net
     let first = listen_alone(address).map_err(failed)?;
     first.set_reuse_port(true).map_err(failed)?;
     let address = local_address(&first).map_err(failed)?;
-    let mut listeners = vec![BoundListener {
-        socket: Bound::Real(first),
-        address,
-    }];
-    for _ in 1..count {
+    let mut sockets = vec![Arc::new(TcpListener::new(first))];
+    for _ in 1..count / LISTENERS_PER_SOCKET {
         let socket = listen_beside(address).map_err(failed)?;
-        let socket = Bound::Real(socket);
-        listeners.push(BoundListener { socket, address });
+        sockets.push(Arc::new(TcpListener::new(socket)));
     }
-    Ok(listeners)
+    let listeners = sockets.into_iter().cycle().take(count).map(Bound::Real);
+    Ok(listeners
+        .map(|socket| BoundListener { socket, address })
+        .collect())
 }
 
 fn listen_alone(address: SocketAddr) -> io::Result<Socket> {
@@ -108,7 +111,7 @@ impl BoundListener {
     /// Attaches the listener to the current executor.
     pub fn open(self) -> Listener {
         let listener = match self.socket {
-            Bound::Real(socket) => Listening::Real(TcpListener::new(socket)),
+            Bound::Real(socket) => Listening::Real(socket),
             #[cfg(feature = "simulation")]
             Bound::Simulated(listener) => Listening::Simulated(listener),
         };
@@ -128,7 +131,7 @@ pub struct Listener {
 
 #[derive(Debug)]
 enum Listening {
-    Real(TcpListener),
+    Real(Arc<TcpListener>),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedListener),
 }
@@ -255,8 +258,8 @@ mod tests {
 
     #[test]
     fn connections_reach_all_listeners_of_an_address() {
-        const LISTENERS: usize = 2;
-        let listeners = bind(ANY_PORT, LISTENERS).expect("two listeners");
+        const LISTENERS: usize = 4;
+        let listeners = bind(ANY_PORT, LISTENERS).expect("four listeners");
         let address = listeners[0].local_addr();
         let threads: Vec<_> = listeners
             .into_iter()
@@ -271,7 +274,7 @@ mod tests {
                 spawn("accepts", Core::Unpinned, accepting).expect("an executor")
             })
             .collect();
-        // The kernel picks a listener by a hash of both ports. The chance that 64 connections all go to the same one of two is 1 in 2^63.
+        // The kernel picks a socket by a hash of both ports. The chance that one of two gets fewer than two of 64 connections is 1 in 2^57.
         let clients: Vec<_> = (0..64)
             .map(|_| std::net::TcpStream::connect(address))
             .collect();
@@ -279,6 +282,19 @@ mod tests {
             assert!(thread.join(), "a listener got no connection");
         }
         drop(clients);
+    }
+
+    #[test]
+    fn no_connection_waits_for_a_listener_whose_executor_is_stuck() {
+        block_on(async {
+            let mut listeners = bind(ANY_PORT, 2).expect("two listeners");
+            let (running, _stuck) = (listeners.remove(0).open(), listeners);
+            for _ in 0..64 {
+                let _client = TcpStream::connect(running.local_addr()).expect("a connection");
+                let accepted = timeout(Duration::from_secs(30), running.accept()).await;
+                assert!(accepted.is_ok_and(|accepted| accepted.is_ok()));
+            }
+        });
     }
 
     #[test]

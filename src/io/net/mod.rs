@@ -1,4 +1,4 @@
-//! TCP: one listening socket per executor on a shared address, and connections that are split into a read half and a write half.
+//! TCP: one listener per executor on a shared address, and connections that are split into a read half and a write half.
 //!
 //! [`bind`] is called once, before the executors start, so that an address in use causes one clear error. The kernel spreads connections
 //! over the listening sockets. An [`Accepted`] socket can still be sent to another executor and become a [`Connection`] there.

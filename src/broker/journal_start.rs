@@ -10,7 +10,6 @@ use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::reached::Reached;
 use corelog_metadata::{ClusterLevel, Ending, Loss, MetadataImage};
 use corelog_shard::log_dir::LogDir;
-use corelog_shard::placement;
 use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::rings::{self, PreparedJournal};
 use corelog_storage::journal::stored::CrashEvidence;
@@ -42,12 +41,9 @@ pub fn report_losses(
         })
         .map(|(id, _)| (id, Loss::Something))
         .collect();
-    for JournalLoss { path, damage, ring } in journal.losses() {
-        let was_in_ring = |partition| {
-            journal.may_cover(partition)
-                && is_in_directory(partition)
-                && ring.is_none_or(|(shard, count)| placement::owner_of(partition, count) == shard)
-        };
+    for loss @ JournalLoss { path, damage, .. } in journal.losses() {
+        let was_in_ring =
+            |partition| journal.may_affect(loss, partition) && is_in_directory(partition);
         let (mut unreplicated, count_before) = (Vec::new(), doubtful.len());
         for topic in image.topics() {
             let own = topic.partitions_from(0);

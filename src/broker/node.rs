@@ -24,6 +24,7 @@ use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_queue};
 use corelog_io::net::{self, BoundListener, NetError};
 use corelog_io::{boot, page_cache};
 use corelog_metadata::quota::Budgets;
+use corelog_metadata::shards::ShardOwners;
 use corelog_metadata::{DirectoryId, Loss, MetadataImage, Registration};
 use corelog_server::connection_rules::ConnectionRules;
 use corelog_shard::shared_budgets::SharedBudgets;
@@ -32,7 +33,6 @@ use corelog_storage::cache::CacheBudget;
 use corelog_shard::lifecycle::opening;
 use corelog_shard::log_dirs::{self, LogDirs};
 use corelog_shard::memory_share::MemoryShare;
-use corelog_shard::placement;
 use corelog_shard::runtime::PartitionsAtStart;
 use corelog_tiering::Store;
 
@@ -365,7 +365,8 @@ impl Node {
         let mut doubtful = logs.doubtful;
         doubtful.sort_by_key(|(_, loss)| *loss == Loss::Everything);
         let doubtful = BTreeMap::from_iter(doubtful).into_iter().collect();
-        let partitions = by_owner(logs.recovered, shard_count, logs.strays);
+        let owners = ShardOwners::of(&image, config.node_id, shard_count);
+        let partitions = by_owner(logs.recovered, &owners, shard_count, logs.strays);
         self.log_dirs = Some(logs.log_dirs.clone());
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
@@ -436,13 +437,14 @@ impl Node {
 /// Groups the partitions by the shard that owns them.
 fn by_owner(
     recovered: RecoveredAll,
+    owners: &ShardOwners,
     shard_count: u16,
     strays: Vec<PathBuf>,
 ) -> Vec<PartitionsAtStart> {
     let mut partitions: Vec<PartitionsAtStart> =
         (0..shard_count).map(|_| Default::default()).collect();
     for partition in recovered.partitions {
-        let owner = placement::owner_of(partition.partition(), shard_count);
+        let owner = owners.owner_of(partition.partition());
         partitions[owner.index()].recovered.push(partition);
     }
     if let Some(first) = recovered.unopened.first() {
@@ -453,12 +455,12 @@ fn by_owner(
         );
     }
     for partition in recovered.unopened {
-        let owner = placement::owner_of(partition.partition, shard_count);
+        let owner = owners.owner_of(partition.partition);
         partitions[owner.index()].unopened.push(partition);
     }
     opening::log_lost_replicas(recovered.lost.iter().map(|(_, why)| why));
     for (partition, _) in recovered.lost {
-        let owner = placement::owner_of(partition, shard_count);
+        let owner = owners.owner_of(partition);
         partitions[owner.index()].lost.push(partition);
     }
     partitions[0].strays = strays;

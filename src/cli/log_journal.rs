@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 use super::log_files::LogFilesError;
 use corelog_base::model::TopicPartition;
 use corelog_io::file_error::FileError;
-use corelog_shard::placement;
 use corelog_storage::directory::partition_dir::PartitionDirName;
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
-use corelog_storage::journal::overlay::{JournalView, PartitionOverlay};
+use corelog_storage::journal::overlay::{self, JournalView, PartitionOverlay};
 use corelog_storage::journal::stored::JournalLoss;
 
 pub(super) struct LogJournal {
@@ -51,10 +50,9 @@ impl LogJournal {
     /// The damaged journal files that may have lost acknowledged records of the partitions under the command's path.
     pub(super) fn losses(&self) -> impl Iterator<Item = &JournalLoss> {
         self.view.losses().iter().filter(|loss| {
-            self.only.as_ref().is_none_or(|(partition, _)| {
-                let is_owner = |(shard, count)| placement::owner_of(*partition, count) == shard;
-                self.view.may_cover(*partition) && loss.ring.is_none_or(is_owner)
-            })
+            self.only
+                .as_ref()
+                .is_none_or(|(partition, _)| overlay::may_affect(&self.view, loss, *partition))
         })
     }
 }

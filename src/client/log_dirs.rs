@@ -12,9 +12,10 @@ use super::error::ClientError;
 use super::metadata::{Broker, TopicMetadata, TopicPartition, topic_name};
 use corelog_base::model::Offset;
 use corelog_base::protocol::own_tags::{
-    DAMAGED_RECORDS, REMOTE_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS,
+    DAMAGED_RECORDS, REMOTE_BYTES, REPLICA_SHARDS, STORE_FAULT, UNAVAILABLE_REPLICAS,
 };
 use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
+use corelog_metadata::shards::ShardReport;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogDirs {
@@ -145,6 +146,19 @@ impl Cluster {
         };
         Ok((dirs, tiers))
     }
+}
+
+/// Which shard owns each of the broker's replicas. `None` from Apache Kafka, and from Corelog up to 0.4.0.
+pub fn replica_shards(
+    cluster: &mut Cluster,
+    broker: &Broker,
+) -> Result<Option<ShardReport>, ClientError> {
+    let request = DescribeLogDirsRequest::default()
+        .with_topics(Some(Vec::new()))
+        .with_unknown_tagged_field(REPLICA_SHARDS, Default::default());
+    let response = cluster.ask(&broker.address, |connection| connection.call(&request))?;
+    let value = response.unknown_tagged_fields.get(&REPLICA_SHARDS);
+    Ok(value.and_then(|value| ShardReport::decode(&String::from_utf8_lossy(value))))
 }
 
 /// What only a broker knows about its replicas.

@@ -16,6 +16,7 @@ use super::remote::{RemoteRecord, RemoteTable};
 use super::replica_counts::ReplicaCounts;
 use super::scram_credentials::ScramCredentials;
 use super::security::SecurityTables;
+use super::shards::ShardTables;
 use super::store_identity::StoreIdentity;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
@@ -44,6 +45,7 @@ pub struct MetadataImage {
     nodes: Arc<Nodes>,
     topics: TopicTable,
     replica_counts: Arc<ReplicaCounts>,
+    shard_tables: ShardTables,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
     group_configs: Arc<GroupConfigs>,
     next_producer_id: ProducerId,
@@ -88,6 +90,7 @@ impl MetadataImage {
             nodes: Arc::default(),
             topics: TopicTable::default(),
             replica_counts: Arc::default(),
+            shard_tables: ShardTables::default(),
             broker_settings: Arc::default(),
             group_configs: Arc::default(),
             next_producer_id: ProducerId(0),
@@ -204,6 +207,11 @@ impl MetadataImage {
         self.store_identity.as_deref()
     }
 
+    #[inline]
+    pub(super) fn shard_tables(&self) -> &ShardTables {
+        &self.shard_tables
+    }
+
     pub(super) fn remote(&self) -> &RemoteTable {
         &self.remote
     }
@@ -226,15 +234,18 @@ impl MetadataImage {
         &self.security.client_quotas
     }
 
-    /// Returns the image with `records` applied. Either all of the records apply or none does.
+    /// Returns the image with `records` applied. Either all of the records apply or none does. Apply each entry of the metadata log
+    /// on its own, because the replicas that one call adds are placed on shards together.
     pub fn apply(&self, records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         let mut next = self.clone();
         records
             .iter()
             .try_for_each(|record| next.apply_one(record))?;
-        for change in next.topics.changes_since(&self.topics) {
-            ReplicaCounts::follow(&mut next.replica_counts, &change);
+        let changes = next.topics.changes_since(&self.topics);
+        for change in &changes {
+            ReplicaCounts::follow(&mut next.replica_counts, change);
         }
+        next.shard_tables = ShardTables::after(self, records, &changes, &next);
         next.assert_invariants();
         Ok(next)
     }
@@ -297,6 +308,7 @@ impl MetadataImage {
         }));
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
         records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
+        records.extend(self.shard_tables.to_records());
         records.extend(self.group_configs.to_records());
         records.extend(self.remote.to_records().into_iter().map(Into::into));
         let identity = self.store_identity().cloned().map(Box::new);
@@ -410,6 +422,8 @@ impl MetadataImage {
                 self.store_identity = Some(identity.clone().into());
                 Ok(())
             }
+            // `ShardTables::after` reads it.
+            MetadataRecord::ShardsSet(_) => Ok(()),
             MetadataRecord::Security(record) => {
                 self.security.apply(record);
                 Ok(())

@@ -26,6 +26,7 @@ pub enum ClusterLevel {
     /// Adds mirror topics, and the leader epochs that mark their copied batches.
     Mirroring = 8,
     /// No election lowers the log start offset or the compacted end. A leader whose log ends below them continues there.
+    /// The image says which shard owns each replica.
     RisingBounds = 9,
 }
 
@@ -80,7 +81,8 @@ impl ClusterLevel {
             Self::Security => 5,
             Self::DiskFaults => 6,
             Self::Tiering => 7,
-            Self::StoreIdentity | Self::LossReports | Self::Mirroring | Self::RisingBounds => 8,
+            Self::StoreIdentity | Self::LossReports | Self::Mirroring => 8,
+            Self::RisingBounds => 9,
         }
     }
 }

@@ -37,6 +37,7 @@ mod remote;
 mod replica_counts;
 mod scram_credentials;
 mod security;
+pub mod shards;
 #[doc(hidden)]
 pub mod store_identity;
 mod topic;

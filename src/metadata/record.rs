@@ -11,6 +11,7 @@ use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
 use super::remote::RemoteRecord;
 use super::security::SecurityRecord;
+use super::shards::ShardsRecord;
 use super::store_identity::StoreIdentity;
 use super::verification::Verification;
 use corelog_base::model::{NodeId, Offset, TopicPartition};
@@ -99,6 +100,9 @@ pub enum MetadataRecord {
     /// Sets the random ids (claims) that mark a remote store as this cluster's. Since layout version 8.
     #[doc(hidden)]
     StoreIdentitySet(Box<StoreIdentity>),
+    /// The shards of one broker's replicas. Only a snapshot has this record. Since layout version 9.
+    #[doc(hidden)]
+    ShardsSet(Box<ShardsRecord>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -155,6 +159,7 @@ impl MetadataRecord {
             Self::Remote(_) => 7,
             Self::GroupSettingsReplaced(_) => 7,
             Self::StoreIdentitySet(_) => 8,
+            Self::ShardsSet(_) => 9,
         }
     }
 
@@ -363,8 +368,8 @@ mod tests {
     fn a_layout_of_another_version_is_refused() {
         let bytes = encode_records(&one_of_each());
         assert!(matches!(
-            decode_records(9, &bytes),
-            Err(RecordError::Version(9))
+            decode_records(10, &bytes),
+            Err(RecordError::Version(10))
         ));
     }
 

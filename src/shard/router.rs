@@ -1,16 +1,20 @@
 //! Routes commands to the core that owns a partition, and routes the replies back, over the mesh (the bounded queues between shards). The
 //! router knows partitions only by id.
 
+use std::cell::RefCell;
+
 use crate::call::{Call, CallSlot, CallTable, ReplyTo};
 use crate::command::Message;
-use crate::placement;
 use crate::reply_group::{Complete, ReplySlot};
 use corelog_base::model::{ShardId, TopicPartition};
 use corelog_io::mesh::Outbox;
+use corelog_metadata::shards::ShardOwners;
 
 pub struct Router {
     me: ShardId,
     shard_count: u16,
+    /// From the newest image. A partition that has a shard keeps it, so shards with older and newer images agree.
+    pub(super) owners: RefCell<ShardOwners>,
     calls: CallTable,
     outbox: Outbox<Message>,
 }
@@ -20,6 +24,7 @@ impl Router {
         Self {
             me,
             shard_count,
+            owners: RefCell::new(ShardOwners::computed(shard_count)),
             calls: CallTable::default(),
             outbox,
         }
@@ -38,7 +43,7 @@ impl Router {
     }
 
     pub fn owner_of(&self, partition: TopicPartition) -> ShardId {
-        placement::owner_of(partition, self.shard_count)
+        self.owners.borrow().owner_of(partition)
     }
 
     /// Creates a reply address, and the future that waits for the reply.

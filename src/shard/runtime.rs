@@ -79,6 +79,9 @@ impl Shard {
         parts.strays.remove_later(found.strays);
         let writer_tasks = parts.writers.iter().flat_map(|writer| writer.start());
         writer_tasks.for_each(executor::Task::detach);
+        for listing in parts.hosting.listings() {
+            executor::spawn_local(listing.clone().run()).detach();
+        }
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();

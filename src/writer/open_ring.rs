@@ -3,12 +3,18 @@
 use corelog_io::blocking;
 use corelog_io::disk::{LogFile, OpenMode};
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
+use corelog_storage::journal::ring_partitions::RingPartitionsFile;
 use corelog_storage::journal::rings::PreparedRing;
 
 pub struct OpenRing {
     pub(crate) prepared: PreparedRing,
     pub(crate) file: LogFile,
     pub(crate) ack_buffer: Option<PreparedAckBuffer>,
+}
+
+/// The file that lists the partitions of the ring's shard.
+pub fn partitions_file(ring: &OpenRing) -> RingPartitionsFile {
+    RingPartitionsFile::of(&ring.prepared)
 }
 
 impl OpenRing {

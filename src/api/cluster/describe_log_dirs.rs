@@ -18,11 +18,12 @@ use corelog_base::config::log_dirs::absolute_path;
 use corelog_base::model::{PartitionIndex, TopicPartition};
 use corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
 use corelog_base::protocol::own_tags::{
-    DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, RESERVED_BYTES,
-    STORE_FAULT, UNAVAILABLE_REPLICAS,
+    DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, REPLICA_SHARDS,
+    RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS,
 };
 use corelog_metadata::Topic;
 use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
+use corelog_metadata::shards::ShardReport;
 use corelog_shard::Removals;
 use corelog_shard::command::{Command, LogSize, Tiers};
 use corelog_shard::log_dir::LogDir;
@@ -106,6 +107,11 @@ pub fn dispatch(
             response = response.with_unknown_tagged_field(DAMAGED_RECORDS, value.into());
             let value = UnavailableReplica::encode_all(&unavailable);
             response = response.with_unknown_tagged_field(UNAVAILABLE_REPLICAS, value.into());
+        }
+        if request.unknown_tagged_fields.contains_key(&REPLICA_SHARDS)
+            && let Some(report) = ShardReport::of(&context.image(), config.node_id)
+        {
+            response = response.with_unknown_tagged_field(REPLICA_SHARDS, report.encode().into());
         }
         let mut reply = Reply::of(&id, &response)?;
         if id.version >= CORDONED_FROM {

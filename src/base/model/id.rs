@@ -31,7 +31,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// The index of a shard (a per-core thread that owns partitions), from 0. It is never persisted, because the core count may change at a restart.
+/// The index of a shard (a per-core thread that owns partitions), from 0. A partition's shard may change at a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 

@@ -1,4 +1,4 @@
-//! Maps a partition to the shard that owns it. The mapping is a pure function of the ids and the shard count, so it is never stored.
+//! The shard that owns a partition below cluster level 9. From that level on, the metadata image has the owners.
 
 use super::{ShardId, TopicPartition};
 

@@ -48,6 +48,10 @@ pub const DAMAGED_RECORDS: i32 = 10_016;
 /// that cannot serve requests: one line `TOPIC PARTITION REASON DETAIL` for each.
 pub const UNAVAILABLE_REPLICAS: i32 = 10_017;
 
+/// An empty field of a DescribeLogDirs request. The response then has a field with this tag: a line with the broker's shard count, and
+/// one line `TOPIC PARTITION:SHARD ...` for each topic. It says which shard owns each replica, and may also list other partitions.
+pub const REPLICA_SHARDS: i32 = 10_018;
+
 /// An empty field of each member that holds up a rebalance, in a ConsumerGroupDescribe response and from version 5 of DescribeGroups.
 #[doc(hidden)]
 pub const HOLDS_UP_REBALANCE: i32 = 10_020;

@@ -103,7 +103,8 @@ fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal,
         }
     }
     let brokers = survey.planner_brokers(&survey.unregistered());
-    let plan = balance::plan(&brokers, &survey.planner_partitions(), Goal::Rebalance);
+    let (extras, partitions) = (survey.planner_extras(), survey.planner_partitions());
+    let plan = balance::plan_with(&extras, &brokers, &partitions, Goal::Rebalance);
     if let Err(reason) = check_repaired(survey, &plan, &survey.unregistered()) {
         notes.push(format!(
             "some replicas stay on unregistered brokers: {reason}"
@@ -169,7 +170,8 @@ fn propose_drain(
     for partition in &mut partitions {
         partition.is_pinned |= !partition.replicas.contains(&node);
     }
-    let plan = balance::plan(&survey.planner_brokers(&leaving), &partitions, Goal::Repair);
+    let (extras, brokers) = (survey.planner_extras(), survey.planner_brokers(&leaving));
+    let plan = balance::plan_with(&extras, &brokers, &partitions, Goal::Repair);
     check_repaired(survey, &plan, &leaving).map_err(refuse)?;
     let mut proposal = Proposal::new(survey, plan.moves, throttle);
     if is_registered {

@@ -7,15 +7,17 @@ use super::ingest::{self, Ingest};
 use super::{CANCEL_MOVES, MoveOptions, WAIT_FOR_MOVES, some_of};
 use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::CliError;
+use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, counted};
 use corelog_client::cluster::{Cluster, Topics};
 use corelog_client::configs::Resource;
 use corelog_client::directories::{Directory, mark_cordoned, one_per_file_system};
-use corelog_client::log_dirs::DiskSpace;
+use corelog_client::log_dirs::{DiskSpace, replica_shards};
 use corelog_client::metadata::TopicPartition;
 use corelog_client::reassignments::Reassignment;
 use corelog_metadata::balance::{self, BrokerState};
 use corelog_metadata::health::ConnectionFlags;
+use corelog_metadata::shards::ShardReport;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -43,6 +45,8 @@ pub(super) struct SurveyedBroker {
     pub room_bytes: u64,
     /// Empty for a broker that is down.
     pub directories: Vec<Directory>,
+    /// `None` if the broker is down or does not report its shards.
+    pub shards: Option<ShardReport>,
 }
 
 #[derive(Debug)]
@@ -91,6 +95,7 @@ impl Survey {
             }
             let broker = brokers.entry(running.node).or_default();
             broker.set_running(directories, disk_percent_max);
+            broker.shards = replica_shards(cluster, running)?;
         }
         let mut partitions = Vec::new();
         for topic in metadata.topics {
@@ -223,6 +228,25 @@ impl Survey {
             }
         };
         nodes.into_iter().map(convert).collect()
+    }
+
+    /// The planner's view of the brokers' shards.
+    pub fn planner_extras(&self) -> balance::Extras {
+        let mut extras = balance::Extras::default();
+        let shards = &mut extras.shards;
+        for (node, broker) in &self.brokers {
+            let Some(report) = &broker.shards else {
+                continue;
+            };
+            shards.counts.insert(*node, report.shard_count);
+            for (topic, partition, shard) in report.entries() {
+                let position = self.position(&TopicPartition::new(topic, partition));
+                (shards.owners).extend(position.map(|position| ((position, *node), shard)));
+            }
+        }
+        let is_of_internal = |at: &usize| is_internal(&self.partitions[*at].name.topic);
+        shards.internal = (0..self.partitions.len()).filter(is_of_internal).collect();
+        extras
     }
 
     /// The planner's view of the partitions, in the same order. A partition without a leader is pinned (not moved), because no replica can be

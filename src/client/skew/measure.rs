@@ -10,11 +10,12 @@ use jiff::Timestamp;
 use crate::cluster::Cluster;
 use crate::configs::Resource;
 use crate::error::ClientError;
-use crate::log_dirs::ReplicaTiers;
+use crate::log_dirs::{ReplicaTiers, replica_shards};
 use crate::metadata::{Broker, TopicMetadata, TopicPartition};
 use crate::offsets::OffsetAt;
 use corelog_base::config::SHARD_COUNT;
 use corelog_base::model::{self, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, placement};
+use corelog_metadata::shards::ShardReport;
 
 use super::report::{HotKey, Load, PartitionLoad, ShardLoad, Skew, key_text};
 use super::sample::{Budget, KeySample};
@@ -60,6 +61,8 @@ impl Default for Options {
 /// The configs and replica sizes that one leader broker reports.
 struct Leader {
     shard_count: Option<u16>,
+    /// `None` from releases up to 0.4.0, which compute a partition's shard from `shard_count`.
+    shards: Option<ShardReport>,
     shows_keys: bool,
     replica_sizes: BTreeMap<TopicPartition, u64>,
     tiers: ReplicaTiers,
@@ -79,6 +82,7 @@ impl Leader {
         let (dirs, tiers) = cluster.tiered_log_dirs(broker, None)?;
         Ok(Self {
             shard_count: shard_count.filter(|&count| count > 0),
+            shards: replica_shards(cluster, broker)?,
             shows_keys: value(KEYS_VISIBLE_CONFIG)
                 .is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
             replica_sizes: dirs.replica_sizes,
@@ -214,12 +218,14 @@ fn loads(
             topic: TopicId(topic.id),
             partition: PartitionIndex(name.partition),
         };
+        let shard = match &leader.shards {
+            Some(report) => report.shard_of(&name.topic, name.partition),
+            None => (leader.shard_count).map(|count| placement::owner_of(id, count)),
+        };
         PartitionLoad {
             partition: name.partition,
             broker: node.0,
-            shard: leader
-                .shard_count
-                .map(|count| placement::owner_of(id, count).0),
+            shard: shard.map(|shard| shard.0),
             load: Load {
                 records,
                 share: records as f64 / topic_records.max(1) as f64,

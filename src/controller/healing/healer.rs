@@ -17,9 +17,11 @@ use super::presence::{Presence, Status};
 use super::state::{HealingState, Stop};
 use crate::command::Reassignment;
 use corelog_base::config::HealingConfig;
+use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicPartition};
 use corelog_io::clock::Monotonic;
-use corelog_metadata::balance::{self, BrokerState, Goal, Obstacle, Plan};
+use corelog_metadata::balance::{self, BrokerState, Extras, Goal, Obstacle, Plan};
+use corelog_metadata::shards::owner_on;
 use corelog_metadata::{ClusterLevel, MetadataImage, Partition};
 use corelog_peer::DiskReport;
 
@@ -311,6 +313,12 @@ impl Healer {
             .filter(|(_, partition)| partition.is_reassigning() && has_faulty_leader(partition))
             .count();
         let (mut ids, mut inputs, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+        let mut shards = balance::Shards::default();
+        (shards.counts).extend(
+            nodes
+                .brokers()
+                .map(|broker| (broker.node, broker.shard_count)),
+        );
         let mut incoming_bytes: BTreeMap<NodeId, u64> = BTreeMap::new();
         for (topic, all) in check.image.topics().enumerate() {
             for (id, partition) in all.partitions_from(0) {
@@ -337,6 +345,11 @@ impl Healer {
                     .iter()
                     .filter(|node| work.lost_replicas.contains(&(**node, id)));
                 lost.extend(lost_here.map(|node| (ids.len(), *node)));
+                for broker in replicas.iter().filter_map(|node| nodes.broker(*node)) {
+                    let shard = owner_on(check.image, broker, id);
+                    shards.owners.insert((ids.len(), broker.node), shard);
+                }
+                (shards.internal).extend(is_internal(all.name.as_str()).then_some(ids.len()));
                 ids.push(id);
                 inputs.push(balance::Partition {
                     topic,
@@ -373,10 +386,12 @@ impl Healer {
         } else {
             Goal::Fill(&work.new)
         };
-        (
-            ids,
-            balance::plan_replacing(&lost, moves_max, &brokers, &inputs, goal),
-        )
+        let extras = Extras {
+            lost,
+            moves_max: Some(moves_max),
+            shards,
+        };
+        (ids, balance::plan_with(&extras, &brokers, &inputs, goal))
     }
 }
 

@@ -125,18 +125,14 @@ impl Save {
         let Some(snapshot) = &self.snapshot else {
             return Ok(None);
         };
-        let mut records = Vec::new();
+        let mut image = image_of(snapshot)?;
         for entry in self
             .entries
             .iter()
             .take_while(|it| it.index <= self.state.commit)
         {
-            records.extend(Change::decode(&entry.change)?.records);
+            image = image.apply(&Change::decode(&entry.change)?.records)?;
         }
-        Ok(Some(
-            image_of(snapshot)?
-                .apply(&records)?
-                .at_version(ImageVersion(self.state.commit)),
-        ))
+        Ok(Some(image.at_version(ImageVersion(self.state.commit))))
     }
 }

@@ -1,6 +1,6 @@
 //! Assigns the replicas of new partitions to brokers, and validates explicit assignments. `BrokerLoads` chooses the brokers.
-//! A draining broker (all its log directories are cordoned) gets no new replicas. `shard_spread` decides which partition gets which of the
-//! chosen replica lists.
+//! A draining broker (all its log directories are cordoned) gets no new replicas. Below cluster level 9, `shard_spread` decides which partition
+//! gets which of the chosen replica lists.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::error::LayoutError;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_metadata::placement::BrokerLoads;
-use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
+use corelog_metadata::{ClusterLevel, MetadataImage, Partition, PartitionRecord};
 
 /// Whether `node` must get no new replicas, because `cordoned.log.dirs` names all of its online log directories.
 pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
@@ -19,7 +19,8 @@ pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
 pub(super) struct Placement {
     /// The replica counts of the brokers that can get new replicas. That excludes draining brokers, whose log directories are all cordoned.
     loads: BrokerLoads,
-    shard_counts: BTreeMap<NodeId, u16>,
+    /// `None` from cluster level 9, where a partition's index no longer decides its shard.
+    shard_counts: Option<BTreeMap<NodeId, u16>>,
     draining: Vec<NodeId>,
     partition_count: usize,
 }
@@ -29,12 +30,11 @@ impl Placement {
         let registered = image.nodes().brokers();
         let (draining, open): (Vec<_>, Vec<_>) =
             registered.partition(|broker| is_draining(image, broker.node));
+        let shard_counts = open.iter().map(|broker| (broker.node, broker.shard_count));
         Self {
             loads: BrokerLoads::of(image, &open),
-            shard_counts: open
-                .iter()
-                .map(|broker| (broker.node, broker.shard_count))
-                .collect(),
+            shard_counts: (image.level() < ClusterLevel::RisingBounds)
+                .then(|| shard_counts.collect()),
             draining: draining.iter().map(|broker| broker.node).collect(),
             partition_count: image.replica_counts().partition_count(),
         }
@@ -90,11 +90,14 @@ impl Placement {
         let present = present.into_iter();
         let present: Vec<_> = present.map(|partition| &partition.replicas[..]).collect();
         let leaders: Vec<NodeId> = present.iter().map(|replicas| replicas[0]).collect();
-        let placed = self
+        let mut placed = self
             .loads
             .spread(&leaders, count, replication_factor as usize)
             .ok_or(LayoutError::AllFenced)?;
-        shard_spread::reorder(&self.shard_counts, &present, placed)
+        if let Some(shard_counts) = &self.shard_counts {
+            placed = shard_spread::reorder(shard_counts, &present, placed);
+        }
+        placed
             .iter()
             .map(|replicas| self.assigned(replicas, replicas.len()))
             .collect()
@@ -241,7 +244,7 @@ mod tests {
         );
     }
 
-    /// The first `broker_count` brokers, in one rack unless `has_racks`.
+    /// The first `broker_count` brokers at cluster level 8, in one rack unless `has_racks`.
     fn with_shards(broker_count: usize, shard_count: u16, has_racks: bool) -> Placement {
         let register = |id| {
             let rack = has_racks.then(|| format!("rack-{}", id / 2));
@@ -251,7 +254,8 @@ mod tests {
             };
             NodeRecord::BrokerRegistered(broker).into()
         };
-        let records: Vec<MetadataRecord> = (0..broker_count as i32).map(register).collect();
+        let mut records: Vec<MetadataRecord> = (0..broker_count as i32).map(register).collect();
+        records.push(NodeRecord::FeatureLevelFinalized(8).into());
         let image = MetadataImage::new(ClusterId::from_bits(1));
         Placement::of(&image.apply(&records).unwrap())
     }

@@ -1,6 +1,7 @@
-//! Orders the replica lists of new partitions so that each broker's leaders and replicas are spread over its shards.
+//! Orders the replica lists of new partitions so that each broker's leaders and replicas are spread over its shards. Only a cluster
+//! below level 9 needs this.
 //!
-//! Partitions are assigned round-robin to a broker's shards, and leaders round-robin to the brokers. If the shard count and the broker count
+//! There, partitions are assigned round-robin to a broker's shards, and leaders round-robin to the brokers. If the shard count and the broker count
 //! have a common factor, each broker would lead partitions on only some of its shards. This module only changes which partition gets which
 //! replica list, so the replica counts of each broker and rack stay the same.
 

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::layout::{BrokerIndex, ExhaustedPairs, Layout};
 use corelog_base::model::NodeId;
 
-/// How many movable replicas are compared for one move. The limit keeps the cost of a plan linear in its number of moves.
+/// How many movable replicas are compared for one move, for every eight shards of their broker. The limit keeps the cost of a plan linear in its number of moves.
 const CANDIDATES_MAX: usize = 48;
 
 /// Moves replicas from brokers with more replicas to brokers with fewer, if `may_gain` accepts the target. Returns whether a replica has moved.
@@ -58,8 +58,9 @@ fn choose(
     let candidates = (start..held.len())
         .chain(0..start)
         .filter(|position| layout.may_move(held[*position], from, to))
-        .take(CANDIDATES_MAX)
+        .take(CANDIDATES_MAX * layout.shard_count(from).div_ceil(8))
         .inspect(|position| *cursor = position + 1);
+    let shortfall = layout.shard_shortfalls(from);
     candidates.max_by_key(|position| {
         let partition = held[*position];
         let adds_no_copy =
@@ -67,6 +68,8 @@ fn choose(
         let size_bytes = layout.partitions()[partition].size_bytes;
         (
             adds_no_copy,
+            // The replicas that stay keep their shards, so take from the fullest shard.
+            Reverse(shortfall(partition)),
             topic_skew(layout, partition, from, to),
             Reverse(size_bytes.abs_diff(ideal_bytes)),
         )

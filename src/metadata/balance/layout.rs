@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use super::{Broker, BrokerState, Move, Partition};
+use super::{Broker, BrokerState, Move, Partition, Shards};
 use corelog_base::model::NodeId;
 
 /// A broker's index in `Layout::brokers`. The indexes follow the order of the node ids.
@@ -30,6 +30,8 @@ pub(super) struct Load {
     pub replica_count: usize,
     pub size_bytes: u64,
     room_bytes: u64,
+    /// For each shard, its replicas of the users' topics and of the internal topics. Omits the replicas whose shard is not decided yet.
+    shard_counts: Vec<[u32; 2]>,
 }
 
 pub(super) struct Placed {
@@ -39,10 +41,12 @@ pub(super) struct Placed {
     pub size_bytes: u64,
     pub is_pinned: bool,
     original: Replicas,
+    is_internal: bool,
+    shards: SmallVec<[(NodeId, u16); 4]>,
 }
 
 impl Layout {
-    pub fn new(brokers: &[Broker], partitions: &[Partition]) -> Self {
+    pub fn new(brokers: &[Broker], partitions: &[Partition], shards: &Shards) -> Self {
         let mut by_node: BTreeMap<NodeId, Option<&Broker>> = brokers
             .iter()
             .map(|broker| (broker.node, Some(broker)))
@@ -61,6 +65,15 @@ impl Layout {
                 replica_count: 0,
                 size_bytes: 0,
                 room_bytes: broker.map_or(0, |broker| broker.room_bytes),
+                shard_counts: vec![
+                    [0; 2];
+                    shards
+                        .counts
+                        .get(&node)
+                        .map_or(1, |count| *count)
+                        .max(1)
+                        .into()
+                ],
             }
         });
         let brokers: Vec<Load> = loads.collect();
@@ -77,6 +90,8 @@ impl Layout {
             assert!(partition.replication_factor >= 1);
             let position = |node: &NodeId| layout.brokers.partition_point(|load| load.node < *node);
             let replicas: Replicas = partition.replicas.iter().map(position).collect();
+            let owners =
+                (shards.owners).range((index, NodeId(i32::MIN))..=(index, NodeId(i32::MAX)));
             layout.partitions.push(Placed {
                 topic: partition.topic,
                 replicas: replicas.clone(),
@@ -84,6 +99,8 @@ impl Layout {
                 size_bytes: partition.size_bytes,
                 is_pinned: partition.is_pinned,
                 original: replicas.clone(),
+                is_internal: shards.internal.contains(&index),
+                shards: owners.map(|((_, node), shard)| (*node, shard.0)).collect(),
             });
             for broker in replicas {
                 layout.count_in(index, broker);
@@ -119,6 +136,42 @@ impl Layout {
     /// How many replicas `broker` has of the topic that `partition` belongs to.
     pub fn topic_count(&self, partition: usize, broker: BrokerIndex) -> u32 {
         self.topic_counts[self.partitions[partition].topic * self.brokers.len() + broker]
+    }
+
+    pub fn is_internal(&self, partition: usize) -> bool {
+        self.partitions[partition].is_internal
+    }
+
+    pub fn shard_count(&self, broker: BrokerIndex) -> usize {
+        self.brokers[broker].shard_counts.len()
+    }
+
+    /// The shard that has or would get the replica on `broker`. `None` if that is not decided yet.
+    pub fn shard_of(&self, partition: usize, broker: BrokerIndex) -> Option<usize> {
+        let mut shards = self.partitions[partition].shards.iter();
+        let (_, shard) = shards.find(|(node, _)| *node == self.brokers[broker].node)?;
+        Some(usize::from(*shard)).filter(|shard| *shard < self.shard_count(broker))
+    }
+
+    /// Returns a function that says how many replicas a partition's shard on `broker` has fewer than the fullest shard: among the users'
+    /// or the internal topics, whichever the partition belongs to, and among all topics.
+    pub fn shard_shortfalls(&self, broker: BrokerIndex) -> impl Fn(usize) -> (u32, u32) {
+        let counts = &self.brokers[broker].shard_counts;
+        let fullest = |count: fn(&[u32; 2]) -> u32| counts.iter().map(count).max().unwrap_or(0);
+        let (user_max, internal_max) = (fullest(|both| both[0]), fullest(|both| both[1]));
+        let total_max = fullest(|both| both[0] + both[1]);
+        move |partition| {
+            let Some([user, internal]) = self.shard_of(partition, broker).map(|at| counts[at])
+            else {
+                return (0, 0);
+            };
+            let of_class = if self.is_internal(partition) {
+                internal_max - internal
+            } else {
+                user_max - user
+            };
+            (of_class, total_max - user - internal)
+        }
     }
 
     /// How many of `replicas` are in the rack of `broker`.
@@ -228,6 +281,9 @@ impl Layout {
         self.topic_counts[placed.topic * self.brokers.len() + broker] += 1;
         self.brokers[broker].replica_count += 1;
         self.brokers[broker].size_bytes += placed.size_bytes;
+        if let Some(shard) = self.shard_of(partition, broker) {
+            self.brokers[broker].shard_counts[shard][usize::from(placed.is_internal)] += 1;
+        }
     }
 
     fn count_out(&mut self, partition: usize, broker: BrokerIndex) {
@@ -235,6 +291,9 @@ impl Layout {
         self.topic_counts[placed.topic * self.brokers.len() + broker] -= 1;
         self.brokers[broker].replica_count -= 1;
         self.brokers[broker].size_bytes -= placed.size_bytes;
+        if let Some(shard) = self.shard_of(partition, broker) {
+            self.brokers[broker].shard_counts[shard][usize::from(placed.is_internal)] -= 1;
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Decides which replicas to move. The command line and the controller's self-healing both use this planner.
 //!
-//! A plan has up to five steps. A later step never makes the result of an earlier step worse.
+//! A plan has up to six steps. A later step never makes the result of an earlier step worse.
 //!
 //! | Step | Goal |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | `counts` | Brokers have the same number of replicas, as far as the racks allow. |
 //! | `bytes` | Brokers hold about the same number of bytes. |
 //! | `leaders` | Brokers are the preferred leader of the same number of partitions. This step copies no data. |
+//! | `shard_leaders` | So are the shards of each broker. This step copies no data either. |
 //!
 //! The same input gives the same plan. Planning again after a plan is carried out gives no moves, unless the first plan ran out of disk space.
 //!
@@ -24,12 +25,15 @@ mod leaders;
 mod racks;
 mod released_names;
 mod repair;
+mod shard_leaders;
 #[cfg(test)]
 mod tests;
 
-pub use released_names::plan_at_most;
+pub use released_names::{plan_at_most, plan_replacing};
 
-use corelog_base::model::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+use corelog_base::model::{NodeId, ShardId};
 use layout::Layout;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +79,25 @@ pub enum Goal<'a> {
     Rebalance,
 }
 
+/// The optional inputs of a plan. A partition is named by its position in the input.
+#[derive(Clone, Debug, Default)]
+pub struct Extras {
+    /// The replicas to replace because they are in an offline log directory of a broker that is not leaving. Needs `Goal::Repair`.
+    pub lost: Vec<(usize, NodeId)>,
+    /// Limits the plan to its first moves. Partitions with the fewest remaining replicas are repaired first. Not for `Goal::Rebalance`.
+    pub moves_max: Option<usize>,
+    pub shards: Shards,
+}
+
+/// Where the brokers keep their replicas. A broker that is missing here counts as one shard.
+#[derive(Clone, Debug, Default)]
+pub struct Shards {
+    pub counts: BTreeMap<NodeId, u16>,
+    pub owners: BTreeMap<(usize, NodeId), ShardId>,
+    /// The partitions of the internal topics.
+    pub internal: BTreeSet<usize>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The reassignments, in the order of the input partitions.
@@ -102,24 +125,20 @@ pub enum Obstacle {
 
 /// Plans all moves that `goal` needs.
 pub fn plan(brokers: &[Broker], partitions: &[Partition], goal: Goal<'_>) -> Plan {
-    plan_replacing(&[], usize::MAX, brokers, partitions, goal)
+    plan_with(&Extras::default(), brokers, partitions, goal)
 }
 
-/// Plans the first `moves_max` moves. Partitions with the fewest remaining replicas are repaired first. `Goal::Rebalance` takes no limit.
-/// Also replaces the `lost` replicas: those in an offline log directory of a broker that is not leaving.
-/// Each is given as the partition's index in `partitions` and the broker.
-#[doc(hidden)]
-pub fn plan_replacing(
-    lost: &[(usize, NodeId)],
-    moves_max: usize,
+pub fn plan_with(
+    extras: &Extras,
     brokers: &[Broker],
     partitions: &[Partition],
     goal: Goal<'_>,
 ) -> Plan {
+    let moves_max = extras.moves_max.unwrap_or(usize::MAX);
     assert!(goal != Goal::Rebalance || moves_max == usize::MAX);
-    assert!(goal == Goal::Repair || lost.is_empty());
-    let mut layout = Layout::new(brokers, partitions);
-    layout.set_lost(lost);
+    assert!(goal == Goal::Repair || extras.lost.is_empty());
+    let mut layout = Layout::new(brokers, partitions, &extras.shards);
+    layout.set_lost(&extras.lost);
     let unrepaired = repair::run(&mut layout, moves_max);
     match goal {
         Goal::Repair => {}
@@ -141,6 +160,9 @@ pub fn plan_replacing(
     if goal == Goal::Rebalance {
         leaders::run(&mut layout, |_, _| true);
     }
+    shard_leaders::run(&mut layout, |layout, partition| {
+        goal == Goal::Rebalance || layout.is_moved(partition)
+    });
     Plan {
         moves: layout.moves(),
         unrepaired,

@@ -265,7 +265,7 @@ fn leaders_are_evened_out_along_a_chain_without_copying() {
     let mut before = lists.map(|replicas| partition(0, replicas, GB)).to_vec();
     before.push(partition(0, &[3, 2], GB));
     let brokers = brokers(4, 1);
-    let mut layout = Layout::new(&brokers, &before);
+    let mut layout = Layout::new(&brokers, &before, &Shards::default());
     leaders::run(&mut layout, |_, _| true);
     let plan = Plan {
         moves: layout.moves(),

@@ -162,7 +162,7 @@ impl MetadataApplier {
                 .on_topic_deleted(&topic.name, image.next_producer_id());
         }
         self.take_configs(&image, &delta).await;
-        let unopened = self.hosting.open(self.created_by(&delta)).await;
+        let unopened = self.hosting.open(self.created_by(&image, &delta)).await;
         if let Some(first) = unopened.first() {
             tracing::error!(
                 partitions = unopened.len(),
@@ -216,13 +216,14 @@ impl MetadataApplier {
         }
     }
 
-    /// The new replicas in `delta` that this shard owns.
-    fn created_by(&self, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
+    /// The new replicas in `delta` that this shard owns. It looks in the update's `image`, because a newer one may lack their topic.
+    fn created_by(&self, image: &MetadataImage, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
+        let owners = self.context.owners_in(image);
         let created = delta
             .topics
             .iter()
             .flat_map(|it| it.new_replicas(self.context.me()))
-            .filter(|(_, id)| self.context.router().owner_of(*id) == self.context.router().me());
+            .filter(|(_, id)| owners.owner_of(*id) == self.context.router().me());
         created
             .map(|(topic, id)| {
                 PartitionToOpen::new(topic, id, self.context.me(), OpenReason::Creation)

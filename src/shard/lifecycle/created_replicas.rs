@@ -7,7 +7,10 @@
 //!
 //! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |        version 1
 //!                                     | the same | the replicas whose creation has failed |    version 2, only if there are any
+//!                                     | the shard's replicas |                              version 3, of a shard from cluster level 9
 //! ```
+//!
+//! A shard's file of version 1 or 2 counts only for the partitions that `placement::owner_of` gives that shard.
 //!
 //! Listing too many replicas loses nothing: a listed replica without a directory counts as lost. So every replica may have been created if
 //! `created-replicas` is missing, as in the directory of an older release, or if any file is damaged.
@@ -18,12 +21,13 @@ use std::path::{Path, PathBuf};
 use crate::log_dirs::{CREATED_REPLICAS_FILE as FILE_NAME, reserve};
 use crate::placement;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use corelog_base::model::{ShardId, TopicId, TopicPartition};
+use corelog_base::model::{NodeId, ShardId, TopicId, TopicPartition};
 use corelog_io::bad_sectors;
 use corelog_io::checksum_frame::ChecksumFrame;
 use corelog_io::file_error::FileError;
 use corelog_io::{archive, atomic_file, dir};
 use corelog_metadata::MetadataImage;
+use corelog_metadata::shards::ShardOwners;
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLCR",
@@ -35,12 +39,17 @@ const FRAME_WITH_EXCEPTIONS: ChecksumFrame = ChecksumFrame {
     ..FRAME
 };
 
+const FRAME_OF_REPLICAS: ChecksumFrame = ChecksumFrame {
+    version: 3,
+    ..FRAME
+};
+
 /// An upper bound on a file's size: twice the size of a list in which every partition is a topic of its own, and an exception.
 const FILE_BYTES_MAX: u64 = 128 * PARTITIONS_PER_CLUSTER_MAX as u64;
 
 /// The content of one `created-replicas` file.
 #[derive(Debug, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
-pub(super) struct TopicList {
+struct TopicList {
     topics: Topics,
     /// The partitions of `topics` that have not been created, sorted.
     exceptions: Vec<TopicPartition>,
@@ -53,6 +62,18 @@ struct Topics {
     partition_counts: BTreeMap<u128, i32>,
 }
 
+/// What a shard writes to its `created-replicas.<N>` file, before the uncreated replicas are taken out.
+pub(super) struct ShardList {
+    shard: ShardId,
+    content: ShardContent,
+}
+
+enum ShardContent {
+    /// The form that releases up to 0.4.0 can read.
+    Topics(TopicList),
+    Replicas(Vec<TopicPartition>),
+}
+
 #[derive(Debug)]
 pub enum CreatedReplicas {
     Unknown,
@@ -63,12 +84,15 @@ pub enum CreatedReplicas {
 pub struct Lists {
     of_start: TopicList,
     of_shards: BTreeMap<u16, TopicList>,
+    /// From the files of version 3.
+    replicas: BTreeSet<TopicPartition>,
 }
 
 enum Stored {
     Missing,
     Damaged,
     List(TopicList),
+    Replicas(Vec<TopicPartition>),
 }
 
 impl CreatedReplicas {
@@ -77,7 +101,7 @@ impl CreatedReplicas {
         let Stored::List(of_start) = Stored::read(&log_dir.join(FILE_NAME))? else {
             return Ok(Self::Unknown);
         };
-        let mut of_shards = BTreeMap::new();
+        let (mut of_shards, mut replicas) = (BTreeMap::new(), BTreeSet::new());
         for shard in 0..of_start.topics.shard_count {
             match Stored::read(&shard_path(log_dir, ShardId(shard)))? {
                 Stored::Missing => {}
@@ -85,11 +109,13 @@ impl CreatedReplicas {
                 // With another shard count, the file's exceptions are those of other partitions.
                 Stored::List(list) if list.topics.shard_count != of_start.topics.shard_count => {}
                 Stored::List(list) => drop(of_shards.insert(shard, list)),
+                Stored::Replicas(listed) => replicas.extend(listed),
             }
         }
         Ok(Self::Listed(Lists {
             of_start,
             of_shards,
+            replicas,
         }))
     }
 
@@ -101,7 +127,9 @@ impl CreatedReplicas {
         let owner = placement::owner_of(id, lists.of_start.topics.shard_count);
         // A shard's file may predate the last startup. That is harmless: it then lists nothing that the startup file lacks.
         let of_owner = lists.of_shards.get(&owner.0);
-        lists.of_start.includes(id) || of_owner.is_some_and(|list| list.includes(id))
+        lists.of_start.includes(id)
+            || lists.replicas.contains(&id)
+            || of_owner.is_some_and(|list| list.includes(id))
     }
 }
 
@@ -126,9 +154,37 @@ pub fn record_at_start(
     dir::sync_dir(home)
 }
 
+impl ShardList {
+    /// The replicas in `image` that `shard` of broker `node` owns.
+    pub fn of(image: &MetadataImage, node: NodeId, owners: &ShardOwners, shard: ShardId) -> Self {
+        let content = if owners.are_computed() {
+            ShardContent::Topics(TopicList::of(image, owners.shard_count()))
+        } else {
+            let partitions = image.topics().flat_map(|topic| topic.partitions_from(0));
+            let own = partitions.filter(|(id, state)| {
+                state.replicas.contains(&node) && owners.owner_of(*id) == shard
+            });
+            ShardContent::Replicas(own.map(|(id, _)| id).collect())
+        };
+        Self { shard, content }
+    }
+
+    /// Writes the shard's file, and syncs it. Does blocking I/O.
+    pub fn write(self, home: &Path, uncreated: BTreeSet<TopicPartition>) -> Result<(), FileError> {
+        let path = shard_path(home, self.shard);
+        match self.content {
+            ShardContent::Topics(list) => list.without(uncreated).write(&path),
+            ShardContent::Replicas(mut replicas) => {
+                replicas.retain(|id| !uncreated.contains(id));
+                replace(&path, &FRAME_OF_REPLICAS.wrap(&archive::encode(&replicas)))
+            }
+        }
+    }
+}
+
 impl TopicList {
     /// All partitions of `image`.
-    pub fn of(image: &MetadataImage, shard_count: u16) -> Self {
+    fn of(image: &MetadataImage, shard_count: u16) -> Self {
         let counts = image
             .topics()
             .map(|topic| (key(topic.id), topic.partition_count()));
@@ -144,14 +200,9 @@ impl TopicList {
         Self { topics, exceptions }
     }
 
-    pub fn without(self, uncreated: BTreeSet<TopicPartition>) -> Self {
+    fn without(self, uncreated: BTreeSet<TopicPartition>) -> Self {
         let exceptions = uncreated.into_iter().collect();
         Self { exceptions, ..self }
-    }
-
-    /// Writes the `created-replicas.<N>` file of `shard`, and syncs it. Does blocking I/O.
-    pub fn write_for_shard(&self, log_dir: &Path, shard: ShardId) -> Result<(), FileError> {
-        self.write(&shard_path(log_dir, shard))
     }
 
     fn write(&self, path: &Path) -> Result<(), FileError> {
@@ -160,8 +211,7 @@ impl TopicList {
         } else {
             FRAME_WITH_EXCEPTIONS.wrap(&archive::encode(self))
         };
-        let home = path.parent().expect("it lies in the home directory");
-        reserve::draw_on(home, || atomic_file::replace(path, &file))
+        replace(path, &file)
     }
 
     fn includes(&self, id: TopicPartition) -> bool {
@@ -176,6 +226,10 @@ impl Stored {
         let Some(file) = bad_sectors::read(path, FILE_BYTES_MAX)? else {
             return Ok(Self::Missing);
         };
+        let replicas = FRAME_OF_REPLICAS.unwrap(&file).ok();
+        if let Some(replicas) = replicas.and_then(|body| archive::decode(&body).ok()) {
+            return Ok(Self::Replicas(replicas));
+        }
         let list = match (FRAME.unwrap(&file), FRAME_WITH_EXCEPTIONS.unwrap(&file)) {
             (Ok(body), _) => archive::decode::<Topics>(&body).ok().map(TopicList::all_of),
             (_, Ok(body)) => archive::decode::<TopicList>(&body).ok(),
@@ -191,6 +245,11 @@ impl Stored {
     }
 }
 
+fn replace(path: &Path, file: &[u8]) -> Result<(), FileError> {
+    let home = path.parent().expect("it lies in the home directory");
+    reserve::draw_on(home, || atomic_file::replace(path, file))
+}
+
 fn key(topic: TopicId) -> u128 {
     topic.0.as_u128()
 }
@@ -202,8 +261,8 @@ fn shard_path(log_dir: &Path, shard: ShardId) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use corelog_base::model::{NodeId, PartitionIndex};
-    use corelog_metadata::{ClusterId, MetadataRecord, Partition};
+    use corelog_base::model::PartitionIndex;
+    use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Partition, Registration};
 
     /// With two shards, shard 0 owns this topic's even partitions.
     const TOPIC: u128 = 2;
@@ -235,8 +294,24 @@ mod tests {
     /// Simulates a startup with two partitions. The topic then grows to five, and only shard 0 of 2 has recorded that.
     fn half_created(log_dir: &Path) {
         record_at_start(log_dir, &image(2), 2, BTreeSet::new()).unwrap();
-        let list = TopicList::of(&image(5), 2);
-        list.write_for_shard(log_dir, ShardId(0)).unwrap();
+        let list = ShardList::of(&image(5), NodeId(1), &ShardOwners::computed(2), ShardId(0));
+        list.write(log_dir, BTreeSet::new()).unwrap();
+    }
+
+    #[test]
+    fn from_level_9_a_shard_lists_the_replicas_that_the_image_gives_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = Registration {
+            shard_count: 2,
+            ..Registration::example(NodeId(1), None)
+        };
+        let registered = [NodeRecord::BrokerRegistered(broker).into()];
+        let grown = image(6).apply(&registered).unwrap();
+        record_at_start(dir.path(), &image(1), 2, BTreeSet::new()).unwrap();
+        let owners = ShardOwners::of(&grown, NodeId(1), 2);
+        let list = ShardList::of(&grown, NodeId(1), &owners, ShardId(1));
+        list.write(dir.path(), [id(3)].into()).unwrap();
+        assert_eq!(included(dir.path()), [0, 1, 5]);
     }
 
     #[test]
@@ -265,8 +340,8 @@ mod tests {
         half_created(dir.path());
         record_at_start(dir.path(), &image(6), 1, [id(2), id(5)].into()).unwrap();
         assert_eq!(included(dir.path()), [0, 1, 3, 4]);
-        let list = TopicList::of(&image(6), 1).without([id(5)].into());
-        list.write_for_shard(dir.path(), ShardId(0)).unwrap();
+        let list = ShardList::of(&image(6), NodeId(1), &ShardOwners::computed(1), ShardId(0));
+        list.write(dir.path(), [id(5)].into()).unwrap();
         assert_eq!(included(dir.path()), [0, 1, 2, 3, 4]);
     }
 }

@@ -11,13 +11,14 @@ use crate::hosted::partition::{HostedPartition, HostedReplica};
 use crate::hosted::replies::Replies;
 use crate::hosted::table::{OpenReason, PartitionTable};
 use crate::lifecycle::closed::Closed;
-use crate::lifecycle::created_replicas::TopicList;
+use crate::lifecycle::created_replicas::ShardList;
 use crate::lifecycle::long_recoveries::LongRecoveries;
 use crate::lifecycle::missing;
 use crate::lifecycle::open_batch::{Opened, open_all};
 use crate::lifecycle::opening::{
     OpenError, PartitionToOpen, RecoveredPartition, log_lost_replicas, under_config,
 };
+use crate::lifecycle::ring_listing::RingListing;
 use crate::lifecycle::roles::Roles;
 use crate::upkeep::strays::{Strays, log_stray_directories};
 use corelog_base::model::TopicPartition;
@@ -31,6 +32,8 @@ pub struct Hosting {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     writers: Vec<Rc<Writer>>,
+    /// One for each log directory, like `writers`.
+    listings: Vec<Rc<RingListing>>,
     replies: Rc<Replies>,
     roles: Rc<Roles>,
     strays: Rc<Strays>,
@@ -44,6 +47,7 @@ impl Hosting {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         writers: &[Rc<Writer>],
+        listings: Vec<Rc<RingListing>>,
         replies: &Rc<Replies>,
         roles: &Rc<Roles>,
         strays: &Rc<Strays>,
@@ -52,6 +56,7 @@ impl Hosting {
             context: context.clone(),
             table: table.clone(),
             writers: writers.to_vec(),
+            listings,
             replies: replies.clone(),
             roles: roles.clone(),
             strays: strays.clone(),
@@ -63,6 +68,10 @@ impl Hosting {
 
     pub fn writers(&self) -> &[Rc<Writer>] {
         &self.writers
+    }
+
+    pub fn listings(&self) -> &[Rc<RingListing>] {
+        &self.listings
     }
 
     pub fn long_recoveries(&self) -> &LongRecoveries {
@@ -131,6 +140,7 @@ impl Hosting {
         let index = self.context.log_dirs().index_of(setup.id);
         let index = index.expect("an opened replica has a log directory");
         let writer = &self.writers[index.position()];
+        self.listings[index.position()].on_opened();
         assert!(
             replica
                 .log()
@@ -186,14 +196,14 @@ impl Hosting {
         });
         let wanted: Vec<_> = wanted.collect();
         let now_ns = self.context.clock().monotonic().as_ns();
-        let router = self.context.router();
-        let (shard, shard_count) = (router.me(), router.shard_count());
+        let (node, shard) = (self.context.me(), self.context.router().me());
+        let owners = self.context.owners_in(&image);
         let opened = blocking::run(move || {
             // Build the `created-replicas` list here and not on the shard's thread, because it has every topic of the cluster.
             let created = wanted
                 .iter()
                 .any(|(wanted, _)| log_dirs.is_uncreated(wanted.partition))
-                .then(|| (shard, TopicList::of(&image, shard_count)));
+                .then(|| ShardList::of(&image, node, &owners, shard));
             open_all(wanted, created, &log_dirs, now_ns)
         });
         opened.await

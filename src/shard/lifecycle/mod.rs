@@ -21,6 +21,7 @@ mod queue;
 #[doc(hidden)]
 pub mod recovered_set;
 mod replica_config;
+pub(super) mod ring_listing;
 pub(super) mod roles;
 pub(super) mod test_role;
 pub(super) mod truncations;

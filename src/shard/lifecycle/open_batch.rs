@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::lifecycle::created_replicas::TopicList;
+use crate::lifecycle::created_replicas::ShardList;
 use crate::lifecycle::opening::{
     OpenError, PartitionToOpen, RecoveredPartition, is_postponed, replay_journal, sync_opened,
 };
 use crate::log_dirs::LogDirs;
 use corelog_base::config::TopicConfig;
-use corelog_base::model::{ShardId, TopicPartition};
+use corelog_base::model::TopicPartition;
 use corelog_io::file_error::{FileError, SALVAGE};
 use corelog_writer::log_dir::LogDir;
 
@@ -31,7 +31,7 @@ pub(super) struct Opened {
 /// directories are synced. Does blocking I/O.
 pub(super) fn open_all(
     wanted: Vec<Wanted>,
-    created: Option<(ShardId, TopicList)>,
+    created: Option<ShardList>,
     log_dirs: &LogDirs,
     now_ns: u64,
 ) -> Opened {
@@ -58,17 +58,14 @@ pub(super) fn open_all(
             None => has_changed |= opened.open_in(log_dir, wanted, now_ns),
         }
     }
-    if let Some((shard, list)) = created.filter(|_| has_changed) {
+    if let Some(list) = created.filter(|_| has_changed) {
         let hosted = opened.hosted.iter().map(|(wanted, _)| wanted.partition);
         let hosted: Vec<_> = hosted.collect();
         let mut uncreated = log_dirs.uncreated();
         for id in &hosted {
             uncreated.remove(id);
         }
-        match list
-            .without(uncreated)
-            .write_for_shard(log_dirs.home(), shard)
-        {
+        match list.write(log_dirs.home(), uncreated) {
             Ok(()) => log_dirs.mark_created(&hosted),
             Err(error) => {
                 let home = (log_dirs.all().iter()).find(|dir| dir.path() == log_dirs.home());

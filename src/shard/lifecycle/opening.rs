@@ -19,7 +19,6 @@ use crate::lifecycle::created_replicas::CreatedReplicas;
 use crate::lifecycle::losses::{self, Findings};
 use crate::lifecycle::replica_config::{log_settings, new_replica};
 use crate::log_dirs::Placing;
-use crate::placement;
 use corelog_base::config::{BrokerConfig, ConfigError, TopicConfig};
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorState};
 
@@ -275,16 +274,13 @@ impl PartitionToOpen {
         }
     }
 
-    /// What the partition may have lost through damage to the journal (write-ahead log). `None` unless the file that held its entries is damaged.
+    /// What the partition may have lost through damage to the journal (write-ahead log). `None` unless a file that may have held its entries is damaged.
     fn lost_entries(&self, journal: &StoredJournal) -> Option<LostEntries> {
-        let is_own = |(shard, count)| placement::owner_of(self.partition, count) == shard;
-        let mut losses = journal.losses().iter();
-        let ring = losses.find(|loss| loss.ring.is_none_or(is_own))?.ring;
-        let lost = match self.open_reason {
+        let lost = journal.worst_loss(self.partition)?;
+        Some(match self.open_reason {
             OpenReason::Creation | OpenReason::Truncation { .. } => LostEntries::default(),
-            _ => journal.lost_entries(self.partition, ring.map(|(shard, _)| shard)),
-        };
-        journal.may_cover(self.partition).then_some(lost)
+            _ => lost,
+        })
     }
 
     /// How the log's last writer ended. A log that this process has written was closed in order.

@@ -7,13 +7,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::context::ShardContext;
-use crate::placement;
 use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
 use corelog_io::archive;
 use corelog_io::clock::Monotonic;
 use corelog_io::event::Signal;
 use corelog_io::oneshot::{OneshotReceiver, OneshotSender, oneshot};
-use corelog_metadata::MetadataImage;
+use corelog_metadata::{MetadataImage, shards};
 use corelog_peer::shard_call::{Request, Requests, Response, Responses};
 use corelog_peer::transaction_message::{RequestNumber, take_message};
 use corelog_peer::{Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, Target, UntilEnd};
@@ -47,7 +46,7 @@ impl Destination {
         Some(Self {
             node: broker.node,
             epoch: broker.epoch,
-            shard: placement::owner_of(partition, broker.shard_count.max(1)),
+            shard: shards::owner_on(image, broker, partition),
         })
     }
 }

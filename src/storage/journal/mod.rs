@@ -53,6 +53,7 @@ pub mod manifest;
 pub mod overlay;
 mod replay;
 pub mod ring;
+pub mod ring_partitions;
 pub mod rings;
 mod salvage;
 mod scan;

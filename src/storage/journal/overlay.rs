@@ -37,6 +37,11 @@ struct JournaledBytes {
     len_bytes: usize,
 }
 
+/// Whether the damaged file may have held entries of `partition` that are not in its segments.
+pub fn may_affect(view: &JournalView, loss: &JournalLoss, partition: TopicPartition) -> bool {
+    view.journal.may_affect(loss, partition)
+}
+
 impl JournalView {
     pub fn read(data: &Path) -> Result<Self, JournalError> {
         let mut view = Self::read_once(data)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::ack_buffers::{self, PreparedAckBuffer};
 use super::manifest::Manifest;
 use super::ring::{RING_BYTES_MIN, Ring};
-use super::synced_ends;
+use super::{ring_partitions, synced_ends};
 use corelog_base::model::ShardId;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_io::disk::FileSystemSpace;
@@ -93,8 +93,10 @@ pub fn prepare_with_ack_buffers(
     ack_buffer_bytes: u64,
 ) -> Result<PreparedJournal, FileError> {
     ack_buffers::remove_all(data)?;
-    for (path, _) in existing_files(data, synced_ends::EXTENSION)? {
-        atomic_file::remove(&path)?;
+    for extension in [synced_ends::EXTENSION, ring_partitions::EXTENSION] {
+        for (path, _) in existing_files(data, extension)? {
+            atomic_file::remove(&path)?;
+        }
     }
     let shards = (0..shard_count).map(ShardId).filter(|_| size_bytes > 0);
     let paths: Vec<_> = shards.clone().map(|it| ring_path(data, it)).collect();

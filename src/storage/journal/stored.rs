@@ -14,6 +14,7 @@ use super::guard;
 use super::manifest::{HELD_PARTITIONS_MAX, MARKED_PARTITIONS_MAX, Manifest};
 use super::replay::{self, Replayed};
 use super::ring::{BlockSequence, RingId};
+use super::ring_partitions::RingPartitionsFile;
 use super::rings::ring_path;
 use super::scan::{self, InRing, ReadBytes, RingDamage, ScannedRing, Trust};
 use super::slots::SlotsError;
@@ -66,6 +67,8 @@ pub struct StoredJournal {
     /// The scanned journal files, indexed by `Source` and then by shard.
     rings: [Vec<ScannedRing>; Source::ALL.len()],
     losses: Vec<JournalLoss>,
+    /// The shard that each partition had, as far as that is known. Empty without `losses`.
+    shards: BTreeMap<TopicPartition, ShardId>,
     /// The partitions with entries in the journal files, whether or not the manifest has invalidated those entries.
     journaled: BTreeSet<TopicPartition>,
     /// The partitions whose journal entries an earlier start kept, because it could not open them. `None` if all entries were valid at startup.
@@ -234,6 +237,9 @@ impl StoredJournal {
         if !manifest.resolve_marks(&journaled) {
             return Ok(false);
         }
+        if !self.losses.is_empty() {
+            self.shards = self.find_shards(&manifest);
+        }
         if let Some(held) = &manifest.held {
             self.waiting()
                 .retain(|partition, _| held.contains(partition));
@@ -243,6 +249,24 @@ impl StoredJournal {
         self.held_before.clone_from(&manifest.held);
         self.manifest = Mutex::new(Some(manifest));
         Ok(true)
+    }
+
+    /// A partition's shard is known if that shard has listed the partition, or has entries of it in an undamaged file.
+    fn find_shards(&self, manifest: &Manifest) -> BTreeMap<TopicPartition, ShardId> {
+        let mut shards = BTreeMap::new();
+        for (partition, entries) in self.waiting().iter() {
+            let sources = entries.sources.iter().zip(&self.rings);
+            let mut intact = sources.filter_map(|(entries, rings)| {
+                Some(entries.as_ref()?.ring).filter(|ring| rings[*ring].damage.is_none())
+            });
+            shards.extend(intact.next().map(|ring| (*partition, ShardId(ring as u16))));
+        }
+        for shard in (0..manifest.ring_count).map(ShardId) {
+            let (path, ring) = (ring_path(&self.data, shard), manifest.ring_id(shard));
+            let listed = RingPartitionsFile::beside(&path, ring).read();
+            shards.extend(listed.into_iter().map(|partition| (partition, shard)));
+        }
+        shards
     }
 
     fn read_ring(

@@ -50,7 +50,7 @@ def test_records_in_the_journal_survive_a_kill_and_another_number_of_cores(binar
             with open(cluster.path(1, "server.properties"), "a") as properties:
                 properties.write(f"cores={','.join(cores)}\n")
             cluster.script("restart", 1)
-            rings = [path for path in ring(cluster, 1).parent.iterdir() if path.suffix != ".synced"]
+            rings = [path for path in ring(cluster, 1).parent.iterdir() if path.suffix not in (".synced", ".partitions")]
             assert len(rings) == len(RING_CONFIGS) * len(cores)
             for p0 in topics:
                 expect_served(p0, 1, values)

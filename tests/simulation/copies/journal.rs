@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::{PAGE_BYTES, SECTOR_BYTES};
+use corelog_base::model::{ShardId, TopicPartition};
 use corelog_io::simulation::Files;
-use corelog_shard::placement;
 use corelog_storage::journal::ack_buffers;
 use corelog_storage::journal::block::{Block, Entry};
 use corelog_storage::journal::manifest::Manifest;
 use corelog_storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
+use corelog_storage::journal::ring_partitions::{self, RingPartitionsFile};
 use corelog_storage::journal::rings::ring_path;
 
 /// Where a block stores its length, which excludes the CRC.
@@ -57,20 +57,44 @@ pub struct RingFile {
     pub header: RingHeader,
 }
 
+/// `None` if no valid ring may have entries of `partition`.
+fn manifest_covering(
+    files: &Files<'_>,
+    log_dir: &Path,
+    partition: TopicPartition,
+) -> Option<Manifest> {
+    let manifest = Manifest::from_file(&files.read_all(&Manifest::path(log_dir))?).ok()?;
+    let held = manifest.held.as_ref();
+    held.is_none_or(|held| held.contains(&partition))
+        .then_some(manifest)
+}
+
 impl RingFile {
-    /// `None` if no valid ring may have entries of `partition`.
+    /// The ring of the shard that has listed `partition` as its own.
     pub fn of(
         files: &Files<'_>,
         log_dir: &Path,
         partition: TopicPartition,
         kind: RingKind,
     ) -> Option<Self> {
-        let manifest = Manifest::from_file(&files.read_all(&Manifest::path(log_dir))?).ok()?;
-        let held = manifest.held.as_ref();
-        if held.is_some_and(|held| !held.contains(&partition)) {
-            return None;
-        }
-        let shard = placement::owner_of(partition, manifest.ring_count);
+        let manifest = manifest_covering(files, log_dir, partition)?;
+        let has_listed = |shard: &ShardId| {
+            let path = ring_path(log_dir, *shard);
+            let bytes = files.read_all(&path.with_extension(ring_partitions::EXTENSION));
+            let file = RingPartitionsFile::beside(&path, manifest.ring_id(*shard));
+            file.decode(&bytes.unwrap_or_default()).contains(&partition)
+        };
+        let shard = (0..manifest.ring_count).map(ShardId).find(has_listed)?;
+        Self::of_shard(files, log_dir, &manifest, shard, kind)
+    }
+
+    fn of_shard(
+        files: &Files<'_>,
+        log_dir: &Path,
+        manifest: &Manifest,
+        shard: ShardId,
+        kind: RingKind,
+    ) -> Option<Self> {
         let (path, id) = match kind {
             RingKind::Journal => (ring_path(log_dir, shard), manifest.ring_id(shard)),
             RingKind::AckBuffer => (
@@ -148,7 +172,14 @@ impl Journals {
         boot: (u16, u32),
         partition: TopicPartition,
     ) -> [&[Journaled]; 2] {
-        let paths = RingKind::ALL.map(|kind| self.read(files, log_dir, boot, partition, kind));
+        let manifest = manifest_covering(files, log_dir, partition);
+        let paths = RingKind::ALL.map(|kind| {
+            let manifest = manifest.as_ref()?;
+            (0..manifest.ring_count).map(ShardId).find_map(|shard| {
+                let ring = RingFile::of_shard(files, log_dir, manifest, shard, kind)?;
+                self.read(files, &ring, boot, partition, kind)
+            })
+        });
         paths.map(|path| {
             path.map_or(&[][..], |path| {
                 self.rings[&(boot.0, path)].entries[&partition]
@@ -162,12 +193,11 @@ impl Journals {
     fn read(
         &mut self,
         files: &Files<'_>,
-        log_dir: &Path,
+        ring: &RingFile,
         (node, loss_count): (u16, u32),
         partition: TopicPartition,
         kind: RingKind,
     ) -> Option<PathBuf> {
-        let ring = RingFile::of(files, log_dir, partition, kind)?;
         let (version, tail) = ((ring.header.id, loss_count), ring.tail());
         let unread = || ReadRing {
             version,
@@ -201,7 +231,7 @@ impl Journals {
             ));
             return None;
         }
-        Some(ring.path.clone())
+        (!entries.is_empty()).then(|| ring.path.clone())
     }
 
     /// A disk has lost blocks without a reboot.

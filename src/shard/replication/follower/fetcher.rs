@@ -13,7 +13,6 @@ use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::lifecycle::truncations::Truncations;
 use crate::partition_queue::PartitionQueue;
-use crate::placement;
 use crate::replication::follower::held_acks::HeldAcks;
 use crate::replication::follower::inbox::Inbox;
 use crate::replication::follower::inherited_losses::{self, InheritedLosses};
@@ -25,7 +24,7 @@ use corelog_base::model::{
 };
 use corelog_io::planted::Planted;
 use corelog_io::{archive, executor};
-use corelog_metadata::{ClusterLevel, LogEnd};
+use corelog_metadata::{ClusterLevel, LogEnd, shards};
 use corelog_partition::recovery::step::Action;
 use corelog_partition::replication::reports::Reports;
 use corelog_partition::replication::run_check::{BadRun, RunCheck};
@@ -99,7 +98,7 @@ impl LeaderShard {
         Some(Self {
             node: broker.node,
             broker_epoch: broker.epoch,
-            shard: placement::owner_of(partition.id(), broker.shard_count.max(1)),
+            shard: shards::owner_on(&image, broker, partition.id()),
         })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{StoredJournal, locked};
-use crate::recovery::recover::Crash;
+use super::{JournalLoss, StoredJournal, locked};
+use crate::recovery::recover::{Crash, LostEntries};
 use corelog_base::model::TopicPartition;
 
 /// Extends the released `StoredJournal` with what it tells about the end of the previous process.
@@ -23,9 +23,31 @@ pub trait CrashEvidence {
 
     /// Drops the synced end that this start has read, because it belongs to a removed replica.
     fn forget_synced_end(&self, partition: TopicPartition);
+
+    /// Whether the damaged file may have held entries of `partition` that are not in its segments.
+    fn may_affect(&self, loss: &JournalLoss, partition: TopicPartition) -> bool;
+
+    /// The most that `partition` has lost in any of the damaged files that may affect it. `None` if there is no such file.
+    fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries>;
 }
 
 impl CrashEvidence for StoredJournal {
+    fn may_affect(&self, loss: &JournalLoss, partition: TopicPartition) -> bool {
+        let shards = loss.ring.zip(self.shards.get(&partition));
+        self.may_cover(partition) && shards.is_none_or(|((damaged, _), own)| damaged == *own)
+    }
+
+    fn worst_loss(&self, partition: TopicPartition) -> Option<LostEntries> {
+        (self.losses.iter())
+            .filter(|loss| self.may_affect(loss, partition))
+            .map(|loss| self.lost_entries(partition, loss.ring.map(|(shard, _)| shard)))
+            .reduce(|one, other| LostEntries {
+                log_end: one.log_end.max(other.log_end),
+                unknown_count: one.unknown_count.max(other.unknown_count),
+                spares_transactions: one.spares_transactions && other.spares_transactions,
+            })
+    }
+
     fn note_power_loss(&self) {
         self.is_power_loss_noted.store(true, Ordering::Relaxed);
     }

@@ -28,6 +28,7 @@ mod options;
 mod pinned;
 mod probe;
 mod producer;
+mod replication_packets;
 mod replication_timing;
 mod runner;
 mod scenario;

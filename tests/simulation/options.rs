@@ -69,7 +69,7 @@ pub struct Options {
     /// Such clusters with a mirror topic that is copied and then promoted
     #[arg(long, conflicts_with_all = ["cluster", "copies", "transactions", "tiered", "groups", "disks", "shares", "defaults"])]
     pub mirror: bool,
-    /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
+    /// Checks replication throttles, the delay of reads from followers and the packets per request, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
     /// Of --seeds or --minutes, plays only the seeds whose brokers have many shards

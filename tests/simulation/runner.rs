@@ -19,7 +19,10 @@ use crate::counts::Counts;
 use crate::killed_steps::KilledSteps;
 use crate::options::{Kind, Options, PlantedFault, all_planted};
 use crate::scenario::{self, Report};
-use crate::{cluster, copies, groups, log_lines, mirror, pinned, replication_timing, shard_counts};
+use crate::{
+    cluster, copies, groups, log_lines, mirror, pinned, replication_packets, replication_timing,
+    shard_counts,
+};
 
 /// Each planted fault must be detected within this many seeds.
 const PLANTED_WITHIN: u64 = 500;
@@ -328,6 +331,7 @@ fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
 fn check_replication_timing(seeds: Range<u64>) -> bool {
     for_all(&Vec::from_iter(seeds), |seed| {
         let failure = replication_timing::run(seed).failure;
+        let failure = failure.or_else(|| replication_packets::run(seed).failure);
         let verdict = failure.as_deref().unwrap_or("passed");
         println!("replication timing, seed {seed}: {verdict}");
         failure.is_none()

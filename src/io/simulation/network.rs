@@ -97,6 +97,8 @@ pub(super) struct Network {
     faults: NetworkFaults,
     /// The links that are down, as (sender, receiver).
     down_links: BTreeSet<(NodeId, NodeId)>,
+    /// The packets with bytes that have been sent, by (sender, receiver).
+    pub packet_counts: BTreeMap<(NodeId, NodeId), u64>,
 }
 
 impl Network {
@@ -139,11 +141,13 @@ impl State {
         let Some(it) = self.network.connections.get_mut(&connection) else {
             return;
         };
+        let link = (it.ends[from].here.node, it.ends[1 - from].here.node);
         let to = &mut it.ends[1 - from];
         to.last_due_ns = to.last_due_ns.max(self.now_ns + after_ns);
         let due_ns = to.last_due_ns;
         if let Packet::Bytes(bytes) = &packet {
             to.in_flight_bytes += bytes.len();
+            *self.network.packet_counts.entry(link).or_default() += 1;
         }
         to.in_flight.push_back(packet);
         self.schedule.at(due_ns, arrival(connection, 1 - from));

@@ -408,6 +408,13 @@ impl World {
         state.network.set_link(from, to, is_up);
     }
 
+    /// The packets with bytes that the two nodes have sent to each other.
+    pub fn packet_count(&self, one: NodeId, other: NodeId) -> u64 {
+        let counts = &self.shared.state.borrow().network.packet_counts;
+        let links = [(one, other), (other, one)];
+        links.iter().filter_map(|link| counts.get(link)).sum()
+    }
+
     /// Resets all connections of the node.
     pub fn reset_connections(&self, node: NodeId) {
         self.shared.reset_connections(node);

@@ -23,7 +23,7 @@ pub struct Machine {
     /// One of them is not mounted.
     pub may_lack_disk: bool,
     settings: Vec<(String, String)>,
-    shard_counts: ShardCounts,
+    pub shard_counts: ShardCounts,
     last_epoch: Option<BrokerEpoch>,
     /// How the process would count as ended if it ended at this moment. `None` if that is unknown, as for a process that has not begun to serve.
     ending: Option<Ending>,

@@ -22,7 +22,12 @@ PER_REQUEST = {
     "syncs": "syncs",
     "peer_packets": "packets between brokers",
 }
-KEYED = "1-topic-100-partitions-1kb --keys uniform --consumers 4 --acks all --idempotence"
+
+
+def keyed(producer_count: int = 1, consumer_count: int = 4) -> str:
+    """Each producer sends requests of about 150 records."""
+    clients = f"--producers {producer_count} --consumers {consumer_count} --acks all --idempotence"
+    return f"1-topic-100-partitions-1kb --keys uniform --rate {5 * producer_count}MB/s --linger-ms 30 {clients}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -63,10 +68,10 @@ LOADS: dict[str, Paced | Stepped] = {
     "steps-no-consumers": Stepped(0),
     "steps-no-sessions": Stepped(4, has_sessions=False),
     "large": Paced("1-topic-16-partitions-1kb --batch-bytes 512KiB --linger-ms 1000 --rate 10MB/s --acks all --idempotence", 16),
-    "keyed": Paced(f"{KEYED} --rate 5MB/s --linger-ms 30"),
-    "keyed-producers": Paced(f"{KEYED} --rate 20MB/s --linger-ms 30 --producers 4"),
-    "transactions": Paced(f"{KEYED} --rate 5MB/s --linger-ms 30 --transaction-duration 300ms"),
-    "flush": Paced(f"{KEYED} --rate 5MB/s --linger-ms 30", topic_configs=("flush.messages=1",)),
+    "keyed": Paced(keyed()),
+    "keyed-producers": Paced(keyed(producer_count=4)),
+    "transactions": Paced(f"{keyed()} --transaction-duration 300ms"),
+    "flush": Paced(keyed(), topic_configs=("flush.messages=1",)),
 }
 
 

@@ -4,7 +4,7 @@ use corelog_perf_engine::input::quantity::Percent;
 use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
-use crate::cpu::CPU_UNITS_PER_CORE;
+use crate::cpu::{self, CPU_UNITS_PER_CORE};
 use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, in_large_operations};
@@ -117,10 +117,7 @@ impl Constraint {
         let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
         let sent = (demand.reader_groups.value + demand.upload_count()).times(log)
             + demand.followers().times(replicated);
-        let cpu = [
-            broker.cost.leader_cpu(demand),
-            broker.cost.follower_cpu(demand),
-        ];
+        let cpu = cpu::needs(demand, broker, held);
         let partitions = wide(&demand.partitions);
         let memory =
             partitions * wide(&broker.partition_memory_bytes) + log * wide(&demand.cached_s);

@@ -3,9 +3,11 @@
 use corelog_perf_engine::kafka::compression::Compression;
 use serde::Serialize;
 
+use crate::broker_capacity::BrokerCapacity;
 use crate::cpu_curve::CpuCurve;
 use crate::defaults::LEAD_NS_PER_GB;
 use crate::demand::Demand;
+use crate::fan_out::{Traffic, Work};
 use crate::groups::Groups;
 use crate::replication_cost::decompression_cost;
 use crate::source::{Source, Sourced};
@@ -33,6 +35,8 @@ pub struct UnitCosts {
     pub fetch_request_ns: Sourced<u64>,
     /// The cost per replica and second, even if the replica is idle.
     pub partition_ns_per_s: Sourced<u64>,
+    /// Multiplies the default costs of the fan-out. 0 if the costs per byte include the fan-out.
+    pub fan_out_factor: Sourced<f64>,
     /// How actual CPU use at low rates deviates from what the costs above predict. None: CPU use is proportional to the load.
     pub curve: Option<Sourced<CpuCurve>>,
 }
@@ -50,15 +54,8 @@ impl UnitCosts {
             .map_or(CpuCurve::PROPORTIONAL, |curve| curve.value)
     }
 
-    /// CPU of all brokers together.
-    pub fn cluster_cpu(&self, demand: &Demand) -> u128 {
-        let followers = u128::from(demand.replication_factor.value - 1);
-        let following = self.follower_cpu(demand).saturating_mul(followers);
-        self.leader_cpu(demand).saturating_add(following)
-    }
-
     /// The CPU use for leading all partitions. It assumes that a consumer that keeps up fetches once for each Produce request.
-    pub fn leader_cpu(&self, demand: &Demand) -> u128 {
+    fn leader_cpu(&self, demand: &Demand) -> u128 {
         let followers = demand.followers();
         let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
         // Count an upload to tiered storage as one more consumer that reads from disk: it is assumed to cost the same.
@@ -76,7 +73,7 @@ impl UnitCosts {
     }
 
     /// The CPU use for running one follower replica of every partition.
-    pub fn follower_cpu(&self, demand: &Demand) -> u128 {
+    fn follower_cpu(&self, demand: &Demand) -> u128 {
         self.cpu(demand, ns(&self.follow_ns_per_gb) + self.tls_ns(), 0)
     }
 
@@ -91,6 +88,23 @@ impl UnitCosts {
         let rest = (requests_ns_per_s + partitions_ns_per_s).saturating_mul(CPU_UNITS_PER_NS_PER_S);
         (u128::from(demand.peak_bytes_per_s()) * ns_per_gb).saturating_add(rest)
     }
+}
+
+/// The CPU use for leading all partitions, and for one follower of every partition, on brokers that
+/// each hold the fraction `held` of the partitions.
+pub(crate) fn needs(demand: &Demand, broker: &BrokerCapacity, held: f64) -> [u128; 2] {
+    let traffic = Traffic::planned(demand, broker, held);
+    let mut needs = [
+        broker.cost.leader_cpu(demand),
+        broker.cost.follower_cpu(demand),
+    ];
+    for work in Work::ALL {
+        for (need, per_s) in needs.iter_mut().zip(traffic.per_s(work)) {
+            let units = per_s * work.ns(broker) * CPU_UNITS_PER_NS_PER_S as f64;
+            *need = need.saturating_add(units as u128);
+        }
+    }
+    needs
 }
 
 fn ns(cost: &Sourced<u64>) -> u128 {

@@ -12,7 +12,7 @@ pub const PARTITIONS_PER_BROKER: u64 = 4_000;
 /// The memory per replica: two chunks (write buffers) of half this size, one being filled and one being written.
 pub const PARTITION_MEMORY_BYTES: u64 = 1_000_000;
 /// The default CPU costs of a leader's write and of serving a consumer. They roughly match measurements with large batches and no replication.
-/// A follower's write is assumed to cost as much as a leader's, and sending to a follower as much as sending to a consumer.
+/// A follower's write, and sending to a follower, cost `replication_cost::replica_share` of them.
 pub const LEAD_NS_PER_GB: u64 = 1_200_000_000;
 pub const FETCH_NS_PER_GB: u64 = 500_000_000;
 /// The default costs of a Produce request, and of delivering its data to a consumer. With them, a

@@ -75,6 +75,8 @@ pub struct Demand {
     pub reader_groups: Sourced<Groups>,
     /// How many of `reader_groups` lag behind and read from disk.
     pub cold_reader_groups: Sourced<Groups>,
+    /// None: as many as `consumer_bytes_per_s` requires.
+    pub consumers_per_group: Option<Sourced<u64>>,
     /// The payload bytes that a producer puts into one Produce request.
     pub request_bytes: Sourced<u64>,
     /// Size of a record batch as the broker receives it. None: a request is one batch.

@@ -40,7 +40,7 @@ const NOTABLE_SPILL_SHARE: f64 = 0.1;
 /// The default total size of a broker's ack buffers, of which each shard has one. The total is higher if a shard would otherwise get less
 /// than `SHARD_ACK_BUFFER_BYTES_MIN`.
 const ACK_BUFFERS_BYTES: u64 = 16 << 20;
-const SHARD_ACK_BUFFER_BYTES_MIN: u64 = 1 << 20;
+const SHARD_ACK_BUFFER_BYTES_MIN: u64 = 3 << 19;
 
 /// Why a load's bytes are written twice, first to the journal (the write-ahead log) and then to their segment. That happens if a partition has
 /// buffered less than `JOURNAL_BYPASS_BYTES` by the time it must write.

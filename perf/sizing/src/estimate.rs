@@ -11,6 +11,7 @@ use crate::bucket::Bucket;
 use crate::capacity::{self, Capacity};
 use crate::consequences::{Cache, ConsumerGroup, DatabaseModel, Rebuild};
 use crate::constraint::{BrokerCounts, Constraint, ConstraintReport};
+use crate::cores::Cores;
 use crate::cross_rack::CrossRack;
 use crate::demand::{Demand, LostBroker};
 use crate::disk_writes::DiskWrites;
@@ -44,6 +45,7 @@ pub struct Estimate {
     pub brokers: BrokerCounts,
     /// The broker count on which all per-broker values are based.
     pub chosen_brokers: Sourced<u64>,
+    pub cpu: Cores,
     #[serde(rename = "refill")]
     pub rebuild: Rebuild,
     /// Only for a broker with several disks.
@@ -184,6 +186,7 @@ impl Estimate {
             healed_spread.map(|healed| Healed::of(&planner, healed, target, needed.brokers));
         let healed_constraints =
             healed_spread.map_or_else(Vec::new, |healed| planner.constraints(healed, target));
+        let cpu = Cores::of(&planner, &spread, target);
         let placements = planner.placements;
         let demand = demand.with_partitions(shape.partitions);
         if let Some(derived) = DiskWrites::of(&demand, &broker, spread.held_after(target.failure))
@@ -211,6 +214,7 @@ impl Estimate {
             headroom_percent: utilisation_max,
             binding,
             brokers: counts,
+            cpu,
             disks: Disks::of(&broker, &constraints, &spread, rebuild.broker_bytes),
             rebuild,
             bucket: Bucket::of(&demand),

@@ -40,6 +40,8 @@ pub struct Measured {
     pub includes_tls: bool,
     pub request_ns: Option<Sourced<u64>>,
     pub fetch_request_ns: Option<Sourced<u64>>,
+    /// Multiplies the default costs of the fan-out. The costs per byte then leave the fan-out out.
+    pub fan_out_factor: Option<Sourced<f64>>,
     pub partition_ns_per_s: Option<Sourced<u64>>,
     pub partition_memory_bytes: Option<Sourced<u64>>,
     /// The cores, memory and disk space of the measured broker's machine.

@@ -40,13 +40,20 @@ impl Batches {
 
     /// The ratio of the leader's CPU cost of sending to a follower (`c_send`) to its cost of serving a consumer (`c_fetch`).
     pub fn send_share(self) -> f64 {
-        (FOLLOWER_BYTE_COST + self.batch_cost()) / (1.0 + self.batch_cost())
+        replica_share(self.stored_bytes)
     }
 
     /// The fixed cost of a batch, divided over the batch's stored bytes.
     fn batch_cost(self) -> f64 {
         BATCH_COST_BYTES / self.stored_bytes.max(1.0)
     }
+}
+
+/// The cost of replicating uncompressed batches of this size, relative to that of producing and
+/// consuming them.
+pub fn replica_share(batch_bytes: f64) -> f64 {
+    let batch_cost = BATCH_COST_BYTES / batch_bytes.max(1.0);
+    (FOLLOWER_BYTE_COST + batch_cost) / (1.0 + batch_cost)
 }
 
 /// The CPU cost per decompressed byte, relative to the leader's cost per stored byte. Measured with the records of `scripts/bench-sizing`.

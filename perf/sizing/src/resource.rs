@@ -53,7 +53,7 @@ impl Resource {
             Self::DiskSpace => "L*R*T + P*R*segment, L on average",
             Self::NetworkOut => "L*F + I*(R-1)*wire factor",
             Self::Cpu => {
-                "U*c_lead + I*((R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
+                "U*c_lead + I*((R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition + fan-out"
             }
             Self::Partitions => "P*R",
             Self::Memory => "P*R*bytes + L*R*cached",

@@ -5,7 +5,7 @@ use corelog_perf_engine::plural::counted;
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::constraint::Constraint;
-use crate::cpu::CPU_UNITS_PER_CORE;
+use crate::cpu::{self, CPU_UNITS_PER_CORE};
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, Spill};
 use crate::groups::Groups;
@@ -129,7 +129,8 @@ pub fn of_cluster(
             count(needed)
         ));
     }
-    let leader_cores = broker.cost.leader_cpu(demand) as f64 / CPU_UNITS_PER_CORE as f64;
+    let [leader_cpu, _] = cpu::needs(demand, broker, spread.held_max());
+    let leader_cores = leader_cpu as f64 / CPU_UNITS_PER_CORE as f64;
     if let Some((topic, share)) = topic_shares::hottest(demand, Resource::Cpu)
         && leader_cores * share > SHARD_USE_MAX
     {

@@ -35,6 +35,7 @@ pub fn demand(day_s: u64) -> Demand {
         retention_s: Sourced::text(RETENTION_DAYS * day_s),
         reader_groups: Sourced::text(Groups::ONE),
         cold_reader_groups: Sourced::text(Groups::NONE),
+        consumers_per_group: None,
         request_bytes: Sourced::new(BATCH_BYTES, Source::Default),
         batch_bytes: None,
         topic_ingest_bytes_per_s: Sourced::text(TOPIC_BYTES_PER_S),

@@ -7,7 +7,6 @@ use corelog_perf_engine::input::quantity::Percent;
 use super::inputs::{REPLICATION_FACTOR, RETENTION_DAYS, ROUNDED_DAY_S, limit};
 use crate::consequences::Rebuild;
 use crate::constraint::{BrokerCounts, Constraint};
-use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
 use crate::estimate::Estimate;
 use crate::groups::Groups;
@@ -110,7 +109,7 @@ pub fn cpu(estimate: &Estimate, machine_cores: Option<&Sourced<u64>>) -> Vec<Lin
         estimate.brokers.at_full,
     );
     let gb_per_s = load.peak_uncompressed_bytes_per_s() as f64 / 1e9;
-    let cores = costs.cluster_cpu(load) as f64 / CPU_UNITS_PER_CORE as f64;
+    let cores = estimate.cpu.cluster_cores;
     let parts = [
         ("c_lead", &costs.lead_ns_per_gb),
         ("c_fetch", &costs.fetch_ns_per_gb),

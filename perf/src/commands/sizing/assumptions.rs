@@ -10,6 +10,7 @@ use corelog_sizing::source::Source;
 
 use super::disk_amount::DiskAmount;
 use super::flags::SizeArgs;
+use super::load_flags::Keys;
 use crate::input::quantity::Bytes;
 use crate::output::plural::counted;
 
@@ -76,9 +77,24 @@ impl Alternatives<'_> {
             self.add(&assumed, "--request-size 1MB", |flags| {
                 flags.demand.request_size = Some(Bytes(1_000_000))
             });
-        } else if demand.batch_bytes.is_none() && demand.stored_batch_bytes() > BATCH_BYTES {
+        } else if demand.batch_bytes.is_none()
+            && self.given.demand.keys.is_none()
+            && demand.stored_batch_bytes() > BATCH_BYTES
+        {
             self.add("one batch per request", "--batch-bytes 16KiB", |flags| {
                 flags.demand.batch_bytes = Some(Bytes(BATCH_BYTES))
+            });
+        }
+        let given = &self.given.demand;
+        if given.partitions.is_some()
+            && given.keys.is_none()
+            && demand
+                .batch_bytes
+                .as_ref()
+                .is_some_and(|batch| batch.source == Source::Default)
+        {
+            self.add("no keys", "--keys uniform", |flags| {
+                flags.demand.keys = Some(Keys::Uniform)
             });
         }
         if is_assumed(&demand.peak_factor.source) {

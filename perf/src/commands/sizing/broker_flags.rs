@@ -10,6 +10,7 @@ use corelog_sizing::defaults::{
 use corelog_sizing::demand::Demand;
 use corelog_sizing::machines::{Field, Machine};
 use corelog_sizing::measured::Measured;
+use corelog_sizing::replication_cost::replica_share;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::{Source, Sourced};
 
@@ -42,7 +43,7 @@ pub struct BrokerArgs {
     /// Network bandwidth per broker in each direction, such as 1GB/s or 10Gbit/s [default: 1GB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub nic: Option<u64>,
-    /// Cores per broker [default: 16]
+    /// Cores per broker; they set the number of shards that a request can reach [default: 16]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000), allow_hyphen_values = true)]
     pub cores: Option<u64>,
     /// CPU limit of a broker's container, in cores, such as 1.5 or 500m [default: that of the --from runs, unless --cores is set]
@@ -57,7 +58,7 @@ pub struct BrokerArgs {
     /// Memory per replica [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub partition_memory: Option<Bytes>,
-    /// The brokers' log.ack.buffer.bytes, for each core [default: 16MiB for all cores together, and at least 1MiB for each]
+    /// The brokers' log.ack.buffer.bytes, for each core [default: 16MiB for all cores together, and at least 1.5MiB for each]
     #[arg(long, value_name = "SIZE", value_parser = ack_buffer_bytes, allow_hyphen_values = true)]
     pub ack_buffer_bytes: Option<u64>,
     /// Bytes that a replica writes to disk per produced byte, including the framing [default: measured, or from --write-path; 1.035 for
@@ -68,16 +69,16 @@ pub struct BrokerArgs {
     /// Bytes sent to each follower per produced byte [default: measured, or the framing factor]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub wire_factor: Option<f64>,
-    /// Leader CPU time to receive and write produced data, per GB before compression [default: 1.2s/GB, and more with compression]
+    /// Leader CPU time to receive and write produced data, per GB before compression, with its requests and their fan-out [default: 1.2s/GB, and more with compression]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_lead: Option<u64>,
     /// Leader CPU time to serve a consumer from memory [default: 0.5s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_fetch: Option<u64>,
-    /// Leader CPU time to send data to one follower [default: 0.5s/GB]
+    /// Leader CPU time to send data to one follower [default: 0.5s/GB with tiny batches, down to 0.29s/GB with large ones]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_send: Option<u64>,
-    /// Follower CPU time to receive and write data [default: 1.2s/GB]
+    /// Follower CPU time to receive and write data [default: 1.2s/GB with tiny batches, down to 0.68s/GB with large ones]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_follow: Option<u64>,
     /// Leader CPU time to serve a consumer from disk [default: 0.5s/GB]
@@ -326,7 +327,16 @@ impl BrokerArgs {
                 (None, Some(_)) => (ns as f64 * more_requests.max(0.0)) as u64,
                 (None, None) => ns,
             };
+        // A given cost per byte also includes the fan-out, and another product has no shards.
+        let fan_out_factor = if self.c_lead.is_some() || measured.is_other_product {
+            Sourced::new(0.0, Source::Derived)
+        } else {
+            chosen(None, &measured.fan_out_factor, 1.0)
+        };
+        let replicated =
+            |ns: u64| (ns as f64 * replica_share(demand.stored_batch_bytes() as f64)) as u64;
         UnitCosts {
+            fan_out_factor,
             curve: measured.cpu_curve.clone().filter(|_| self.c_lead.is_none()),
             lead_ns_per_gb: chosen(
                 self.c_lead,
@@ -334,8 +344,16 @@ impl BrokerArgs {
                 with_decompression(LEAD_NS_PER_GB, demand),
             ),
             fetch_ns_per_gb: chosen(self.c_fetch, &measured.fetch_ns_per_gb, FETCH_NS_PER_GB),
-            send_ns_per_gb: chosen(self.c_send, &measured.send_ns_per_gb, FETCH_NS_PER_GB),
-            follow_ns_per_gb: chosen(self.c_follow, &measured.follow_ns_per_gb, LEAD_NS_PER_GB),
+            send_ns_per_gb: chosen(
+                self.c_send,
+                &measured.send_ns_per_gb,
+                replicated(FETCH_NS_PER_GB),
+            ),
+            follow_ns_per_gb: chosen(
+                self.c_follow,
+                &measured.follow_ns_per_gb,
+                replicated(LEAD_NS_PER_GB),
+            ),
             cold_ns_per_gb: chosen(self.c_cold, &measured.cold_ns_per_gb, FETCH_NS_PER_GB),
             tls_ns_per_gb: match self.c_tls {
                 Some(flag) => Some(Sourced::new(flag, Source::Flag)),

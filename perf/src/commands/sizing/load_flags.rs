@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Args, value_parser};
+use clap::{Args, ValueEnum, value_parser};
 use corelog_sizing::defaults::{
     BATCH_BYTES, CACHED_S, CONSUMER_BYTES_PER_S, MESSAGE_BYTES, RACKS, REPLICATION_FACTOR,
     RETENTION_S, SEGMENT_BYTES,
@@ -12,7 +12,9 @@ use corelog_sizing::defaults::{
 use corelog_sizing::demand::{
     Demand, INGEST_BYTES_PER_S_MAX, LostBroker, WritePath, partitions_for,
 };
+use corelog_sizing::fan_out::keyed_batches;
 use corelog_sizing::groups::Groups;
+use corelog_sizing::record_batch::HEADER_BYTES;
 use corelog_sizing::source::{Source, Sourced};
 
 use super::error::SizeError;
@@ -53,6 +55,12 @@ pub struct DemandArgs {
     /// How many of the --readers lag behind and read from disk [default: 0]
     #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
     pub cold_readers: Option<Groups>,
+    /// Consumers in each group; a request with keys wakes many of them [default: those of the --from run, or enough for --consumer-rate]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
+    pub consumers: Option<u64>,
+    /// Record keys. With uniform keys, a request has a small batch for each of many partitions, which replaces --batch-bytes
+    #[arg(long, value_name = "KEYS", num_args = 0..=1, default_missing_value = "uniform", requires_if("uniform", "partitions"), conflicts_with_all = ["batch_bytes", "load"])]
+    pub keys: Option<Keys>,
     /// Size of a Produce request before compression; without --batch-bytes, a request is one batch [default: that of the --from run,
     /// or one batch, and at least 16KiB of them without --load]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
@@ -91,6 +99,12 @@ pub struct DemandArgs {
     /// How much of the newest data stays in memory for consumers and followers [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub cached: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Keys {
+    None,
+    Uniform,
 }
 
 fn write_path() -> impl TypedValueParser<Value = WritePath> {
@@ -133,15 +147,28 @@ fn ingest(text: &str) -> Result<Ingest, String> {
     }
 }
 
+/// Without `brokers`, assumes the smallest cluster, whose batches are the smallest.
+fn keyed_batch_bytes(demand: &Demand, brokers: Option<u64>) -> Sourced<u64> {
+    let request_bytes = demand.sized_request_bytes() as f64;
+    let led = demand.partitions.value as f64 / brokers.unwrap_or(demand.brokers_min()) as f64;
+    let batches = keyed_batches(request_bytes / demand.message_bytes.value as f64, led);
+    let payload_bytes = request_bytes / demand.compression_ratio.value / batches;
+    Sourced::new(payload_bytes as u64 + HEADER_BYTES, Source::Derived)
+}
+
 impl DemandArgs {
-    /// Builds the load to size for: fills in defaults and rejects contradictory flags. With `has_brokers` (`--brokers`), `--ingest` is optional.
-    pub fn demand(&self, has_brokers: bool, measured: &MeasuredLoad) -> Result<Demand, SizeError> {
+    /// Builds the load to size for: fills in defaults and rejects contradictory flags. With `brokers`, `--ingest` is optional.
+    pub fn demand(
+        &self,
+        brokers: Option<u64>,
+        measured: &MeasuredLoad,
+    ) -> Result<Demand, SizeError> {
         let message_size = self.message_size.map(|size| size.0);
         let message_bytes = chosen(message_size, &measured.message_bytes, MESSAGE_BYTES);
         let (ingest, ingest_source) =
             match (self.ingest, self.topic_ingest, &measured.ingest_bytes_per_s) {
                 (None, _, Some(captured)) => (captured.value, Source::Capture),
-                (None, None, None) if has_brokers => (1, Source::Derived),
+                (None, None, None) if brokers.is_some() => (1, Source::Derived),
                 _ => (self.ingest_bytes_per_s(&message_bytes)?, Source::Flag),
             };
         let readers = chosen(self.readers, &measured.readers, Groups::ONE);
@@ -207,6 +234,7 @@ impl DemandArgs {
             ),
             reader_groups: readers,
             cold_reader_groups: cold_readers,
+            consumers_per_group: known(self.consumers, &measured.consumers_per_group),
             request_bytes,
             batch_bytes,
             topic_ingest_bytes_per_s: topic_ingest,
@@ -218,12 +246,17 @@ impl DemandArgs {
             commit_interval_ms: known(interval_ms, &measured.commit_interval_ms),
             topics: measured.topics.clone(),
         };
+        if self.keys == Some(Keys::Uniform) {
+            demand.batch_bytes = Some(keyed_batch_bytes(&demand, brokers));
+        }
         let sizes = [
             self.message_size,
             self.request_size.filter(|_| demand.batch_bytes.is_none()),
             self.batch_bytes,
         ];
-        let has_own_batches = sizes.iter().any(Option::is_some) || self.compression_ratio.is_some();
+        let has_own_batches = sizes.iter().any(Option::is_some)
+            || self.keys.is_some()
+            || self.compression_ratio.is_some();
         let measured_framing = measured.framing_factor.clone().filter(|_| !has_own_batches);
         demand.framing_factor = known(self.framing_factor, &measured_framing)
             .unwrap_or_else(|| Sourced::new(demand.derived_framing_factor(), Source::Derived));
@@ -252,8 +285,8 @@ impl DemandArgs {
             .clone()
             .filter(|_| self.batch_bytes.is_none());
         let request = chosen(self.request_size.map(|size| size.0), &of_run, assumed_bytes);
-        let is_own =
-            self.request_size.is_none() || matches!(batch.source, Source::Flag | Source::Capture);
+        let is_own = self.request_size.is_none() && self.keys.is_none()
+            || matches!(batch.source, Source::Flag | Source::Capture);
         (is_own.then_some(batch), request)
     }
 

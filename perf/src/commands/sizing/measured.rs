@@ -8,11 +8,11 @@ use corelog_sizing::measured::Measured;
 use corelog_sizing::notation;
 
 use super::error::MeasuredError;
-use super::measured_cpu;
 use super::provenance::{Machine, Provenance};
 use super::reported::{Reported, median, median_with_zeros};
 use super::run_report::RunReport;
 use super::unit_cost_report::{Costs, Segment, UnitCostReport, segment_of};
+use super::{measured_cpu, measured_fan_out};
 use crate::commands::unit_costs::ReplicaCost;
 use crate::results::report::LimitKind;
 
@@ -38,6 +38,7 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
         if measured.lead_ns_per_gb.is_none() {
             add_run_costs(&mut measured, &reports.runs, demand);
             measured_cpu::add_replication_costs(&mut measured, &reports.runs);
+            measured_fan_out::separate(&mut measured, &reports.runs);
             measured_cpu::add_use(&mut measured, &reports.runs, demand);
         }
         let missing = missing(&measured);

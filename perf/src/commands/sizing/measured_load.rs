@@ -23,6 +23,7 @@ pub struct MeasuredLoad {
     pub write_path: Option<Sourced<WritePath>>,
     pub batch_bytes: Option<Sourced<u64>>,
     pub request_bytes: Option<Sourced<u64>>,
+    pub consumers_per_group: Option<Sourced<u64>>,
     pub commit_interval_ms: Option<Sourced<u64>>,
     /// Whether the runs replayed a capture.
     pub is_replay: bool,
@@ -68,6 +69,9 @@ impl MeasuredLoad {
                 1.0,
                 RunReport::request_bytes,
             ),
+            consumers_per_group: median(runs, "the consumers of the run", 1.0, |run| {
+                Some(run.consumers_per_group()? as f64)
+            }),
             commit_interval_ms: median(
                 runs,
                 "the commits of the run",

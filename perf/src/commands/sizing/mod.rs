@@ -8,6 +8,7 @@ mod broker_flags;
 mod captured_load;
 mod chart;
 mod client_cases;
+mod cores_rows;
 mod deciding_topics;
 mod disk_amount;
 mod error;
@@ -17,6 +18,7 @@ mod fullest_broker;
 mod load_flags;
 mod measured;
 mod measured_cpu;
+mod measured_fan_out;
 mod measured_load;
 mod measured_writes;
 mod outcome;
@@ -218,9 +220,7 @@ fn inputs(
 ) -> Result<(Demand, Measured), SizeError> {
     let of_reports = || MeasuredLoad::of(reports);
     let load = capture.map_or_else(of_reports, |capture| capture.over(of_reports()));
-    let mut demand = arguments
-        .demand
-        .demand(arguments.broker.brokers.is_some(), &load)?;
+    let mut demand = arguments.demand.demand(arguments.broker.brokers, &load)?;
     demand.tiering = arguments.tiering.tiering(&demand, None)?;
     let mut measured = measured::read(reports, &demand)?;
     if let (Some(lead), None) = (&mut measured.lead_ns_per_gb, of_reports().compression_ratio) {

@@ -11,6 +11,7 @@ use corelog_sizing::walkthrough::{self, Part, Walkthrough};
 use maud::{Markup, html};
 
 use super::chart::{self, Curve};
+use super::cores_rows;
 use super::deciding_topics;
 use super::fullest_broker;
 use super::outcome::Sizing;
@@ -119,6 +120,7 @@ fn estimate(estimate: &Estimate) -> Markup {
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
         (rows(&format!("With {}", counted(&chosen, "broker")), &consequence_rows(estimate)))
         @if let Some(bucket) = &estimate.bucket { (lines("Tiered storage", &bucket.lines)) }
+        (rows("Cores and fan-out", &cores_rows::rows(estimate)))
         (rows("Load", &demand_rows(estimate)))
         (rows("One broker", &broker_rows(estimate)))
         (remarks(&estimate.remarks[estimate.answer.warnings.len()..]))

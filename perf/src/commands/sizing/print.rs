@@ -9,7 +9,7 @@ use corelog_sizing::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, 
 use corelog_sizing::source::{Source, Sourced};
 use corelog_sizing::walkthrough::{Part, Walkthrough};
 
-use super::deciding_topics;
+use super::{cores_rows, deciding_topics};
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
 
@@ -449,6 +449,8 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
         writeln!(out, "\nTiered storage")?;
         write_lines(out, &bucket.lines, columns)?;
     }
+    writeln!(out, "\nCores and fan-out")?;
+    write_rows(out, &cores_rows::rows(estimate), columns)?;
     writeln!(out, "\nLoad")?;
     write_rows(out, &demand_rows(estimate), columns)?;
     writeln!(out, "\nOne broker")?;

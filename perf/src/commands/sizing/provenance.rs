@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use corelog_sizing::demand::WritePath;
+use corelog_sizing::fan_out;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -96,9 +97,18 @@ impl Provenance {
 
     /// The total size of one broker's ack buffers (page-cache files for unwritten log bytes). Each shard has one.
     pub fn ack_buffers_bytes(&self) -> Option<f64> {
+        Some(self.number("log.ack.buffer.bytes")? as f64 * self.number("shard.count")? as f64)
+    }
+
+    pub fn shard_count(&self) -> Option<u64> {
+        let of_machine = || Some(fan_out::shard_count(self.broker_machine()?.cores));
+        let count = self.number("shard.count").or_else(of_machine);
+        count.filter(|count| *count > 0)
+    }
+
+    fn number(&self, config: &str) -> Option<u64> {
         let settings = self.broker.as_ref()?.settings.as_ref()?;
-        let number = |name: &str| settings.get(name)?.as_str()?.parse::<f64>().ok();
-        Some(number("log.ack.buffer.bytes")? * number("shard.count")?)
+        settings.get(config)?.as_str()?.parse().ok()
     }
 
     /// Where the broker first put batches that need no sync: in the ack buffer (a page-cache file) or in the journal (its write-ahead log).

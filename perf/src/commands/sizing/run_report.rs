@@ -7,6 +7,7 @@ use corelog_sizing::cpu_curve::CpuSample;
 use corelog_sizing::defaults::{FETCH_NS_PER_GB, LEAD_NS_PER_GB};
 use corelog_sizing::demand::WritePath;
 use corelog_sizing::disk_writes::{PADDING_FACTOR, gathered_bytes};
+use corelog_sizing::fan_out::{Traffic, keyed_batches};
 use corelog_sizing::replication_cost::Batches;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -52,6 +53,7 @@ struct Workload {
     durability: Option<Durability>,
     topics: Option<u32>,
     partitions_per_topic: Option<u32>,
+    consumer_per_subscription: Option<u64>,
     /// The number of distinct record keys. None if the records have no keys.
     key_count: Option<u64>,
     #[serde(default)]
@@ -264,7 +266,7 @@ impl RunReport {
     }
 
     /// The size and compression of the record batches at the highest rate. None if the report has neither a request size nor `batch.size`.
-    /// With keyed records, a request is assumed to hold one batch for each partition on its broker.
+    /// With keyed records, a request is assumed to spread its records uniformly over the partitions of its broker.
     pub fn batches(&self) -> Option<Batches> {
         let config = &self.workload.producer_config;
         let size_max = config.get("batch.size").and_then(|size| size.parse().ok());
@@ -272,9 +274,11 @@ impl RunReport {
             .workload
             .key_count
             .and(self.workload.partitions_per_topic);
-        let per_request =
-            with_keys.map_or(1.0, |count| f64::from(count) / self.used_brokers() as f64);
-        let of_request = |bytes: f64| bytes * self.compressed_share() / per_request.max(1.0);
+        let of_request = |bytes: f64| {
+            let records = bytes / self.message_bytes().unwrap_or(1.0);
+            let led = with_keys.map_or(1.0, |count| f64::from(count) / self.used_brokers() as f64);
+            bytes * self.compressed_share() / keyed_batches(records, led)
+        };
         let sizes = self
             .request_bytes()
             .map(of_request)
@@ -288,6 +292,29 @@ impl RunReport {
             compression: Compression::from_str(codec, true).ok()?,
             compressed_share: self.compressed_share(),
         })
+    }
+
+    /// The requests at the highest rate. None if the report lacks their size.
+    pub fn traffic(&self) -> Option<Traffic> {
+        let stored_bytes = self.request_bytes()? * self.compressed_share();
+        let batch_bytes = self.batches()?.stored_bytes;
+        let partitions = self.partitions().filter(|count| *count > 0)? as f64;
+        Some(Traffic {
+            requests_per_s: self.busiest_step()?.produce_requests_per_s?,
+            batches_per_request: stored_bytes / batch_bytes.max(1.0),
+            partitions,
+            led_partitions: partitions / self.used_brokers() as f64,
+            shards_per_broker: self.provenance.shard_count()?,
+            first_hops: 0.0,
+            groups: self.whole_cost()?.1,
+            consumers_per_group: self.consumers_per_group().unwrap_or(1),
+            followers: self.replicas() - 1.0,
+        })
+    }
+
+    pub fn consumers_per_group(&self) -> Option<u64> {
+        let count = self.workload.consumer_per_subscription;
+        count.filter(|count| *count > 0)
     }
 
     /// The bytes that a partition accumulated between two disk writes, at the run's highest rate. They wait in the ack buffer (a page-cache file).
@@ -454,11 +481,16 @@ impl RunReport {
 
     /// How much more CPU the brokers used than the default unit costs predict for this run, as a factor: measured cost / predicted cost.
     pub fn cost_scale(&self) -> Option<f64> {
-        let (whole, readers) = self.whole_cost()?;
+        Some(self.whole_cost()?.0 / self.default_s_per_gb()?)
+    }
+
+    /// The CPU-s per uncompressed GB that the default costs per byte predict for this run.
+    pub fn default_s_per_gb(&self) -> Option<f64> {
+        let (_, readers) = self.whole_cost()?;
         let (write, send) = (LEAD_NS_PER_GB as f64 / 1e9, FETCH_NS_PER_GB as f64 / 1e9);
         let followers = self.replicas() - 1.0;
         let after_compression = followers * (send + write) + readers * send;
-        Some(whole / (write + after_compression * self.compressed_share()))
+        Some(write + after_compression * self.compressed_share())
     }
 
     pub fn message_bytes(&self) -> Option<f64> {

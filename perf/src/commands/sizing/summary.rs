@@ -9,11 +9,11 @@ use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 use corelog_sizing::walkthrough::Walkthrough;
 
-use super::deciding_topics;
 use super::flags::REFERENCE_FLAGS;
 use super::fullest_broker::deciding_estimate;
 use super::outcome::{Sides, Sizing};
 use super::ranking_text::{heading, money};
+use super::{cores_rows, deciding_topics};
 use crate::output::columns::Columns;
 use crate::output::plural::counted;
 
@@ -104,6 +104,7 @@ impl Summary {
         } else if estimate.capacity.is_none() || answer.remedies.is_empty() {
             details.push(limiting_resource(estimate));
             details.push(format!("Load: {}.", load(estimate)));
+            details.push(cores_rows::summary(estimate));
         }
         details.extend(deciding_topics::line(estimate));
         details.extend(tiered(estimate));

@@ -135,7 +135,7 @@ fn headroom_is_the_used_share_and_a_low_one_gets_a_warning() {
 
 #[test]
 fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_json() {
-    let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --brokers 5";
+    let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --c-lead 2s/GB --brokers 5";
     for (line, first) in [
         ("--ingest 1GB/s --disk-space 350TB", "You need 9 brokers"),
         (

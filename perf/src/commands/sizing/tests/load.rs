@@ -1,10 +1,11 @@
 //! Tests loads other than the reference estimate's.
 
 use corelog_sizing::constraint::BrokerCounts;
+use corelog_sizing::estimate::Estimate;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 
-use super::{constraint, plain, sized};
+use super::{constraint, plain, sized, words};
 
 /// The reference estimate's load as flags.
 const TEXT: [&str; 8] = [
@@ -23,6 +24,11 @@ const TEXT_CLUSTER: [&str; 4] = ["--lost-broker", "heal", "--racks", "1"];
 
 fn with<'a>(more: &[&'a str]) -> Vec<&'a str> {
     TEXT.iter().chain(more).copied().collect()
+}
+
+fn microcores_without_fan_out(estimate: &Estimate) -> f64 {
+    let fan_out: f64 = estimate.cpu.parts.iter().map(|part| part.cores).sum();
+    ((constraint(estimate, Resource::Cpu).cluster_needs - fan_out) * 1e6).round()
 }
 
 #[test]
@@ -55,6 +61,8 @@ fn the_busiest_topic_has_its_share_of_the_partitions() {
 #[test]
 fn each_constraint_is_its_formula() {
     let estimate = plain(&with(&[
+        "--c-send=0.5s/GB",
+        "--c-follow=1.2s/GB",
         "--readers",
         "2",
         "--brokers",
@@ -78,7 +86,8 @@ fn each_constraint_is_its_formula() {
     assert_eq!(needs(Resource::NetworkOut), (4e9, 4));
     // 1.2 + 2 * (0.5 + 1.2) + 2 * 0.5 CPU-s/GB at 1 GB/s is 5.6 cores, and one broker has 16.
     // 61,036 requests of 16 KiB at 20 + 2 * 10 us add 2.44 cores.
-    assert_eq!(needs(Resource::Cpu), (8.04144, 1));
+    assert_eq!(needs(Resource::Cpu), (estimate.cpu.cluster_cores, 1));
+    assert_eq!(microcores_without_fan_out(&estimate), 8_041_440.0);
     assert_eq!(needs(Resource::Partitions), (96.0, 1));
     assert_eq!(needs(Resource::Memory), (96e6 + 30e9, 1));
     let disk = &estimate.constraints[0];
@@ -238,11 +247,13 @@ fn the_text_is_no_wider_than_the_terminal() {
 
 #[test]
 fn a_group_that_reads_half_of_the_records_counts_half() {
-    let half = plain(&with(&["--readers", "2.5", "--cold-readers", "0.5"]));
+    let half = plain(&with(&words(
+        "--readers 2.5 --cold-readers 0.5 --c-send 0.5s/GB --c-follow 1.2s/GB",
+    )));
     let needs = |resource| constraint(&half, resource).cluster_needs;
     assert_eq!(needs(Resource::NetworkOut), 4.5e9);
     assert_eq!(needs(Resource::DiskBandwidth), 3.5e9);
-    assert_eq!(needs(Resource::Cpu), 8.29144);
+    assert_eq!(microcores_without_fan_out(&half), 8_291_440.0);
     let readers = |estimate| {
         serde_json::to_value(estimate).unwrap()["demand"]["reader_groups"]["value"].to_string()
     };

@@ -10,6 +10,7 @@ mod compression;
 mod cpu;
 mod cross_rack;
 mod disks;
+mod fan_out;
 mod load;
 mod lost_broker;
 mod machines;

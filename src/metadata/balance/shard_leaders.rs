@@ -294,3 +294,6 @@ impl BrokerLeaders {
         far_above + surplus(above_after) - surplus(above_count)
     }
 }
+
+#[cfg(test)]
+mod tests;

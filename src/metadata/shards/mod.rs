@@ -20,6 +20,8 @@ mod report;
 mod table;
 mod tables;
 #[cfg(test)]
+pub(crate) mod test_cluster;
+#[cfg(test)]
 mod tests;
 
 use std::sync::Arc;

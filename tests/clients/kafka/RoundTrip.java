@@ -329,7 +329,7 @@ public final class RoundTrip {
         try (KafkaConsumer<byte[], byte[]> consumer = consumer("read_committed")) {
             consumer.assign(List.of(place));
             consumer.seek(place, 0);
-            expect(consumer.poll(TIMEOUT).iterator().next().offset(), 2L, "offset of the first record");
+            expect(readToEnd(consumer, List.of(place)).get(0).offset(), 2L, "offset of the first record");
         }
     }
 

@@ -173,7 +173,11 @@ impl Fetch {
         };
         let is_watched = session.is_none() && context.is_tailing.get() && min_bytes > 0;
         let sessionless = is_watched
-            .then(|| context.fetch_session.begin_sessionless(&selection.asked))
+            .then(|| {
+                context
+                    .fetch_session
+                    .begin_sessionless(&selection.asked, context.shard.clock().monotonic())
+            })
             .flatten();
         Self {
             sessionless,

@@ -42,7 +42,7 @@ use corelog_shard::session_watch::{SessionChanges, Watch, is_quiet_at};
 pub(super) const SESSION_PARTITION_BYTES: usize = 512;
 
 /// A session reads all its partitions this often. This is only a safety net, which bounds the delay if a shard fails to report a change.
-const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+pub(super) const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A topic as the client identifies it: by name or by id, depending on the Fetch version. The other field is empty.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

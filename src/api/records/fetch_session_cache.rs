@@ -295,7 +295,11 @@ impl ConnectionSession {
 
     /// Returns the watches for a fetch of `items` without a session, if there is memory for them.
     /// The caller owns them until [`Self::park_sessionless`].
-    pub(super) fn begin_sessionless(&self, items: &[ReadItem]) -> Option<Box<Sessionless>> {
+    pub(super) fn begin_sessionless(
+        &self,
+        items: &[ReadItem],
+        now: Monotonic,
+    ) -> Option<Box<Sessionless>> {
         let Budget {
             slots, bytes_max, ..
         } = &*self.cache.budget;
@@ -315,7 +319,7 @@ impl ConnectionSession {
             (used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resize)).ok()?;
             sessionless.bytes = bytes;
         }
-        sessionless.watches.select(items);
+        sessionless.watches.select(items, now);
         Some(sessionless)
     }
 

@@ -8,10 +8,12 @@ use std::sync::{Arc, Weak};
 
 use rustc_hash::FxHashMap;
 
+use super::fetch_session::FULL_CHECK_INTERVAL;
 use crate::context::ApiContext;
 use crate::owners::ByOwner;
 use corelog_base::metrics::Counter;
 use corelog_base::model::TopicPartition;
+use corelog_io::clock::Monotonic;
 use corelog_shard::command::{Command, ReadItem, ReadReply};
 use corelog_shard::long_poll::LongPoll;
 use corelog_shard::session_watch::{NewsSize, SessionChanges, Watch, news_size, take_news};
@@ -29,12 +31,18 @@ pub struct ConnectionWatches {
     changes: SessionChanges,
     /// The partitions of the latest fetch.
     watches: Vec<(TopicPartition, Option<Arc<Watch>>)>,
+    full_check_at: Monotonic,
 }
 
 impl ConnectionWatches {
-    /// Starts a fetch: keeps the watches of its partitions, and cancels the others.
-    pub fn select(&mut self, items: &[ReadItem]) {
+    /// Starts a fetch: keeps the watches of its partitions, and cancels the others. Once per
+    /// `FULL_CHECK_INTERVAL` it cancels all, so that the owners see the consumer.
+    pub fn select(&mut self, items: &[ReadItem], now: Monotonic) {
         self.changes.take(Weak::new());
+        if now >= self.full_check_at {
+            self.full_check_at = now + FULL_CHECK_INTERVAL;
+            self.watches.clear();
+        }
         let partitions = items.iter().map(|item| item.partition);
         let watched = self.watches.iter().map(|(partition, _)| *partition);
         if !watched.eq(partitions.clone()) {
@@ -116,4 +124,33 @@ fn available_bytes(watches: &mut dyn Watches, items: &[ReadItem]) -> u64 {
         Some(news_size(watch, item)?.bytes as u64)
     });
     sizes.sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
+
+    #[test]
+    fn an_idle_consumer_without_a_session_is_read_from_the_owners_at_each_full_check() {
+        let items = [ReadItem {
+            partition: TopicPartition {
+                topic: TopicId(Default::default()),
+                partition: PartitionIndex(0),
+            },
+            offset: Offset::ZERO,
+            max_bytes: 1,
+            current_epoch: LeaderEpoch::UNKNOWN,
+            last_fetched_epoch: LeaderEpoch::UNKNOWN,
+            client: Default::default(),
+            isolation: Default::default(),
+        }];
+        let mut watches = ConnectionWatches::default();
+        let has_watch = [0, 1, 2, 3].map(|halves| {
+            watches.select(&items, Monotonic::ZERO + FULL_CHECK_INTERVAL * halves / 2);
+            let watch = watches.new_watch(0);
+            watches.watch_of(0).replace(watch).is_some()
+        });
+        assert_eq!(has_watch, [false, true, false, true]);
+    }
 }

@@ -88,6 +88,12 @@ impl Replies {
         }
     }
 
+    /// Serves the `waiters` that a higher high watermark has returned outside `advance`.
+    pub fn on_visible(&self, partition: &HostedPartition, mut waiters: Vec<DataWaiter>) {
+        self.deliveries.deliver(partition, &mut waiters);
+        waiters.iter().for_each(|waiter| self.wake(waiter));
+    }
+
     /// Wakes a long poll, so that it reads its partitions again.
     pub fn wake(&self, waiter: &DataWaiter) {
         if let Some(reply) = waiter.take_reply() {

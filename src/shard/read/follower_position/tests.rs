@@ -5,7 +5,7 @@ use super::*;
 use crate::call::ReplyTo;
 use crate::command::{ListOffsetsItem, OffsetAt, ReadBounds, ReadReply, ReadRequest, WatchItem};
 use crate::long_poll::LongPoll;
-use crate::session_watch::SessionChanges;
+use crate::session_watch::{SessionChanges, news_size};
 use crate::test_shard::TestShard;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::clock::Monotonic;
@@ -29,10 +29,9 @@ async fn follower(shard: &TestShard) -> Rc<HostedPartition> {
 }
 
 fn hear(shard: &TestShard, partition: &HostedPartition, high_watermark: i64) {
-    let mut replica = partition.replica_mut();
-    for waiter in replica.on_leader_high_watermark(SUBSCRIPTION, Offset(high_watermark)) {
-        shard.parts.replies.wake(&waiter);
-    }
+    let high_watermark = Offset(high_watermark);
+    let waiters = (partition.replica_mut()).on_leader_high_watermark(SUBSCRIPTION, high_watermark);
+    shard.parts.replies.on_visible(partition, waiters);
 }
 
 fn item(partition: &HostedPartition, offset: i64) -> ReadItem {
@@ -146,7 +145,7 @@ fn a_follower_outside_the_isr_keeps_no_consumer_waiting() {
 }
 
 #[test]
-fn a_new_high_watermark_wakes_long_polls_and_ends_watches() {
+fn a_new_high_watermark_wakes_long_polls_and_reports_to_watches() {
     TestShard::run(async |shard| {
         let partition = follower(&shard).await;
         hear(&shard, &partition, 1);
@@ -165,6 +164,23 @@ fn a_new_high_watermark_wakes_long_polls_and_ends_watches() {
         hear(&shard, &partition, 2);
         assert!(woken.is_ready());
         assert_eq!(changes.take(Weak::new()), [4]);
+    });
+}
+
+#[test]
+fn a_follower_delivers_to_a_watch_and_lets_its_fetch_wait_for_min_bytes() {
+    TestShard::run(async |shard| {
+        let partition = follower(&shard).await;
+        hear(&shard, &partition, 1);
+        let (item, changes) = (item(&partition, 1), SessionChanges::default());
+        let watch = changes.watch(4);
+        (shard.parts.polls).watch_changes(&item, Arc::downgrade(&watch));
+        let (reply, woken) = ReplyTo::outside();
+        let poll = Arc::new(LongPoll::new(10_000, reply));
+        changes.take(Arc::downgrade(&poll));
+        hear(&shard, &partition, 2);
+        assert!(!woken.is_ready());
+        assert!(news_size(&watch, &item).unwrap().bytes > 0);
     });
 }
 

@@ -184,7 +184,7 @@ impl Subscription {
         let mut replica = self.partition.replica_mut();
         let waiters = replica.on_leader_high_watermark(self.ticket().number, high_watermark);
         drop(replica);
-        waiters.iter().for_each(|waiter| replies.wake(waiter));
+        replies.on_visible(&self.partition, waiters);
         self.partition.changes().notify();
     }
 

@@ -51,9 +51,7 @@ impl KnownCommits {
                 && is_news()
             {
                 let waiters = partition.replica_mut().learn_commit(mark);
-                waiters
-                    .iter()
-                    .for_each(|waiter| commits.replies.wake(waiter));
+                commits.replies.on_visible(&partition, waiters);
                 commits.replies.advance(&partition);
             }
         })

@@ -397,7 +397,7 @@ impl State {
     async fn sweep(self: Rc<Self>) {
         let mut fenced_at = None;
         while !self.is_draining.get() {
-            executor::sleep(Duration::from_millis(SWEEP_MS)).await;
+            executor::sleep_at_most(Duration::from_millis(SWEEP_MS)).await;
             let metrics = self.shard.metrics();
             metrics.set_gauge(Gauge::RequestsInFlight, self.quota.used_requests() as u64);
             metrics.set_gauge(Gauge::RequestBytesInFlight, self.quota.used_bytes() as u64);

@@ -22,7 +22,7 @@ use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_storage::journal::block::BlockBuilder;
-use corelog_storage::journal::ring::{BlockSequence, Ring, RingPlace};
+use corelog_storage::journal::ring::{self, BlockSequence, Ring, RingPlace};
 use corelog_storage::journal::rings::JournalInUse;
 use corelog_storage::journal::summary::RecentSummaries;
 use corelog_storage::marks::JournalRange;
@@ -232,19 +232,30 @@ impl Journal {
     pub async fn store_header(&self, tail: RingPlace) -> Result<(), WriteError> {
         self.until(|ring| ring.progress().written_below >= tail.sequence)
             .await?;
-        let mut bytes = Vec::new();
-        let position =
-            self.summaries
-                .borrow()
-                .put_header(&mut self.ring.borrow_mut(), tail, &mut bytes);
-        let mut page = self.context.pool().take(bytes.len());
-        page.append(&bytes);
-        self.write(&page.freeze(), position).await?;
+        let (page, position) = self.next_header(tail);
+        self.write(&page, position).await?;
         self.sync_now().await?;
         self.ring.borrow_mut().on_freed(tail);
         self.queue.wake();
         self.changes.notify();
         Ok(())
+    }
+
+    /// Writes a header whose only news is the ack buffer's block count. That needs no sync, because recovery ignores the count after a power
+    /// loss. Calls must not overlap with each other or with `store_header`.
+    pub async fn store_buffered_count(&self) -> Result<(), WriteError> {
+        self.context.check_online()?;
+        let (page, position) = self.next_header(self.ring().tail());
+        ring::reuse_header_slot(&mut self.ring.borrow_mut());
+        self.write(&page, position).await
+    }
+
+    fn next_header(&self, tail: RingPlace) -> (Chunk, FilePosition) {
+        let (summaries, mut bytes) = (self.summaries.borrow(), Vec::new());
+        let position = summaries.put_header(&mut self.ring.borrow_mut(), tail, &mut bytes);
+        let mut page = self.context.pool().take(bytes.len());
+        page.append(&bytes);
+        (page.freeze(), position)
     }
 
     /// Closes the journal. All its blocks must have been freed, and it must get no more entries.

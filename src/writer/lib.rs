@@ -57,6 +57,7 @@ mod schedule;
 mod sealer;
 mod segment_writer;
 pub mod shared_high_watermarks;
+mod shared_synced_ends;
 mod space_check;
 mod sync_interval;
 mod synced_ends;

@@ -11,6 +11,7 @@ use crate::disk_guard::{DiskGuard, Room};
 use crate::paid_until::{PaidUntil, ThrottleBudgets};
 use crate::removals::Removals;
 use crate::shared_high_watermarks::SharedHighWatermarks;
+use crate::shared_synced_ends::SharedSyncedEnds;
 use corelog_base::metrics::DirectorySpace;
 use corelog_storage::journal::stored::StoredJournal;
 
@@ -27,6 +28,7 @@ struct Inner {
     failure: OnceLock<Arc<str>>,
     guard: DiskGuard,
     high_watermarks: SharedHighWatermarks,
+    synced_ends: SharedSyncedEnds,
     journal: StoredJournal,
     space: Mutex<DirectorySpace>,
     removals: Removals,
@@ -75,6 +77,7 @@ impl LogDir {
                 failure: OnceLock::new(),
                 guard: DiskGuard::default(),
                 high_watermarks: SharedHighWatermarks::default(),
+                synced_ends: SharedSyncedEnds::default(),
                 journal,
                 space: Mutex::default(),
                 removals: Removals::default(),
@@ -126,6 +129,10 @@ impl LogDir {
 
     pub fn high_watermarks(&self) -> &SharedHighWatermarks {
         &self.inner.high_watermarks
+    }
+
+    pub(crate) fn synced_ends(&self) -> &SharedSyncedEnds {
+        &self.inner.synced_ends
     }
 
     pub(crate) fn removals(&self) -> &Removals {

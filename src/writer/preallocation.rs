@@ -65,7 +65,7 @@ impl Preallocation {
     /// Releases excess preallocated space every `RELEASE_INTERVAL`. Runs as long as the writer does.
     pub async fn run(self: Rc<Self>) {
         loop {
-            executor::sleep(RELEASE_INTERVAL).await;
+            executor::sleep_at_most(RELEASE_INTERVAL).await;
             self.release_excess().await;
         }
     }

@@ -12,6 +12,8 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_lite::future;
+
 use crate::context::WriterContext;
 use crate::disk_share::DiskShare;
 use crate::error::WriteError;
@@ -98,16 +100,30 @@ impl Reclaimer {
         };
         let has_news = |ring: &Ring| to_report(ring) != reported || is_due(ring);
         self.journal.until(has_news).await?;
-        let filled = executor::timeout(self.header_wait(), self.journal.until(is_due)).await;
+        let filled = async {
+            let _offline = self.journal.until(is_due).await;
+            true
+        };
+        let waited = async {
+            match self.header_wait() {
+                HEADER_INTERVAL => executor::sleep_at_most(HEADER_INTERVAL).await,
+                shared => executor::sleep(shared).await,
+            }
+            false
+        };
+        let is_filled = future::or(filled, waited).await;
         let progress = to_report(&self.journal.ring());
-        if filled.is_ok() {
+        if is_filled {
             self.reclaim().await?;
         } else {
             self.journal.repeat_large_summary();
             let _lock = self.headers.take().await;
-            self.journal
-                .store_header(self.journal.ring().tail())
-                .await?;
+            let ring = self.journal.ring();
+            if ring.progress() == reported.0 {
+                self.journal.store_buffered_count().await?;
+            } else {
+                self.journal.store_header(ring.tail()).await?;
+            }
         }
         Ok(progress)
     }

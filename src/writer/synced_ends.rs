@@ -1,8 +1,8 @@
 //! Stores how far the segments are synced beyond their recovery points, so that recovery can tell damage from a lost unsynced write. That takes
-//! one small write and one sync per second while segments are synced. No acknowledgement waits for it.
+//! one small write and one sync per second and log directory while segments are synced. No acknowledgement waits for it.
 
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -10,29 +10,22 @@ use crate::context::WriterContext;
 use crate::error::WriteError;
 use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
+use crate::shared_synced_ends::SharedSyncedEnds;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
-use corelog_io::fifo_lock::FifoLock;
 use corelog_io::{blocking, executor};
-use corelog_storage::journal::synced_ends::{SyncedEnds, SyncedEndsFile};
+use corelog_storage::journal::synced_ends::SyncedEndsFile;
 
 /// The time from a segment's sync to the write of the file. The other syncs of the same round complete meanwhile.
 const GATHERING: Duration = Duration::from_millis(100);
 
-/// The pause after each write of the file.
-const PAUSE: Duration = Duration::from_millis(900);
-
 pub struct SyncedEndsSaver {
     context: Rc<WriterContext>,
     file: SyncedEndsFile,
-    /// The partitions whose segments may be synced beyond their recovery points.
+    /// The shard's partitions whose segments may be synced beyond their recovery points.
     partitions: RefCell<BTreeMap<TopicPartition, Weak<OpenPartition>>>,
-    /// The partitions that the file may list.
-    listed: RefCell<BTreeSet<TopicPartition>>,
-    is_name_synced: Cell<bool>,
     has_news: Signal,
-    changes: FifoLock,
 }
 
 impl SyncedEndsSaver {
@@ -41,18 +34,16 @@ impl SyncedEndsSaver {
             context: context.clone(),
             file: SyncedEndsFile::of(&ring.prepared),
             partitions: RefCell::default(),
-            listed: RefCell::default(),
-            is_name_synced: Cell::new(false),
             has_news: Signal::new(),
-            changes: FifoLock::default(),
         })
     }
 
     /// Called when the partition's segments have been synced.
     pub fn on_synced(&self, partition: &Rc<OpenPartition>) {
-        if synced_end(partition).is_some() {
+        if let Some(end) = synced_end(partition) {
             let mut partitions = self.partitions.borrow_mut();
             partitions.insert(partition.id(), Rc::downgrade(partition));
+            self.shared().update(partition.id(), end);
             self.has_news.raise();
         }
     }
@@ -61,39 +52,40 @@ impl SyncedEndsSaver {
     pub async fn run(self: Rc<Self>) {
         loop {
             self.has_news.wait().await;
-            executor::sleep(GATHERING).await;
+            let pause = self
+                .shared()
+                .until_next_save(self.context.clock().monotonic());
+            executor::sleep_at_most(pause.max(GATHERING)).await;
             if self.context.is_stopping() || self.save().await.is_err() {
                 return;
             }
-            executor::sleep(PAUSE).await;
         }
     }
 
     async fn save(&self) -> Result<(), WriteError> {
-        let _lock = self.changes.take().await;
-        self.context.check_online()?;
-        let mut ends = SyncedEnds::new();
         self.partitions.borrow_mut().retain(|id, partition| {
-            let end = partition
+            let is_needed = partition
                 .upgrade()
-                .and_then(|partition| synced_end(&partition));
-            ends.extend(end.map(|end| (*id, end)));
-            end.is_some()
+                .is_some_and(|it| synced_end(&it).is_some());
+            if !is_needed {
+                self.shared().withdraw(*id);
+            }
+            is_needed
         });
-        if ends.is_empty() {
+        let now = self.context.clock().monotonic();
+        if self.shared().until_next_save(now) > GATHERING {
+            // Another shard has just saved. What it has missed waits for the next write.
+            self.has_news.raise();
             return Ok(());
         }
-        let listed: BTreeSet<_> = ends.keys().copied().collect();
-        let (file, is_new) = (self.file.clone(), !self.is_name_synced.get());
-        match blocking::run(move || file.write(&ends, is_new)).await {
-            Ok(()) => {
-                self.listed.replace(listed);
-                self.is_name_synced.set(true);
-            }
-            Err(error) if error.shortage().is_some() => {
-                self.listed.borrow_mut().extend(listed);
-                self.has_news.raise();
-            }
+        if !self.shared().claim_save(now) {
+            return Ok(());
+        }
+        let file = self.shared().lock_file(&self.file).await;
+        self.context.check_online()?;
+        match blocking::run(move || file.write()).await {
+            Ok(()) => {}
+            Err(error) if error.shortage().is_some() => self.has_news.raise(),
             Err(error) => return Err(self.context.fail(&error)),
         }
         Ok(())
@@ -101,16 +93,14 @@ impl SyncedEndsSaver {
 
     /// Completes when the file no longer lists the closed partition `id`, whose log may then shrink.
     pub async fn forget(&self, id: TopicPartition) -> Result<(), WriteError> {
-        let _lock = self.changes.take().await;
-        while self.listed.borrow().contains(&id) {
+        while self.shared().withdraw(id) {
+            let file = self.shared().lock_file(&self.file).await;
+            if !self.shared().withdraw(id) {
+                break;
+            }
             self.context.check_online()?;
-            self.is_name_synced.set(false);
-            let file = self.file.clone();
             match blocking::run(move || file.remove()).await {
-                Ok(()) => {
-                    self.listed.take();
-                    self.has_news.raise();
-                }
+                Ok(()) => self.has_news.raise(),
                 Err(error) if error.shortage().is_some() => {
                     executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
                 }
@@ -118,6 +108,10 @@ impl SyncedEndsSaver {
             }
         }
         Ok(())
+    }
+
+    fn shared(&self) -> &SharedSyncedEnds {
+        self.context.log_dir().synced_ends()
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Timers {
     set_count: u64,
     /// The pending timers, ordered by deadline. A timer is removed when it is due or dropped.
     waiting: BTreeMap<Key, Waker>,
+    /// The timers that may end before their deadline, by the time from which they may. They do not shorten the executor's sleep.
+    early: BTreeMap<Key, Key>,
 }
 
 fn saturating_ns(duration: Duration) -> u64 {
@@ -37,6 +39,7 @@ impl Timers {
             started: since_boot(),
             set_count: 0,
             waiting: BTreeMap::new(),
+            early: BTreeMap::new(),
         }
     }
 
@@ -49,14 +52,19 @@ impl Timers {
     }
 
     pub fn take_due(&mut self, now: Monotonic) -> Option<Waker> {
+        let now_ns = now.as_ns().saturating_sub(self.started.as_ns());
+        if let Some(early) = self.early.first_entry()
+            && early.key().due_ns <= now_ns
+        {
+            return self.waiting.remove(&early.remove());
+        }
         let first = self.waiting.first_entry()?;
-        (first.key().due_ns <= now.as_ns().saturating_sub(self.started.as_ns()))
-            .then(|| first.remove())
+        (first.key().due_ns <= now_ns).then(|| first.remove())
     }
 
     #[cfg(test)]
     pub fn count(&self) -> usize {
-        self.waiting.len()
+        self.waiting.len() + self.early.len()
     }
 }
 
@@ -65,11 +73,25 @@ impl Timers {
 pub struct Timer {
     driver: Weak<Driver>,
     key: Key,
+    early: Option<Key>,
 }
 
 impl Timer {
     pub fn after(duration: Duration) -> Self {
         Self::new(|now_ns| now_ns.saturating_add(saturating_ns(duration)))
+    }
+
+    /// Also completes if the executor is awake within `slack` before the deadline.
+    pub fn with_slack(duration: Duration, slack: Duration) -> Self {
+        let mut timer = Self::after(duration);
+        let early = Key {
+            due_ns: timer.key.due_ns.saturating_sub(saturating_ns(slack)),
+            ..timer.key
+        };
+        let driver = Driver::current();
+        driver.timers.borrow_mut().early.insert(early, timer.key);
+        timer.early = Some(early);
+        timer
     }
 
     pub fn at_multiple_of(period: Duration) -> Self {
@@ -88,6 +110,7 @@ impl Timer {
         Self {
             driver: Rc::downgrade(&driver),
             key,
+            early: None,
         }
     }
 }
@@ -109,7 +132,42 @@ impl Future for Timer {
 impl Drop for Timer {
     fn drop(&mut self) {
         if let Some(driver) = self.driver.upgrade() {
+            if let Some(early) = &self.early {
+                driver.timers.borrow_mut().early.remove(early);
+            }
             let _waker = driver.timers.borrow_mut().waiting.remove(&self.key);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_lite::future::poll_once;
+
+    use super::*;
+    use crate::executor::{block_on, sleep};
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    #[test]
+    fn a_timer_ends_at_any_wake_up_within_its_slack_and_not_before() {
+        block_on(async {
+            let (within, before) = (
+                Timer::with_slack(HOUR, HOUR),
+                Timer::with_slack(HOUR, HOUR / 2),
+            );
+            sleep(Duration::from_millis(1)).await;
+            assert_eq!(poll_once(within).await, Some(()));
+            assert_eq!(poll_once(before).await, None);
+            assert_eq!(Driver::current().timers.borrow().count(), 0);
+        });
+    }
+
+    #[test]
+    fn slack_does_not_shorten_the_sleep_of_an_idle_executor() {
+        block_on(async {
+            let _timer = Timer::with_slack(HOUR, HOUR);
+            assert!(Driver::current().timers.borrow().until_first() > HOUR / 2);
+        });
     }
 }

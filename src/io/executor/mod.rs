@@ -30,5 +30,5 @@ pub use thread::{
     Core, ExecutorError, ExecutorThread, SMALL_BLOCKING_THREADS, available_cores, spawn,
     spawn_small,
 };
-pub use time::{Elapsed, next_period, next_tick, sleep, timeout};
+pub use time::{Elapsed, next_period, next_tick, sleep, sleep_at_most, timeout};
 pub use uring_error::UringError;

@@ -10,6 +10,9 @@ use crate::driver::timer::Timer;
 use crate::simulation;
 use corelog_base::model::limits::TICK_MS;
 
+/// How much earlier `sleep_at_most` may end. It is at most a quarter of the sleep.
+const SLACK_MAX: Duration = Duration::from_millis(25);
+
 /// The timeout expired before the future completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("timed out")]
@@ -23,6 +26,15 @@ pub async fn sleep(duration: Duration) {
     if !duration.is_zero() {
         Timer::after(duration).await;
     }
+}
+
+/// The pause of periodic work. It ends up to `SLACK_MAX` early if the executor is awake anyway, so it costs a busy executor no wake-up.
+pub async fn sleep_at_most(duration: Duration) {
+    #[cfg(feature = "simulation")]
+    if simulation::here().is_some() {
+        return simulation::sleep(duration).await;
+    }
+    Timer::with_slack(duration, SLACK_MAX.min(duration / 4)).await;
 }
 
 /// Sleeps until the next multiple of `TICK_MS`. Use it to retry something that no event signals: all such waiters share one wake-up.

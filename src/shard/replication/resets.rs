@@ -107,7 +107,7 @@ impl Resets {
 
     async fn run_periodically(self: Rc<Self>) {
         loop {
-            executor::sleep(ROUND).await;
+            executor::sleep_at_most(ROUND).await;
             for partition in self.table.all() {
                 if partition.config().tiering.is_enabled && self.has_work(&partition) {
                     self.queue.enqueue(partition.id());

@@ -303,7 +303,7 @@ impl ShareHost {
 
     async fn keep_ticking(self: Rc<Self>) {
         while !self.shares.borrow().is_empty() {
-            executor::sleep(TICK).await;
+            executor::sleep_at_most(TICK).await;
             let (mut slot_count, mut locked_count, mut buffered_bytes) = (0, 0, 0);
             let shares: Vec<_> = self.shares.borrow().values().cloned().collect();
             for share in shares {

@@ -79,7 +79,7 @@ impl DiskWatch {
                 // Save the table that maps replicas to log directories. Deletions and cancelled moves change that table without waiting for a save.
                 let _repeated_later = log_dirs.save().await;
             }
-            executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
+            executor::sleep_at_most(Duration::from_millis(DISK_GUARD_MS)).await;
         }
     }
 

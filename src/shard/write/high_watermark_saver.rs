@@ -38,7 +38,7 @@ impl HighWatermarkSaver {
         let interval_ms = self.context.config().replication.high_watermark_interval_ms;
         let round = (Duration::from_millis(interval_ms) / ROUNDS_PER_INTERVAL).max(ROUND_MIN);
         loop {
-            executor::sleep(round).await;
+            executor::sleep_at_most(round).await;
             let all = self.context.log_dirs().all();
             if self.context.is_stopping() || all.iter().all(|dir| dir.failure().is_some()) {
                 return;

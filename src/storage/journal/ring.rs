@@ -186,6 +186,12 @@ pub fn room_bytes(ring: &Ring) -> usize {
     adjacent_bytes.min(ring.block_bytes_max as u64) as usize
 }
 
+/// Makes the next header replace the one that was just encoded, which will not be synced. The file's other header then stays as it is, so
+/// a power loss cannot tear both.
+pub fn reuse_header_slot(ring: &mut Ring) {
+    ring.header_generation -= 1;
+}
+
 impl Ring {
     pub fn new(id: RingId, size_bytes: u64) -> Self {
         assert!(size_bytes >= RING_BYTES_MIN && size_bytes.is_multiple_of(PAGE_BYTES as u64));

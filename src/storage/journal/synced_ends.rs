@@ -1,4 +1,4 @@
-//! A file that says how far a shard has synced its segments beyond their recovery points. After a power loss, a gap below that offset is
+//! A file that says how far the segments of a log directory are synced beyond their recovery points. After a power loss, a gap below that offset is
 //! damage, and a gap above it is a lost unsynced write. The file may lag or be missing, but it never claims too much.
 //!
 //! It is a [`NumberedFrame`] that is overwritten in place, with this body, little-endian:

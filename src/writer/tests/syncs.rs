@@ -1,11 +1,18 @@
 //! Tests of `flush.ms` and of failed syncs.
 
+use std::path::Path;
+
 use super::fixture::TestWriter;
+use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
 use crate::partition::places::Deadline;
+use crate::synced_ends::SyncedEndsSaver;
 use corelog_base::metrics::Latency;
+use corelog_base::model::limits::PAGE_BYTES;
 use corelog_io::disk::{LogFile, OpenMode};
 use corelog_io::simulation::DiskFaults;
+use corelog_io::{dir, executor, fs};
+use corelog_storage::journal::rings;
 
 fn synced(partition: &OpenPartition) -> i64 {
     partition.replica().log().marks().durable_synced().offset.0
@@ -107,5 +114,65 @@ fn a_failed_sync_also_fails_concurrent_and_later_syncs_of_its_segment() {
         };
         futures_lite::future::zip(sync(), sync()).await;
         sync().await;
+    });
+}
+
+#[test]
+fn a_header_with_only_the_ack_buffers_count_is_not_synced_and_leaves_the_other_header_alone() {
+    TestWriter::run_buffered(async |test| {
+        let partition = test.open("t", &[("flush.ms", "60000")]);
+        let pages = || {
+            let file = fs::read(Path::new("/data/__journal/0.ring")).unwrap();
+            [0, 1].map(|slot| file[slot * PAGE_BYTES..][..PAGE_BYTES].to_vec())
+        };
+        let count = |latency| test.metrics.latency(latency).count();
+        let (before, sync_count) = (pages(), count(Latency::Fdatasync));
+        for _ in 0..50 {
+            test.produce(&partition, 10).await.unwrap();
+            test.tick_for(100).await;
+        }
+        assert!(count(Latency::DiskWrite) >= 4);
+        assert_eq!(count(Latency::Fdatasync), sync_count);
+        let after = pages();
+        assert_ne!(before[0] == after[0], before[1] == after[1]);
+    });
+}
+
+#[test]
+fn the_shards_of_a_directory_share_one_write_of_the_synced_ends_and_each_can_remove_it() {
+    TestWriter::run(async |test| {
+        let data = Path::new("/data/other");
+        dir::create_dir_all(data).unwrap();
+        let mut shards = Vec::new();
+        for ring in rings::prepare_with_ack_buffers(data, 3, 1 << 20, 0)
+            .unwrap()
+            .rings
+        {
+            let ring = OpenRing::open(ring).await.unwrap();
+            let saver = SyncedEndsSaver::new(&test.writer.context, &ring);
+            let partition = test.open(&format!("t{}", shards.len()), &[]);
+            for _ in 0..2 {
+                test.produce(&partition, 100_000).await.unwrap();
+            }
+            test.writer.syncer.request(&partition);
+            shards.push((executor::spawn_local(saver.clone().run()), saver, partition));
+        }
+        let file_sizes = || {
+            let files = (0..3).map(|shard| data.join(format!("__journal/{shard}.synced")));
+            Vec::from_iter(files.filter_map(|path| Some(fs::read(&path).ok()?.len())))
+        };
+        test.pass(1).await;
+        for (_, saver, partition) in &shards {
+            saver.on_synced(partition);
+        }
+        test.pass(3).await;
+        let [of_three] = file_sizes()[..] else {
+            panic!("{:?}", file_sizes());
+        };
+        let (_, saver, partition) = &shards[2];
+        saver.forget(partition.id()).await.unwrap();
+        assert!(file_sizes().is_empty());
+        test.pass(3).await;
+        assert_eq!(file_sizes(), [of_three - 28], "one entry has 28 bytes");
     });
 }

@@ -75,7 +75,7 @@ impl IsrReview {
 
     async fn run_periodically(self: Rc<Self>) {
         loop {
-            executor::sleep(ROUND).await;
+            executor::sleep_at_most(ROUND).await;
 
             self.context.renew_lease();
             self.transfers.balance();

@@ -50,6 +50,10 @@ const REPLICATION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
 /// Each in-flight replication byte costs this many bytes of the memory budget, because its buffer may be up to twice as large as its content.
 const REPLICATION_COST: usize = 2;
 
+/// Connections may use at least 1/10 of the memory above the minimums. A proportional share alone would shrink with each shard, because
+/// every shard asks for request memory.
+const CONNECTIONS_PART: u64 = 10;
+
 const MIB: u64 = 1024 * 1024;
 
 /// The margin is 1/8 of the memory limit. It covers untracked memory: the page cache of small files, socket buffers, heap fragmentation and
@@ -258,8 +262,14 @@ impl MemoryBudget {
             .iter()
             .map(|it| it.above_bytes())
             .sum();
-        let [.., requests, groups, decompression, connections] =
-            elastic.map(|part| to_usize(part.given(above_least, uncached_above)));
+        let [.., of_connections] = elastic;
+        let connections = (of_connections.given(above_least, uncached_above))
+            .max(of_connections.least_bytes + above_least / CONNECTIONS_PART)
+            .min(of_connections.wanted_bytes);
+        let beside_connections = above_least - (connections - of_connections.least_bytes);
+        let others_above = uncached_above - of_connections.above_bytes();
+        let [.., requests, groups, decompression, _] =
+            elastic.map(|part| to_usize(part.given(beside_connections, others_above)));
         let process = [
             ("margin", margin_bytes),
             ("process", fixed_bytes),
@@ -285,7 +295,7 @@ impl MemoryBudget {
                 cleaner_key_bytes: cleaner_keys / shard_count,
                 inflate_window_bytes: decompression / shard_count / DECOMPRESS_WINDOWS_PER_SHARD,
             },
-            connections: connections / demand.bytes_per_connection,
+            connections: to_usize(connections) / demand.bytes_per_connection,
             is_plenty: is_cache_whole && beside_cache >= wanted_above,
             parts: process
                 .into_iter()

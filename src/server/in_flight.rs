@@ -133,7 +133,8 @@ impl ShardQuota {
 }
 
 impl ConnectionQuota {
-    /// Once a frame outgrows the shard's request memory, waits until the broker has memory for all its `frame_bytes`. Call this before
+    /// If a frame is larger than the shard's request memory, waits until the broker has memory for all its `frame_bytes`. It waits before
+    /// its buffer grows, and so keeps no memory from the shard's other requests. Call this before
     /// [`Self::ready_to_receive`], with the same `wanted_bytes`.
     pub(crate) async fn borrow_if_large(
         &self,
@@ -141,7 +142,8 @@ impl ConnectionQuota {
         wanted_bytes: usize,
         frame_bytes: usize,
     ) {
-        if wanted_bytes > self.shard.bytes_max
+        if frame_bytes > self.shard.bytes_max
+            && wanted_bytes > 0
             && unfinished.loan.is_none()
             && let Some((pool, pool_bytes)) = &self.shard.large_requests
         {
@@ -332,8 +334,9 @@ mod tests {
         let _full = shards[0].connection().take_bytes(100);
         assert!(is_received(&one, &mut first, 600), "the loan covers it");
 
-        block_on(other.borrow_if_large(&mut second, 100, 600));
-        let mut waiting = Box::pin(other.borrow_if_large(&mut second, 200, 600));
+        block_on(other.borrow_if_large(&mut second, 0, 600));
+        // It waits before its buffer takes any of the shard's memory.
+        let mut waiting = Box::pin(other.borrow_if_large(&mut second, 10, 600));
         let mut received = one.take_bytes(600);
         first.finish(&mut received);
         let mut request = received.split_request(600);

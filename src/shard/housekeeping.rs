@@ -16,7 +16,7 @@ use corelog_io::reached::Reached;
 use corelog_partition::replica::AcceptsCopies;
 use corelog_writer::Writer;
 
-/// The interval between two ticks.
+/// The longest interval between two ticks.
 const HOUSEKEEPING_MS: u64 = 100;
 
 /// The minimum interval between two warnings about a lack of file descriptors.
@@ -73,7 +73,10 @@ impl Housekeeping {
             let interval = Duration::from_millis(HOUSEKEEPING_MS);
             let schedulers = parts.writers.iter().map(|writer| writer.scheduler());
             let waits = schedulers.map(|scheduler| scheduler.shared_wait(interval, now));
-            executor::sleep(waits.min().unwrap_or(interval)).await;
+            match waits.min().filter(|wait| *wait < interval) {
+                Some(shared) => executor::sleep(shared).await,
+                None => executor::sleep_at_most(interval).await,
+            }
             self.tick(&parts).await;
         }
     }
@@ -115,8 +118,9 @@ impl Housekeeping {
             }
         }
         let is_active = parts.writers.iter().any(|writer| writer.is_active());
-        if is_active && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
-            let share_bytes = context.cache_loans().active_index_bytes;
+        let share_bytes = context.cache_loans().active_index_bytes;
+        let has_borrowed = parts.active_indexes.bytes() > share_bytes;
+        if (is_active || has_borrowed) && self.index_memory.take_due(now, INDEX_MEMORY_INTERVAL) {
             index_memory::enforce(&parts.table.all(), &parts.active_indexes, share_bytes).await;
         }
         if self.segment_tables.take_due(now, SEGMENT_TABLES_INTERVAL) {
@@ -135,6 +139,7 @@ impl Housekeeping {
                 .map(|it| it.replica().log().size_bytes());
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
             publish_transaction_gauges(parts);
+            parts.intake.producer_memory().return_loans();
             parts.unavailable.survey(parts);
         }
     }

@@ -103,6 +103,10 @@ impl Usage {
         }
     }
 
+    pub fn bytes(&self) -> usize {
+        self.bytes.get()
+    }
+
     pub fn of_others_bytes(&self) -> usize {
         self.total.bytes() - self.bytes.get()
     }

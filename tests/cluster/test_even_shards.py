@@ -192,4 +192,4 @@ def test_a_new_connection_goes_to_the_shard_with_the_fewest(binary, folder, back
         connect(plain_port, 15)
         outcomes = ("connections", "connections_refused_total")
         until("each connection is open or refused", lambda: sum(cluster.of_shards(1, name) for name in outcomes) == 45)
-        assert cluster.of_shards(1, "connections") <= 40 and gap(by_shard(cluster, 1, "connections")) == 1
+        assert cluster.of_shards(1, "connections") == 40 and gap(by_shard(cluster, 1, "connections")) == 1

@@ -73,6 +73,14 @@ fn the_parts_never_exceed_the_limit_and_shrink_with_it() {
 }
 
 #[test]
+fn more_shards_do_not_lower_the_connections_of_a_server() {
+    for shard_count in [2, 15, 63] {
+        let budget = MemoryBudget::divide(limit(16 * GIB), demand(shard_count)).unwrap();
+        assert_eq!(budget.connections, 8_000, "{shard_count} shards");
+    }
+}
+
+#[test]
 fn a_larger_cache_does_not_lower_the_limits_that_refuse_clients() {
     // For each memory limit: the connection limit and the group coordinators' memory that a broker would get with a cache of only 1/16 of it.
     for (gib, connections, group_mib) in [(1, 1_620, 38), (2, 3_470, 122), (4, 6_130, 406)] {

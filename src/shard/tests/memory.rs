@@ -200,7 +200,7 @@ fn a_flood_of_producers_is_forgotten_across_partitions_oldest_first() {
 }
 
 #[test]
-fn a_shard_keeps_more_producers_while_other_shards_have_none() {
+fn a_shard_borrows_the_producer_memory_of_idle_shards_and_returns_it_without_an_append() {
     TestShard::run(async |shard| {
         let (context, now) = (&shard.parts.context, shard.parts.context.clock().now());
         let budgets = context.budgets();
@@ -208,7 +208,7 @@ fn a_shard_keeps_more_producers_while_other_shards_have_none() {
             &budgets.idempotent_producers,
             &budgets.transactional_producers,
         ];
-        let _idle_shards = [(); 14].map(|()| totals.map(Total::usage));
+        let idle_shards = [(); 14].map(|()| totals.map(Total::usage));
         let from = |id| {
             let builder = builder(1).producer(ProducerId(id), ProducerEpoch(0), Sequence(0));
             bytes::Bytes::from(builder.build())
@@ -240,8 +240,16 @@ fn a_shard_keeps_more_producers_while_other_shards_have_none() {
             }
         }
         fixture.send((1, 0), 0).await.unwrap();
-        let counts = flooded.map(|partition| partition.replica().producers().len());
-        assert_eq!(counts, [7_000; 2]);
+        for partition in &flooded {
+            assert_eq!(partition.replica().producers().len(), 7_000);
+        }
+        let borrowed_bytes = || idle_shards[0][0].of_others_bytes();
+        let before_bytes = borrowed_bytes();
+        for partition in flooded {
+            fixture.shard.delete(&partition).await;
+        }
+        fixture.shard.parts.intake.producer_memory().return_loans();
+        assert!(borrowed_bytes() < before_bytes / 100);
     });
 }
 

@@ -81,6 +81,10 @@ impl Intake {
         })
     }
 
+    pub fn producer_memory(&self) -> &ProducerMemory {
+        &self.producer_memory
+    }
+
     pub fn append(self: &Rc<Self>, request: AppendRequest, reply: ReplyTo<Vec<AppendReply>>) {
         let AppendRequest {
             items,

@@ -104,6 +104,17 @@ impl ProducerMemory {
         }
     }
 
+    /// Counts again if the shard has borrowed memory, which a shard without appends would otherwise keep. Call this periodically.
+    pub fn return_loans(&self) {
+        if self.idempotent_usage.bytes() > self.producer_count_max * PRODUCER_BYTES
+            || self.transactional_usage.bytes()
+                > self.transactional_count_max * TRANSACTIONAL_PRODUCER_BYTES
+            || self.aborted_usage.bytes() > self.aborted_bytes_max
+        {
+            self.recount();
+        }
+    }
+
     pub fn takes_transaction(&self, partition: &HostedPartition, producer: ProducerId) -> bool {
         let is_over = || {
             let share_bytes = self.aborted_share_bytes.get();

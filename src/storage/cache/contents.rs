@@ -313,6 +313,7 @@ impl Contents {
     /// Accounts for `bytes` that were just added to the cache, and evicts to make room. A large cache grows by at most `wanted_bytes` overall.
     fn grow(&mut self, bytes: usize, wanted_bytes: usize) {
         let growth_bytes = if self.share.budget().is_overdrawn() {
+            self.headroom_bytes = 0;
             0
         } else if self.share.grows_unconditionally(bytes) {
             bytes

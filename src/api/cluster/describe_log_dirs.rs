@@ -21,6 +21,7 @@ use corelog_base::protocol::own_tags::{
     DAMAGED_RECORDS, DELETING_BYTES, FILE_SYSTEM, HOME_DIRECTORY, REMOTE_BYTES, REPLICA_SHARDS,
     RESERVED_BYTES, STORE_FAULT, UNAVAILABLE_REPLICAS,
 };
+use corelog_io::blocking;
 use corelog_metadata::Topic;
 use corelog_metadata::health::{DamagedRecords, StoreFault, UnavailableReplica};
 use corelog_metadata::shards::ShardReport;
@@ -108,10 +109,13 @@ pub fn dispatch(
             let value = UnavailableReplica::encode_all(&unavailable);
             response = response.with_unknown_tagged_field(UNAVAILABLE_REPLICAS, value.into());
         }
-        if request.unknown_tagged_fields.contains_key(&REPLICA_SHARDS)
-            && let Some(report) = ShardReport::of(&context.image(), config.node_id)
-        {
-            response = response.with_unknown_tagged_field(REPLICA_SHARDS, report.encode().into());
+        if request.unknown_tagged_fields.contains_key(&REPLICA_SHARDS) {
+            // The report visits every partition of the cluster.
+            let (image, node) = (context.image(), config.node_id);
+            let report = blocking::run(move || Some(ShardReport::of(&image, node)?.encode()));
+            if let Some(report) = report.await {
+                response = response.with_unknown_tagged_field(REPLICA_SHARDS, report.into());
+            }
         }
         let mut reply = Reply::of(&id, &response)?;
         if id.version >= CORDONED_FROM {

@@ -20,9 +20,7 @@ mod report;
 mod table;
 mod tables;
 #[cfg(test)]
-pub(crate) mod test_cluster;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 

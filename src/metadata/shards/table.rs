@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use crate::partition::Partition;
 use crate::registration::Registration;
 use crate::topic::Topic;
-use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
 
 /// Two images share the buckets that a change leaves alone. A topic lies in one bucket.
@@ -55,10 +55,10 @@ impl Class {
     pub const ALL: [Self; 2] = [Self::User, Self::Internal];
 
     pub fn of(topic: &Topic) -> Self {
-        if is_internal(topic.name.as_str()) {
-            Self::Internal
-        } else {
-            Self::User
+        // Not `is_internal`: a further internal topic in a later release must not change the tables.
+        match topic.name.as_str() {
+            OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC => Self::Internal,
+            _ => Self::User,
         }
     }
 }

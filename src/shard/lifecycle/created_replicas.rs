@@ -7,7 +7,7 @@
 //!
 //! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |        version 1
 //!                                     | the same | the replicas whose creation has failed |    version 2, only if there are any
-//!                                     | the shard's replicas |                              version 3, of a shard from cluster level 9
+//!                                     | (topic id, partition indexes) ... |                 version 3, of a shard from cluster level 9
 //! ```
 //!
 //! A shard's file of version 1 or 2 counts only for the partitions that `placement::owner_of` gives that shard.
@@ -62,6 +62,9 @@ struct Topics {
     partition_counts: BTreeMap<u128, i32>,
 }
 
+/// The content of a file of version 3.
+type ReplicasByTopic = BTreeMap<u128, Vec<i32>>;
+
 /// What a shard writes to its `created-replicas.<N>` file, before the uncreated replicas are taken out.
 pub(super) struct ShardList {
     shard: ShardId,
@@ -85,14 +88,14 @@ pub struct Lists {
     of_start: TopicList,
     of_shards: BTreeMap<u16, TopicList>,
     /// From the files of version 3.
-    replicas: BTreeSet<TopicPartition>,
+    replicas: BTreeSet<(u128, i32)>,
 }
 
 enum Stored {
     Missing,
     Damaged,
     List(TopicList),
-    Replicas(Vec<TopicPartition>),
+    Replicas(ReplicasByTopic),
 }
 
 impl CreatedReplicas {
@@ -109,7 +112,11 @@ impl CreatedReplicas {
                 // With another shard count, the file's exceptions are those of other partitions.
                 Stored::List(list) if list.topics.shard_count != of_start.topics.shard_count => {}
                 Stored::List(list) => drop(of_shards.insert(shard, list)),
-                Stored::Replicas(listed) => replicas.extend(listed),
+                Stored::Replicas(by_topic) => {
+                    for (topic, indexes) in by_topic {
+                        replicas.extend(indexes.into_iter().map(|index| (topic, index)));
+                    }
+                }
             }
         }
         Ok(Self::Listed(Lists {
@@ -128,7 +135,7 @@ impl CreatedReplicas {
         // A shard's file may predate the last startup. That is harmless: it then lists nothing that the startup file lacks.
         let of_owner = lists.of_shards.get(&owner.0);
         lists.of_start.includes(id)
-            || lists.replicas.contains(&id)
+            || lists.replicas.contains(&(key(id.topic), id.partition.0))
             || of_owner.is_some_and(|list| list.includes(id))
     }
 }
@@ -174,9 +181,15 @@ impl ShardList {
         let path = shard_path(home, self.shard);
         match self.content {
             ShardContent::Topics(list) => list.without(uncreated).write(&path),
-            ShardContent::Replicas(mut replicas) => {
-                replicas.retain(|id| !uncreated.contains(id));
-                replace(&path, &FRAME_OF_REPLICAS.wrap(&archive::encode(&replicas)))
+            ShardContent::Replicas(replicas) => {
+                let mut by_topic = ReplicasByTopic::new();
+                for id in replicas.iter().filter(|id| !uncreated.contains(id)) {
+                    by_topic
+                        .entry(key(id.topic))
+                        .or_default()
+                        .push(id.partition.0);
+                }
+                replace(&path, &FRAME_OF_REPLICAS.wrap(&archive::encode(&by_topic)))
             }
         }
     }

@@ -2,11 +2,15 @@
 //! partitions are not affected.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::hosted::table::PartitionTable;
 use corelog_io::event::Signal;
 use corelog_io::{blocking, executor};
 use corelog_storage::journal::ring_partitions::RingPartitionsFile;
+
+/// A listing visits all of the shard's partitions. The pause after it keeps many openings or truncations from causing one each.
+const PAUSE_PER_PARTITION: Duration = Duration::from_micros(50);
 
 pub struct RingListing {
     table: Rc<PartitionTable>,
@@ -40,6 +44,7 @@ impl RingListing {
             executor::yield_now().await;
             let mut partitions = Vec::from_iter(self.table.all().iter().map(|hosted| hosted.id()));
             partitions.sort_unstable();
+            let pause = PAUSE_PER_PARTITION * partitions.len() as u32;
             if partitions != listed {
                 listed.clone_from(&partitions);
                 let file = file.clone();
@@ -47,6 +52,7 @@ impl RingListing {
                     tracing::debug!(%error, "cannot list the partitions of a journal");
                 }
             }
+            executor::sleep(pause).await;
         }
     }
 }

@@ -1,6 +1,6 @@
 use crate::balance::{self, BrokerState, Extras, Goal};
 use crate::shards::ShardReport;
-use crate::shards::test_cluster::{Cluster, for_random_clusters};
+use crate::shards::tests::cluster::{Cluster, for_random_clusters};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, is_internal};
 
 impl Cluster {

@@ -1,6 +1,15 @@
+//! Tests of the shard tables, on random clusters.
+//!
+//! Owns: a cluster's image for tests, and measures of how even its shards are.
+//! Must never know: the controller.
+//! Runs on: the test's thread.
+//! After a crash: nothing is stored.
+
+pub(crate) mod cluster;
+
 use rand::RngExt;
 
-use super::test_cluster::{Cluster, SHARD_COUNTS, for_random_clusters};
+use self::cluster::{Cluster, SHARD_COUNTS, for_random_clusters};
 use super::*;
 use crate::record::{RECORD_LAYOUT_VERSION, decode_records, encode_records};
 use crate::{MetadataRecord, NodeRecord, Partition};

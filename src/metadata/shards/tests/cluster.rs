@@ -6,8 +6,8 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::owner_on;
 use crate::placement::BrokerLoads;
+use crate::shards::owner_on;
 use crate::{ClusterId, MetadataImage, MetadataRecord, NodeRecord, Partition, Registration, Topic};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal};
 use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};

@@ -4,10 +4,11 @@ use corelog_perf_engine::input::quantity::Percent;
 use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
-use crate::cpu::{self, CPU_UNITS_PER_CORE};
+use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, in_large_operations};
+use crate::fan_out::cpu_needs;
 use crate::resource::Resource;
 use crate::skew::Skew;
 use crate::source::Sourced;
@@ -117,7 +118,7 @@ impl Constraint {
         let replicated = peak * wide(&broker.wire_bytes_per_mb) / 1_000_000;
         let sent = (demand.reader_groups.value + demand.upload_count()).times(log)
             + demand.followers().times(replicated);
-        let cpu = cpu::needs(demand, broker, held);
+        let cpu = cpu_needs(demand, broker, held);
         let partitions = wide(&demand.partitions);
         let memory =
             partitions * wide(&broker.partition_memory_bytes) + log * wide(&demand.cached_s);

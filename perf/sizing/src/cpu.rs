@@ -3,11 +3,9 @@
 use corelog_perf_engine::kafka::compression::Compression;
 use serde::Serialize;
 
-use crate::broker_capacity::BrokerCapacity;
 use crate::cpu_curve::CpuCurve;
 use crate::defaults::LEAD_NS_PER_GB;
 use crate::demand::Demand;
-use crate::fan_out::{Traffic, Work};
 use crate::groups::Groups;
 use crate::replication_cost::decompression_cost;
 use crate::source::{Source, Sourced};
@@ -44,7 +42,7 @@ pub struct UnitCosts {
 /// One CPU core, in this crate's unit of CPU use. That unit is a rate in bytes/s times a cost in ns/GB, so the product needs no rounding.
 /// One core is 10^9 ns/s times 10^9 bytes/GB.
 pub const CPU_UNITS_PER_CORE: u128 = CPU_UNITS_PER_NS_PER_S * 1_000_000_000;
-const CPU_UNITS_PER_NS_PER_S: u128 = 1_000_000_000;
+pub(crate) const CPU_UNITS_PER_NS_PER_S: u128 = 1_000_000_000;
 
 /// These methods return the CPU use at the load's peak rate. Divide a result by `CPU_UNITS_PER_CORE` to get cores.
 impl UnitCosts {
@@ -55,7 +53,7 @@ impl UnitCosts {
     }
 
     /// The CPU use for leading all partitions. It assumes that a consumer that keeps up fetches once for each Produce request.
-    fn leader_cpu(&self, demand: &Demand) -> u128 {
+    pub fn leader_cpu(&self, demand: &Demand) -> u128 {
         let followers = demand.followers();
         let keeping_up = demand.reader_groups.value - demand.cold_reader_groups.value;
         // Count an upload to tiered storage as one more consumer that reads from disk: it is assumed to cost the same.
@@ -73,7 +71,7 @@ impl UnitCosts {
     }
 
     /// The CPU use for running one follower replica of every partition.
-    fn follower_cpu(&self, demand: &Demand) -> u128 {
+    pub fn follower_cpu(&self, demand: &Demand) -> u128 {
         self.cpu(demand, ns(&self.follow_ns_per_gb) + self.tls_ns(), 0)
     }
 
@@ -88,23 +86,6 @@ impl UnitCosts {
         let rest = (requests_ns_per_s + partitions_ns_per_s).saturating_mul(CPU_UNITS_PER_NS_PER_S);
         (u128::from(demand.peak_bytes_per_s()) * ns_per_gb).saturating_add(rest)
     }
-}
-
-/// The CPU use for leading all partitions, and for one follower of every partition, on brokers that
-/// each hold the fraction `held` of the partitions.
-pub(crate) fn needs(demand: &Demand, broker: &BrokerCapacity, held: f64) -> [u128; 2] {
-    let traffic = Traffic::planned(demand, broker, held);
-    let mut needs = [
-        broker.cost.leader_cpu(demand),
-        broker.cost.follower_cpu(demand),
-    ];
-    for work in Work::ALL {
-        for (need, per_s) in needs.iter_mut().zip(traffic.per_s(work)) {
-            let units = per_s * work.ns(broker) * CPU_UNITS_PER_NS_PER_S as f64;
-            *need = need.saturating_add(units as u128);
-        }
-    }
-    needs
 }
 
 fn ns(cost: &Sourced<u64>) -> u128 {

@@ -7,6 +7,7 @@
 use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
+use crate::cpu::CPU_UNITS_PER_NS_PER_S;
 use crate::demand::Demand;
 use crate::source::Source;
 
@@ -204,6 +205,23 @@ impl Traffic {
         let [leaders, follower] = self.per_s(work);
         leaders + self.followers * follower
     }
+}
+
+/// The CPU use for leading all partitions, and for one follower of every partition, on brokers that
+/// each hold the fraction `held` of the partitions.
+pub(crate) fn cpu_needs(demand: &Demand, broker: &BrokerCapacity, held: f64) -> [u128; 2] {
+    let traffic = Traffic::planned(demand, broker, held);
+    let mut needs = [
+        broker.cost.leader_cpu(demand),
+        broker.cost.follower_cpu(demand),
+    ];
+    for work in Work::ALL {
+        for (need, per_s) in needs.iter_mut().zip(traffic.per_s(work)) {
+            let units = per_s * work.ns(broker) * CPU_UNITS_PER_NS_PER_S as f64;
+            *need = need.saturating_add(units as u128);
+        }
+    }
+    needs
 }
 
 fn has_default_costs(broker: &BrokerCapacity) -> bool {

@@ -5,9 +5,10 @@ use corelog_perf_engine::plural::counted;
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::constraint::Constraint;
-use crate::cpu::{self, CPU_UNITS_PER_CORE};
+use crate::cpu::CPU_UNITS_PER_CORE;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, Spill};
+use crate::fan_out::cpu_needs;
 use crate::groups::Groups;
 use crate::measured::Measured;
 use crate::notation::{bytes, bytes_per_s, count, number, seconds, share};
@@ -129,7 +130,7 @@ pub fn of_cluster(
             count(needed)
         ));
     }
-    let [leader_cpu, _] = cpu::needs(demand, broker, spread.held_max());
+    let [leader_cpu, _] = cpu_needs(demand, broker, spread.held_max());
     let leader_cores = leader_cpu as f64 / CPU_UNITS_PER_CORE as f64;
     if let Some((topic, share)) = topic_shares::hottest(demand, Resource::Cpu)
         && leader_cores * share > SHARD_USE_MAX

@@ -4,7 +4,6 @@ use corelog_sizing::cores::Part;
 use corelog_sizing::estimate::Estimate;
 use corelog_sizing::notation::{count, number};
 
-use super::print::Row;
 use crate::output::plural::counted;
 
 pub fn summary(estimate: &Estimate) -> String {
@@ -16,7 +15,8 @@ pub fn summary(estimate: &Estimate) -> String {
     )
 }
 
-pub fn rows(estimate: &Estimate) -> Vec<Row> {
+/// Each row has a name, a value and a remark.
+pub fn rows(estimate: &Estimate) -> Vec<(&'static str, String, String)> {
     let (cpu, factor) = (&estimate.cpu, &estimate.broker.cost.fan_out_factor);
     let cores = |cores: f64| counted(number(cores), "core");
     let of_part = |part: &Part| {

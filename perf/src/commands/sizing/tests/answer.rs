@@ -101,10 +101,10 @@ fn small_requests_use_up_the_iops_only_without_the_ack_buffer() {
     let load = "--ingest 100MB/s --disk-space 350TB --disk-iops 3000 --request-size 10KB";
     let buffered = plain_of(&format!("{load} --partitions 100"));
     assert_eq!(buffered.answer.brokers, Some(3));
-    // Per replica of the load: 1,193 writes/s, each of a partition's share of the ack buffer (8 MiB / 100), and 100 syncs/s.
+    // Per replica of the load: 795 writes/s, each of a partition's share of the ack buffer (12 MiB / 100), and 100 syncs/s.
     assert_eq!(
         constraint(&buffered, Resource::DiskIops).cluster_needs,
-        3.0 * 1_293.0
+        3.0 * 895.0
     );
     let journaled = plain_of(&format!("{load} --write-path journal"));
     assert_eq!(journaled.answer.limited_by, Resource::DiskIops);

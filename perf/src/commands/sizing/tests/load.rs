@@ -122,9 +122,16 @@ fn many_readers_make_the_network_out_bind() {
 
 #[test]
 fn few_cores_make_the_cpu_bind() {
-    let estimate = plain(&with(&["--cores", "1", "--c-lead", "10s/GB"]));
+    let estimate = plain(&with(&[
+        "--cores",
+        "1",
+        "--c-lead",
+        "10s/GB",
+        "--c-follow",
+        "1.2s/GB",
+    ]));
     assert_eq!(estimate.binding, Resource::Cpu);
-    // 10 + 2 * (0.5 + 1.2) + 0.5 cores, and 0.6 for the fetch requests.
+    // 10 + 2 * (0.37 + 1.2) + 0.5 cores, and 0.6 for the fetch requests.
     assert_eq!(constraint(&estimate, Resource::Cpu).brokers_at_full, 15);
     assert_eq!(estimate.broker.cost.lead_ns_per_gb.source, Source::Flag);
     assert_eq!(estimate.broker.cost.send_ns_per_gb.source, Source::Default);

@@ -36,7 +36,9 @@ fn batches_are_those_of_java_and_each_assumption_has_the_count_that_its_flag_giv
 
 #[test]
 fn the_write_factor_is_that_of_the_fullest_broker() {
-    let line = format!("--ingest 130MB/s --partitions 450 --batch-bytes 16KiB {DISKS}");
+    let line = format!(
+        "--ingest 130MB/s --partitions 450 --batch-bytes 16KiB --ack-buffer-bytes 1MiB {DISKS}"
+    );
     let percent = |share: f64| (100.0 * share).round();
     let four = estimate_of(&format!("{line} --brokers 4"));
     assert_eq!(

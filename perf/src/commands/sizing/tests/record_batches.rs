@@ -57,7 +57,7 @@ fn the_write_path_decides_the_count_of_a_load_with_small_requests() {
 fn partitions_that_gather_too_little_are_written_twice_and_the_advice_helps() {
     assert_eq!(
         write_factor("--batch-bytes 16KiB --brokers 3 --partitions 300"),
-        1.17
+        1.12
     );
     let many = "--batch-bytes 16KiB --brokers 3 --partitions 1000";
     assert_eq!(write_factor(many), 2.08);

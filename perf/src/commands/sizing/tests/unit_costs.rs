@@ -176,10 +176,12 @@ fn the_walkthroughs_cpu_counts_requests_too() {
         .measured
         .unwrap();
     let line = |what| measured.cpu.iter().find(|line| line.what == what).unwrap();
-    // Bytes: 1.5 + 2 * (0.5 + 1.2) + 0.5; 61,036 requests of 90 us; 20 us for each replica.
+    // Replication of 16 KiB batches has the default costs. There are 61,036 requests of 90 us, and each replica takes 20 us.
+    let for_bytes = 1.5 + 2.0 * (0.366_488_781 + 0.879_573_074) + 0.5;
     let replicas = 3.0 * measured.estimate.as_ref().unwrap().demand.partitions.value as f64;
     assert!(
-        (line("cores of all brokers").value - (5.4 + 61_036.0 * 90e-6 + replicas * 20e-6)).abs()
+        (line("cores of all brokers").value - (for_bytes + 61_036.0 * 90e-6 + replicas * 20e-6))
+            .abs()
             < 1e-9
     );
     assert_eq!(line("c_request").value, 40.0);

@@ -25,6 +25,7 @@ mod mapping;
 mod network;
 mod node;
 mod panics;
+mod process;
 mod queue;
 mod released_names;
 mod schedule;

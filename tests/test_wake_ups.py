@@ -12,8 +12,8 @@ WINDOW_COUNT, STEPS_PER_WINDOW = 5, 40
 
 # On a busy machine the steps are slower, so each has a larger part of the broker's background work.
 @pytest.mark.alone
-def test_a_keyed_request_with_four_consumers_wakes_32_shards_at_most_50_times(start_cluster, binary, folder):
-    launcher = large_machine.launcher(binary, folder, [large_machine.cpu_count_for(SHARD_COUNT)])
+def test_a_keyed_request_with_four_consumers_wakes_32_shards_at_most_50_times(start_cluster, optimized_binary, folder):
+    launcher = large_machine.launcher(optimized_binary, folder, [large_machine.cpu_count_for(SHARD_COUNT)])
     cluster = start_cluster(1, large_machine.CONFIGS, binary=launcher)
     assert cluster.metric(1, "shards") == SHARD_COUNT
     large_machine.create_topic(cluster, TOPIC, keyed_steps.PARTITION_COUNT)

@@ -30,8 +30,8 @@ const DELAY_MAX: Duration = Duration::from_millis(1);
 const UNMERGED_COUNT: f64 = 2.0 * SHARD_COUNT as f64;
 
 /// For a number of producers, the most packets per request, as a share of `UNMERGED_COUNT`. Heartbeats and short writes add about 15 %.
-/// Eight producers need 0.45, and 0.66 if the leader holds no batches back.
-const SHARES_MAX: [(usize, f64); 2] = [(1, 1.25), (8, 0.55)];
+/// Eight producers need about 0.66, because their batches often share a message.
+const SHARES_MAX: [(usize, f64); 2] = [(1, 1.25), (8, 0.8)];
 
 pub fn run(seed: u64) -> Report {
     let mut stage = Stage::new(seed, false, None, 3);

@@ -5,8 +5,7 @@
 //! ```text
 //!                  leader                                 follower
 //! a subscription   send_state, gapless                    receive_state, run_check
-//! a connection     window, receipts, probes, liveness,    reports
-//!                  merging
+//! a connection     window, receipts, probes, liveness     reports
 //! ```
 //!
 //! Must never know: sockets, files, clocks, or which replicas are in sync.
@@ -15,7 +14,6 @@
 
 pub mod gapless;
 pub mod liveness;
-pub mod merging;
 pub mod probes;
 pub mod receipts;
 pub mod receive_state;

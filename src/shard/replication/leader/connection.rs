@@ -4,7 +4,6 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use futures_lite::future;
 use rustc_hash::FxHashSet;
 
 use crate::context::ShardContext;
@@ -170,20 +169,8 @@ impl FollowerConnection {
                     self.catch_up.on_room();
                     outflow.send(&archive::encode(&delivery), &batches).await?;
                 }
-                None => self.wait_until_due().await,
+                None => self.subscriptions.due().wait().await,
             }
-        }
-    }
-
-    async fn wait_until_due(&self) {
-        let now = || self.context.clock().monotonic();
-        let (hold, due) = (
-            self.subscriptions.sender().hold(now),
-            self.subscriptions.due(),
-        );
-        match hold {
-            Some(limit) => future::or(due.wait(), executor::sleep(limit)).await,
-            None => due.wait().await,
         }
     }
 

@@ -7,7 +7,7 @@
 //!     subscriptions      accepts subscriptions, or tells the follower to truncate
 //!       known_commits      takes a follower's higher high watermark while the ISR is too small
 //!       subscription       one partition: sends newly appended batches, and counts acknowledgements
-//!       sender             chooses the next message, within the follower's window, and merges small ones
+//!       sender             chooses the next message, within the follower's window
 //!         outbox             queues data for the socket, live batches first
 //! ```
 //!

@@ -75,15 +75,6 @@ impl Outbox {
         self.live.items.len() > 2 * PARTITIONS_PER_CLUSTER_MAX
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.live.items.is_empty() && self.backlog.items.is_empty()
-    }
-
-    /// The bytes of batches that are queued.
-    pub fn unsent_bytes(&self) -> usize {
-        self.live.unsent_bytes + self.backlog.unsent_bytes
-    }
-
     pub fn push_batches(
         &mut self,
         ticket: Ticket,

@@ -2,17 +2,15 @@
 //! follower whether it still follows. It does no I/O.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use crate::replication::leader::outbox::{Message, Outbox, Pace};
 use corelog_base::model::Offset;
 use corelog_io::clock::Monotonic;
 use corelog_partition::followers::ProbeRound;
-use corelog_partition::replication::merging::Merging;
 use corelog_partition::replication::probes::{Probed, Probes};
 use corelog_partition::replication::receipts::Receipts;
 use corelog_partition::replication::window::{PriorityClass, Window};
-use corelog_peer::replication_message::{Cut, FromFollower, Report, Ticket, wants_receipt};
+use corelog_peer::replication_message::{Cut, Report, Ticket, wants_receipt};
 use corelog_storage::reading::byte_run::ByteRun;
 
 /// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
@@ -24,18 +22,10 @@ pub struct Sender {
     receipts: Receipts,
     probes: Probes,
     outbox: Outbox,
-    merging: Merging,
     owes_heartbeat: bool,
 }
 
 impl Sender {
-    pub fn new(shard_count: u16) -> Self {
-        Self {
-            merging: Merging::new(shard_count),
-            ..Self::default()
-        }
-    }
-
     pub fn window(&self) -> &Rc<Window> {
         &self.window
     }
@@ -71,19 +61,6 @@ impl Sender {
             .push_batches(ticket, priority, run, high_watermark);
     }
 
-    /// Lets later batches wait for the acknowledgement of the queued run that ends at `end`, and then share one message.
-    pub fn merge_after(&mut self, ticket: Ticket, end: Offset) {
-        self.merging.on_queued(ticket, end);
-    }
-
-    /// How much longer the queued items wait for an acknowledgement at most. `None` if no item waits for one.
-    pub fn hold(&self, now: impl FnOnce() -> Monotonic) -> Option<Duration> {
-        if self.outbox.is_empty() {
-            return None;
-        }
-        self.merging.hold(self.outbox.unsent_bytes(), now)
-    }
-
     pub fn push_truncation(&mut self, ticket: Ticket, truncation: Cut) {
         self.outbox.push_truncation(ticket, truncation);
     }
@@ -92,14 +69,9 @@ impl Sender {
         self.probes.request(ticket, round);
     }
 
-    /// Applies a follower's report: its flow-control window, its acknowledgements, and its receipts for probes and catch-up messages.
+    /// Applies a follower's report: its flow-control window, and its receipts for probes and catch-up messages.
     pub fn on_report(&mut self, report: &Report, now: Monotonic) {
         self.window.grant(report.window_bytes as usize);
-        for &(ticket, item) in &report.items {
-            if let FromFollower::Acknowledge(durable) = item {
-                self.merging.on_acknowledged(ticket, durable, now);
-            }
-        }
         let catch_up_count = self.probes.on_receipts(report.receipt_count as usize);
         self.receipts.on_received(catch_up_count, now);
     }
@@ -115,20 +87,13 @@ impl Sender {
         self.owes_heartbeat = true;
     }
 
-    /// The message to send now, if any. `now` is called only if a receipt or the merging of messages needs the time.
-    pub fn take_message(&mut self, now: impl Fn() -> Monotonic) -> Option<Message> {
+    /// The message to send now, if any. `now` is called only for a catch-up message that the follower must answer with a receipt.
+    pub fn take_message(&mut self, now: impl FnOnce() -> Monotonic) -> Option<Message> {
         if let Some(delivery) = self.probes.take_message() {
             let batches = Vec::new();
             return Some(Message { delivery, batches });
         }
-        if self.hold(&now).is_some() {
-            return None;
-        }
         let message = self.outbox.take(self.pace());
-        if !message.batches.is_empty() {
-            let size_bytes = message.batches.iter().map(|piece| piece.len()).sum();
-            self.merging.on_sent(size_bytes, &now);
-        }
         if wants_receipt(&message.delivery) {
             self.probes.on_backlog_sent();
             self.receipts.on_sent(now());
@@ -149,4 +114,39 @@ impl Sender {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+
+    const TICKET: Ticket = Ticket {
+        partition: TopicPartition {
+            topic: TopicId::ZERO,
+            partition: PartitionIndex(0),
+        },
+        leader_epoch: LeaderEpoch::FIRST,
+        number: 0,
+    };
+
+    fn take_tickets(sender: &mut Sender) -> Option<Vec<Ticket>> {
+        let message = sender.take_message(|| Monotonic::ZERO)?;
+        Some(message.delivery.iter().map(|(ticket, _)| *ticket).collect())
+    }
+
+    #[test]
+    fn an_idle_connection_sends_one_empty_message_per_heartbeat() {
+        let mut sender = Sender::default();
+        assert_eq!(take_tickets(&mut sender), None);
+        sender.on_heartbeat(false);
+        assert_eq!(take_tickets(&mut sender), Some(Vec::new()));
+        assert_eq!(take_tickets(&mut sender), None);
+    }
+
+    #[test]
+    fn a_probe_goes_before_queued_items() {
+        let mut sender = Sender::default();
+        sender.push_batches(TICKET, PriorityClass::Live, None, Offset::ZERO);
+        sender.request_probe(TICKET, ProbeRound::default());
+        assert_ne!(take_tickets(&mut sender).unwrap(), [TICKET]);
+        assert_eq!(take_tickets(&mut sender).unwrap(), [TICKET]);
+    }
+}

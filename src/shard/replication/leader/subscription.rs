@@ -167,12 +167,8 @@ impl Subscription {
         let log_end = self.partition.replica().log().end().offset;
         self.state.on_run_sent(run.end, run.bytes.len(), log_end);
         self.send(Some(context.pinned().lend(run.bytes)), sender);
-        let replica = self.partition.replica();
-        // The batches of other partitions must not wait for the follower's sync.
-        if self.priority() == PriorityClass::Live && !replica.syncs_next_ack() {
-            sender.merge_after(self.ticket, run.end);
-        }
         // Stay throttled, or another partition would take the throttle before `send_live` runs.
+        let replica = self.partition.replica();
         let throttled_end = replica.high_watermark().min(replica.log().durable().offset);
         if self.priority() != PriorityClass::Throttled || run.end >= throttled_end {
             self.state.end_catch_up();

@@ -63,7 +63,7 @@ impl Subscriptions {
             room: Cell::new(Room::Free),
             pending: RefCell::default(),
             active: RefCell::default(),
-            sender: RefCell::new(Sender::new(context.router().shard_count())),
+            sender: RefCell::default(),
             due: Rc::default(),
             known_commits: KnownCommits::new(context, replies),
         })

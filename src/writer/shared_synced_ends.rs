@@ -1,13 +1,11 @@
 //! The contents of a log directory's file of synced ends, in memory. Each shard updates its partitions' entries, and whichever shard comes
 //! first writes the file for all. So the file costs one sync per second on any number of shards.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::clock::Monotonic;
-use corelog_io::executor;
 use corelog_io::file_error::FileError;
 use corelog_storage::journal::synced_ends::{SyncedEnds, SyncedEndsFile};
 
@@ -25,13 +23,15 @@ struct State {
     next_save: Monotonic,
     /// The file beside the ring of the first shard that needed it. Recovery reads those of all rings.
     file: Option<SyncedEndsFile>,
-    /// The partitions that the file may list.
-    listed: BTreeSet<TopicPartition>,
+    /// What the file may list: its latest content, and that of the write in flight.
+    listed: Arc<SyncedEnds>,
+    in_flight: Arc<SyncedEnds>,
     is_name_synced: bool,
     is_file_locked: bool,
 }
 
-/// The exclusive right to change the file. Its methods do blocking I/O.
+/// The exclusive right to change the file. Its methods do blocking I/O. Take it on the thread that calls them, so that a shard whose
+/// threads are all busy delays no other shard.
 pub struct LockedFile {
     shared: SharedSyncedEnds,
     file: SyncedEndsFile,
@@ -47,25 +47,21 @@ impl SharedSyncedEnds {
     pub fn withdraw(&self, id: TopicPartition) -> bool {
         let mut state = self.lock();
         state.ends.remove(&id);
-        state.listed.contains(&id)
+        state.listed.contains_key(&id) || state.in_flight.contains_key(&id)
     }
 
     pub fn until_next_save(&self, now: Monotonic) -> Duration {
         self.lock().next_save.since(now)
     }
 
-    /// Waits until no other task changes the file. That takes at most one write and one sync for each task ahead.
-    pub async fn lock_file(&self, of_own_ring: &SyncedEndsFile) -> LockedFile {
-        while std::mem::replace(&mut self.lock().is_file_locked, true) {
-            executor::next_tick().await;
-        }
+    /// `None` while another thread changes the file.
+    pub fn try_lock_file(&self, of_own_ring: SyncedEndsFile) -> Option<LockedFile> {
         let mut state = self.lock();
-        let file = state
-            .file
-            .get_or_insert_with(|| of_own_ring.clone())
-            .clone();
-        let shared = self.clone();
-        LockedFile { shared, file }
+        if std::mem::replace(&mut state.is_file_locked, true) {
+            return None;
+        }
+        let (shared, file) = (self.clone(), state.file.get_or_insert(of_own_ring).clone());
+        Some(LockedFile { shared, file })
     }
 
     /// Returns whether the caller must save the changes. Other shards then see none.
@@ -86,28 +82,33 @@ impl SharedSyncedEnds {
 impl LockedFile {
     pub fn write(self) -> Result<(), FileError> {
         let mut state = self.shared.lock();
-        let (ends, is_new) = (state.ends.clone(), !state.is_name_synced);
-        if ends.is_empty() {
+        if state.ends.is_empty() {
             return Ok(());
         }
-        state.listed.extend(ends.keys());
+        state.in_flight = Arc::new(state.ends.clone());
+        let (mut listed, earlier) = (state.in_flight.clone(), state.listed.clone());
+        let is_new = !state.is_name_synced;
         drop(state);
-        let written = self.file.write(&ends, is_new);
-        let listed = ends.into_keys().collect();
-        let mut state = self.shared.lock();
-        match written {
-            Ok(()) => (state.listed, state.is_name_synced) = (listed, true),
-            Err(_) => state.is_unsaved = true,
+        let written = self.file.write(&listed, is_new);
+        if written.is_err() {
+            Arc::make_mut(&mut listed).extend(earlier.iter());
         }
+        let mut state = self.shared.lock();
+        (state.listed, state.in_flight) = (listed, Arc::default());
+        state.is_name_synced |= written.is_ok();
+        state.is_unsaved |= written.is_err();
         written
     }
 
-    pub fn remove(self) -> Result<(), FileError> {
+    /// Removes the file if it may list `id`.
+    pub fn remove_for(self, id: TopicPartition) -> Result<(), FileError> {
+        if !self.shared.withdraw(id) {
+            return Ok(());
+        }
         self.shared.lock().is_name_synced = false;
         self.file.remove()?;
         let mut state = self.shared.lock();
-        state.listed.clear();
-        state.is_unsaved = true;
+        (state.listed, state.is_unsaved) = (Arc::default(), true);
         Ok(())
     }
 }

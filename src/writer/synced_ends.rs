@@ -10,10 +10,11 @@ use crate::context::WriterContext;
 use crate::error::WriteError;
 use crate::open_ring::OpenRing;
 use crate::partition::OpenPartition;
-use crate::shared_synced_ends::SharedSyncedEnds;
+use crate::shared_synced_ends::{LockedFile, SharedSyncedEnds};
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::event::Signal;
+use corelog_io::file_error::FileError;
 use corelog_io::{blocking, executor};
 use corelog_storage::journal::synced_ends::SyncedEndsFile;
 
@@ -81,12 +82,8 @@ impl SyncedEndsSaver {
         if !self.shared().claim_save(now) {
             return Ok(());
         }
-        let file = self.shared().lock_file(&self.file).await;
-        self.context.check_online()?;
-        match blocking::run(move || file.write()).await {
-            Ok(()) => {}
-            Err(error) if error.shortage().is_some() => self.has_news.raise(),
-            Err(error) => return Err(self.context.fail(&error)),
+        if !self.change(LockedFile::write).await? {
+            self.has_news.raise();
         }
         Ok(())
     }
@@ -94,20 +91,30 @@ impl SyncedEndsSaver {
     /// Completes when the file no longer lists the closed partition `id`, whose log may then shrink.
     pub async fn forget(&self, id: TopicPartition) -> Result<(), WriteError> {
         while self.shared().withdraw(id) {
-            let file = self.shared().lock_file(&self.file).await;
-            if !self.shared().withdraw(id) {
-                break;
-            }
-            self.context.check_online()?;
-            match blocking::run(move || file.remove()).await {
-                Ok(()) => self.has_news.raise(),
-                Err(error) if error.shortage().is_some() => {
-                    executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
-                }
-                Err(error) => return Err(self.context.fail(&error)),
+            if self.change(move |file| file.remove_for(id)).await? {
+                self.has_news.raise();
+            } else {
+                executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
             }
         }
         Ok(())
+    }
+
+    /// Runs `change` once no other shard changes the file. Returns false if it lacked a resource, such as a file descriptor.
+    async fn change(
+        &self,
+        change: impl FnOnce(LockedFile) -> Result<(), FileError> + Copy + Send + 'static,
+    ) -> Result<bool, WriteError> {
+        loop {
+            self.context.check_online()?;
+            let (shared, file) = (self.shared().clone(), self.file.clone());
+            match blocking::run(move || shared.try_lock_file(file).map(change)).await {
+                None => executor::next_tick().await,
+                Some(Ok(())) => return Ok(true),
+                Some(Err(error)) if error.shortage().is_some() => return Ok(false),
+                Some(Err(error)) => return Err(self.context.fail(&error)),
+            }
+        }
     }
 
     fn shared(&self) -> &SharedSyncedEnds {

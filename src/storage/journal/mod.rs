@@ -5,7 +5,7 @@
 //! journal.manifest        present while the rings may hold records: their identity and their number
 //! __journal/<shard>.ring  a header, then blocks of entries; an entry repeats bytes of a segment, or revokes earlier entries
 //! __journal/<shard>.acks  the ack buffer: the same format, for bytes that are acknowledged before they are written (see `ack_buffers`)
-//! __journal/<shard>.synced  how far the shard's segments are synced (see `synced_ends`)
+//! __journal/<shard>.synced  how far the directory's segments are synced (see `synced_ends`)
 //! meta.properties         its first line is the guard, which makes older releases refuse the directory
 //! ```
 //!

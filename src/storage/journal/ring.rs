@@ -7,7 +7,7 @@
 //! Blocks follow each other on page boundaries. A block that does not fit before the end of the file goes to the start. The space before a
 //! new tail is reused only after a header with that tail is synced, so replay never looks for a block that was overwritten on purpose.
 //!
-//! The two header pages are overwritten in turn, so that a torn write leaves one intact (see `slots`). Each has this body, little-endian:
+//! The two header pages are overwritten in turn, each after the other one is synced, so that a torn write leaves one intact (see `slots`). Each has this body, little-endian:
 //!
 //! ```text
 //!  0               16          24              32              40              48             56

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use corelog_base::model::TimestampMs;
 use corelog_base::record::encode::BatchBuilder;
-use corelog_io::simulation::{NetworkFaults, NodeId};
+use corelog_io::simulation::{NetworkFaults, NodeId, packet_count};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, ProduceRequest};
@@ -64,10 +64,10 @@ fn play(stage: &mut Stage) -> Option<()> {
     // The first requests create files, which is slower than a round trip.
     run_clients(stage, 1, move || produce(leader))?;
     for (producer_count, share_max) in SHARES_MAX {
-        let before = stage.world.packet_count(leader, follower);
+        let before = packet_count(&stage.world, leader, follower);
         run_clients(stage, producer_count, move || produce(leader))?;
-        let packet_count = stage.world.packet_count(leader, follower) - before;
-        let per_request = packet_count as f64 / (producer_count * REQUESTS_PER_PRODUCER) as f64;
+        let count = packet_count(&stage.world, leader, follower) - before;
+        let per_request = count as f64 / (producer_count * REQUESTS_PER_PRODUCER) as f64;
         if per_request > share_max * UNMERGED_COUNT {
             stage.world.fail(format!(
                 "with {producer_count} producers, a request takes {per_request:.1} packets between two brokers"

@@ -63,5 +63,5 @@ pub use disks::{DiskId, DiskSnapshot, OneDisk, Remounts};
 pub use faults::{DiskFaults, NetworkFaults};
 pub use files::Touch;
 pub use node::NodeId;
-pub use world::{DiskCopy, Outcome, Running, World, trace_line};
+pub use world::{DiskCopy, Outcome, Running, World, packet_count, trace_line};
 pub(crate) use world::{count_reached, truncation_interval};

@@ -407,13 +407,6 @@ impl World {
         state.network.set_link(from, to, is_up);
     }
 
-    /// The packets with bytes that the two nodes have sent to each other.
-    pub fn packet_count(&self, one: NodeId, other: NodeId) -> u64 {
-        let counts = &self.shared.state.borrow().network.packet_counts;
-        let links = [(one, other), (other, one)];
-        links.iter().filter_map(|link| counts.get(link)).sum()
-    }
-
     /// Resets all connections of the node.
     pub fn reset_connections(&self, node: NodeId) {
         self.shared.reset_connections(node);
@@ -496,6 +489,13 @@ impl World {
     pub fn task_count(&self) -> usize {
         self.shared.state.borrow().schedule.task_count()
     }
+}
+
+/// The packets with bytes that the two nodes have sent to each other.
+pub fn packet_count(world: &World, one: NodeId, other: NodeId) -> u64 {
+    let counts = &world.shared.state.borrow().network.packet_counts;
+    let links = [(one, other), (other, one)];
+    links.iter().filter_map(|link| counts.get(link)).sum()
 }
 
 impl Drop for World {

@@ -63,10 +63,9 @@ impl Scenario {
         let never_synced = [("flush.ms", "3600000"), ("flush.messages", "1000000")];
         self.create_side_topic(NAME, replica_count, &never_synced)?;
         let image = self.load.image();
-        step(
-            self,
-            image.topic(NAME)?.partitions[0].replicas[0].0 as usize,
-        )?;
+        let at = image.topic(NAME)?.partitions[0].replicas[0].0 as usize;
+        // A move between disks would sync the records that the step wants to lose.
+        self.without_moves(|scenario| step(scenario, at))?;
         self.delete_side_topic(NAME)
     }
 

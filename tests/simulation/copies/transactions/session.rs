@@ -197,13 +197,14 @@ impl Session {
         let mut open = VecDeque::from(batches);
         for _ in 0..PRODUCE_ATTEMPTS_MAX {
             let requests: Vec<_> = open.iter().map(|batch| &batch.request).collect();
+            let era = self.load.era.get();
             for response in self.send(log, &requests).await {
                 let Some(base) = self.offset_in(log, response)? else {
                     self.leaders.remove(&log);
                     break;
                 };
                 let batch = open.pop_front().expect("it was sent");
-                self.on_acknowledged(&batch, base);
+                self.on_acknowledged(&batch, base, era);
                 self.last_batch = Some(batch);
             }
             if open.is_empty() {
@@ -306,15 +307,16 @@ impl Session {
         }
     }
 
-    fn on_acknowledged(&self, batch: &Batch, base: i64) {
+    fn on_acknowledged(&self, batch: &Batch, base: i64, sent_in_era: u64) {
         let load = &self.load;
         self.trace(&format!("wrote {:?} at {base}", batch.log));
         for offset in base..base + i64::from(batch.header.record_count) {
             let mut ledger = load.transactions.borrow_mut();
             ledger.on_acknowledged(self.transaction, batch.log, offset, batch.key);
         }
-        // The checks of the disks cover these batches too.
-        if let Some(topic) = batch.log.topic() {
+        // The checks of the disks cover these batches too, unless all replicas lost their power while the ack was in flight. The ledger
+        // still demands the batch if its transaction commits.
+        if let Some(topic) = batch.log.topic().filter(|_| sent_in_era == load.era.get()) {
             let header = RecordBatchHeader {
                 base_offset: Offset(base),
                 ..batch.header

@@ -12,7 +12,8 @@ const DISK_BYTES: u64 = 256 * 1024 * 1024;
 /// of the first directories come later in that group.
 const SOUND_BYTES: u64 = 1024 * 1024;
 
-const VALUE_BYTES: usize = 200_000;
+/// Too large for the ack buffer, so that each ack waits for a write.
+const VALUE_BYTES: usize = 300_000;
 const ACKED_COUNT: i64 = 10;
 
 fn value(number: i64) -> Vec<u8> {

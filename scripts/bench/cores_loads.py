@@ -12,7 +12,7 @@ from harness.local_cluster import LocalCluster, run
 
 from .cores_bed import TOPIC, Bed
 
-SETTLE_S, IDLE_S, WARM_UP_S = 1, 2, 2
+SETTLE_S, IDLE_S, WARM_UP_S = 3, 2, 2
 PER_REQUEST = {
     "wake_ups": "wake-ups",
     "system_calls": "system calls",

@@ -415,6 +415,13 @@ impl ShardContext {
         &self.disk
     }
 
+    /// The count of client activity from which a new replication connection starts. On a busy broker it is already behind, because the
+    /// connection's first heartbeat may come before the next request.
+    pub(crate) fn earlier_served_count(&self) -> u64 {
+        let is_busy = self.disk.has_clients();
+        self.disk.served_count() - u64::from(is_busy)
+    }
+
     pub fn send_turns(&self) -> &SendTurns {
         &self.send_turns
     }

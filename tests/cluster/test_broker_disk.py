@@ -1,5 +1,6 @@
 """The route of a batch and the rate of catch-up do not depend on the number of shards."""
 
+import concurrent.futures
 import pathlib
 import time
 
@@ -80,8 +81,7 @@ def test_a_client_of_one_shard_limits_the_catch_up_of_all_shards(
     Replicated(cluster, "backlog", replicas=(1,), partitions=2 * shard_count)
     Replicated(cluster, "live", replicas=(client_node,))
     write(cluster, "backlog", 2 * shard_count, batch_of(240), 1_000)
-    run(cluster.binary, "topic", "alter", "backlog", "-r", 2, "--yes", "--no-wait", "-b", cluster.bootstrap)
-    with Wire(cluster.clients[client_node]) as wire:
+    with Wire(cluster.clients[client_node]) as wire, concurrent.futures.ThreadPoolExecutor(1) as beside:
 
         def copied_bytes_after(seconds: float) -> float:
             deadline, batch = time.monotonic() + seconds, batch_of(1)
@@ -91,6 +91,8 @@ def test_a_client_of_one_shard_limits_the_catch_up_of_all_shards(
                 time.sleep(0.01)
             return cluster.of_shards(2, "disk_write_bytes_total")
 
-        before_bytes, started = copied_bytes_after(2), time.monotonic()
+        # The limit also holds in the first moments of each connection.
+        before_bytes, started = copied_bytes_after(0.5), time.monotonic()
+        beside.submit(run, cluster.binary, "topic", "alter", "backlog", "-r", 2, "--yes", "--no-wait", "-b", cluster.bootstrap)
         copied_bytes = copied_bytes_after(5) - before_bytes
         assert 0 < copied_bytes <= 1.2 * CATCH_UP_BYTES_PER_S * (time.monotonic() - started)

@@ -363,7 +363,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DirectoryNameUnsynced => (63, &[") is gone"]),
         Planted::CommitBeforeWrite => (3, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (3, WRONG_PRODUCER),
-        Planted::NameReusedEarly => (311, &["lost: value", "stop was not clean", "takes no value"]),
+        Planted::NameReusedEarly => (
+            311,
+            &["lost: value", "stop was not clean", "takes no value"],
+        ),
         Planted::UncreatedReplicaCountsAsLost => (1, &["an interrupted creation gets leaders"]),
         Planted::MetadataAfterDirectories => (6, &["names a replaced leader"]),
         Planted::MetadataBeforeElection => (12, &["without awaiting the election"]),

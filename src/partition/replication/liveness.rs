@@ -18,6 +18,8 @@ pub struct Liveness {
     served_count: u64,
     /// For how many more intervals the follower's clients count.
     follower_busy_count: u32,
+    /// Until its first report, the follower counts as busy.
+    has_reported: bool,
 }
 
 /// What the leader learns about the follower at one heartbeat of the connection.
@@ -36,6 +38,7 @@ impl Liveness {
             heard_at: None,
             served_count,
             follower_busy_count: 0,
+            has_reported: false,
         }
     }
 
@@ -47,6 +50,7 @@ impl Liveness {
     /// Records a report from the follower, and returns whether the follower counted as unreachable until now. A peer that is subscribed to no
     /// partition has not shown that it is a registered broker, so its reports do not change `heard_at`.
     pub fn on_report(&mut self, has_clients: bool, is_subscribed: bool, now: Monotonic) -> bool {
+        self.has_reported = true;
         if has_clients {
             self.follower_busy_count = FOLLOWER_BUSY_INTERVAL_COUNT;
         } else if self.missed_count > 0 {
@@ -64,7 +68,7 @@ impl Liveness {
             std::mem::replace(&mut self.served_count, served_count) != served_count;
         Heartbeat {
             fell_silent: self.missed_count == SILENT_HEARTBEAT_COUNT,
-            had_clients: self.follower_busy_count > 0 || leader_had_clients,
+            had_clients: !self.has_reported || self.follower_busy_count > 0 || leader_had_clients,
         }
     }
 }
@@ -89,6 +93,8 @@ mod tests {
     #[test]
     fn the_clients_of_the_leader_count_for_one_heartbeat() {
         let mut liveness = Liveness::new(3);
+        assert!(liveness.on_heartbeat(3).had_clients, "nothing is known yet");
+        liveness.on_report(false, true, Monotonic::ZERO);
         assert!(!liveness.on_heartbeat(3).had_clients);
         assert!(liveness.on_heartbeat(4).had_clients);
         assert!(!liveness.on_heartbeat(4).had_clients);

@@ -162,7 +162,7 @@ impl ReplicaFetcher {
 
     /// Completes when the connection has ended.
     async fn replicate(self: &Rc<Self>, flow: Flow) -> StreamEnd {
-        let served_count = self.context.disk().served_count();
+        let served_count = self.context.earlier_served_count();
         self.reports.borrow_mut().on_connected(served_count);
         self.on_heartbeat();
         let LeaderShard {

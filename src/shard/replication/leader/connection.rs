@@ -47,7 +47,7 @@ impl FollowerConnection {
             context: context.clone(),
             catch_up: CatchUp::new(context, table, &subscriptions),
             subscriptions,
-            liveness: RefCell::new(Liveness::new(context.disk().served_count())),
+            liveness: RefCell::new(Liveness::new(context.earlier_served_count())),
             due_high_watermarks: RefCell::default(),
             has_consumers: Cell::new(false),
         })

@@ -53,18 +53,18 @@ impl Work {
         Self::ActiveShard,
     ];
 
-    /// `scripts/benchmark cores --cases size` fits these costs, and prints them by their names.
+    /// `scripts/benchmark cores --cases size` fits these costs. They are the mean of two runs.
     pub fn default_ns(self) -> f64 {
         match self {
-            Self::Batch => 7_000.0,
-            Self::Shard => 40_000.0,
-            Self::FetchBatch => 1_000.0,
-            Self::FetchShard => 50_000.0,
-            Self::Consumer => 30_000.0,
-            Self::ReplicaBatch => 7_000.0,
-            Self::ReplicaShard => 80_000.0,
-            Self::ActiveReplica => 250_000.0,
-            Self::ActiveShard => 500_000.0,
+            Self::Batch => 8_400.0,
+            Self::Shard => 16_000.0,
+            Self::FetchBatch => 4_900.0,
+            Self::FetchShard => 42_000.0,
+            Self::Consumer => 40_000.0,
+            Self::ReplicaBatch => 19_000.0,
+            Self::ReplicaShard => 110_000.0,
+            Self::ActiveReplica => 430_000.0,
+            Self::ActiveShard => 470_000.0,
         }
     }
 

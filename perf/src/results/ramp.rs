@@ -32,17 +32,22 @@ pub struct Ramp {
     pub warmup_s: f64,
 }
 
-/// Finds the ramp in a step's whole seconds from `warmup_s` to `end_s`, both since the step's start.
-pub fn ramp(timeline: &[Second], warmup_s: f64, end_s: f64) -> Option<Ramp> {
-    let is_measured = |second: &&Second| {
+/// A step's whole seconds from `warmup_s` to `end_s`, both since the step's start.
+pub fn whole_seconds(
+    timeline: &[Second],
+    warmup_s: f64,
+    end_s: f64,
+) -> impl Iterator<Item = &Second> {
+    timeline.iter().filter(move |second| {
         let middle_s = second.at_s + second.seconds / 2.0;
         second.seconds >= WHOLE_SECOND_MIN && (warmup_s..end_s).contains(&middle_s)
-    };
-    let rates: Vec<f64> = timeline
-        .iter()
-        .filter(is_measured)
-        .map(|second| second.acked_mb_per_s)
-        .collect();
+    })
+}
+
+/// Finds the ramp in a step's whole seconds from `warmup_s` to `end_s`.
+pub fn ramp(timeline: &[Second], warmup_s: f64, end_s: f64) -> Option<Ramp> {
+    let seconds = whole_seconds(timeline, warmup_s, end_s);
+    let rates: Vec<f64> = seconds.map(|second| second.acked_mb_per_s).collect();
     if rates.len() < SECONDS_MIN {
         return None;
     }

@@ -2,6 +2,7 @@
 
 pub mod command_config;
 pub mod driver;
+pub mod fail_on;
 pub mod offer;
 pub mod plan;
 pub mod run_flags;

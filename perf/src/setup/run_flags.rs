@@ -13,6 +13,7 @@ use crate::input::replay_from::ReplayFrom;
 use crate::kafka::compression::Compression;
 use crate::load::keys::KeyDistributor;
 use crate::probe::broker_metrics::MetricsUrl;
+use crate::setup::fail_on::FailOn;
 use crate::setup::offer::{Hold, RateTerm};
 use crate::setup::workload;
 
@@ -155,7 +156,7 @@ pub struct RunArgs {
     /// Replication factor of the created topics [default: from the driver, or 1]
     #[arg(help_heading = CLUSTER, long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT")]
     pub replication: Option<u16>,
-    /// Use this topic, create it if needed, and keep it. With several topics, a number is appended to the name [default: a temporary
+    /// Use this topic, create it if needed, and keep it; an existing topic keeps its partitions, replicas and configs. With several topics, a number is appended to the name [default: a temporary
     /// topic]
     #[arg(help_heading = CLUSTER, long)]
     pub topic: Option<String>,
@@ -229,7 +230,7 @@ pub struct RunArgs {
     /// Fraction of random bytes in a payload, from 0 to 1; the rest is zeros, which compress well [default: from the workload]
     #[arg(help_heading = RECORDS, long, value_name = "RATIO")]
     pub random_bytes_ratio: Option<f64>,
-    /// Use consecutive slices of this file as payloads [default: from the workload]
+    /// Send this whole file, of at most 1 GiB, in slices of the message size [default: from the workload]
     #[arg(help_heading = RECORDS, long, value_name = "FILE", conflicts_with = "random_bytes_ratio")]
     pub payload_file: Option<PathBuf>,
     /// Distribution of record keys [default: from the workload]
@@ -296,6 +297,14 @@ pub struct RunArgs {
     /// Repeat the run this many times and report the spread; each run has its own report
     #[arg(help_heading = REPORT, long, default_value_t = 1)]
     pub runs: u32,
+    /// Exit with 3 if one of these holds, separated by commas: unsustainable, errors, a produce or end-to-end latency above a limit at
+    /// a fixed rate (p99:10ms, e2e-p99:20ms), or a sustainable rate below a limit (below:100MB/s)
+    #[arg(help_heading = REPORT, long, value_name = "CONDITIONS", value_delimiter = ',')]
+    pub fail_on: Vec<FailOn>,
+    /// Run once for each value of a flag, such as batch-bytes=16KiB,1MB or topic-config=flush.messages=1,100, and report one table
+    /// and one chart. A second --sweep runs every combination
+    #[arg(help_heading = REPORT, long, value_name = "NAME=A,B,C", value_parser = name_and_value)]
+    pub sweep: Vec<(String, String)>,
     /// Write only the JSON report, to this file
     #[arg(help_heading = REPORT, long)]
     pub json: Option<PathBuf>,

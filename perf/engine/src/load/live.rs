@@ -39,6 +39,9 @@ pub struct Live {
     pub replayed_records: AtomicU64,
     pub replayed_bytes: AtomicU64,
     pub requests_in_flight: AtomicU64,
+    /// The sums of `throttle_time_ms` in the responses to producers and to consumers.
+    pub produce_throttle_ms: AtomicU64,
+    pub fetch_throttle_ms: AtomicU64,
     /// The times of the first and last ack since `take_interval` was last called, or 0 if there was no ack.
     first_ack_ns: AtomicU64,
     last_ack_ns: AtomicU64,
@@ -198,6 +201,8 @@ impl Live {
             replayed_records: self.replayed_records.load(Relaxed),
             replayed_bytes: self.replayed_bytes.load(Relaxed),
             requests_in_flight: self.requests_in_flight.load(Relaxed),
+            produce_throttle_ms: self.produce_throttle_ms.load(Relaxed),
+            fetch_throttle_ms: self.fetch_throttle_ms.load(Relaxed),
         }
     }
 }
@@ -226,6 +231,8 @@ pub struct Totals {
     pub replayed_records: u64,
     pub replayed_bytes: u64,
     pub requests_in_flight: u64,
+    pub produce_throttle_ms: u64,
+    pub fetch_throttle_ms: u64,
 }
 
 impl Totals {
@@ -255,6 +262,8 @@ impl Totals {
             replayed_records,
             replayed_bytes,
             requests_in_flight,
+            produce_throttle_ms,
+            fetch_throttle_ms,
         } = other;
         self.sent_records += sent_records;
         self.sent_bytes += sent_bytes;
@@ -273,5 +282,7 @@ impl Totals {
         self.replayed_records += replayed_records;
         self.replayed_bytes += replayed_bytes;
         self.requests_in_flight += requests_in_flight;
+        self.produce_throttle_ms += produce_throttle_ms;
+        self.fetch_throttle_ms += fetch_throttle_ms;
     }
 }

@@ -4,3 +4,4 @@ pub mod broker_metrics;
 pub mod clock;
 pub mod cpu;
 pub mod histogram;
+pub mod send_queues;

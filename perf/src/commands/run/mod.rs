@@ -9,6 +9,8 @@ mod brokers;
 mod device_writes;
 mod disks;
 mod error;
+mod evidence;
+mod existing_topics;
 mod generator;
 mod groups;
 mod idle;
@@ -17,11 +19,13 @@ mod proof;
 mod reads;
 mod remote_workers;
 mod replay;
+mod replication_watch;
 mod saturation;
 mod scanning;
 mod search;
 mod seconds;
 mod step;
+mod step_backlogs;
 mod step_history;
 mod supervise;
 mod topics;
@@ -38,6 +42,7 @@ use std::time::Duration;
 
 use self::brokers::Brokers;
 use self::disks::Disks;
+use self::evidence::Aftermath;
 use self::proof::Loss;
 use self::remote_workers::Workers;
 use self::scanning::Scanning;
@@ -50,6 +55,7 @@ use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Rate;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
 use crate::kafka::client::connection::SecurityScope;
+use crate::kafka::client::quotas::Quotas;
 use crate::load::consumer::group::Consumption;
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::PayloadPool;
@@ -90,6 +96,11 @@ struct Run<'a> {
     consumption: Option<Consumption>,
     /// Why records have failed in any step so far.
     produce_errors: BTreeSet<String>,
+    /// None if the brokers do not show which quotas apply.
+    quotas: Option<Quotas>,
+    /// Whether the brokers acknowledge records that only their page cache holds, without a bound.
+    acks_from_page_cache: bool,
+    aftermath: Aftermath,
     scanning: Scanning,
     brokers: Brokers,
     disks: Disks,
@@ -184,6 +195,20 @@ fn run(
     if arguments.replication.is_none() && plan.limit_replication(brokers.len() as u16) {
         progress.note(&format!("warning: the cluster is too small for the workload's replication factor, so the run uses {}", brokers.len()));
     }
+    let id = RunId(rand::random());
+    let name = arguments
+        .topic
+        .clone()
+        .unwrap_or_else(|| format!("corelog-perf-{:08x}", id.0));
+    let names = topics::names(&name, plan.topics);
+    let existing = match arguments.topic {
+        Some(_) => existing_topics::describe(&cluster, &names)?,
+        None => Default::default(),
+    };
+    let requested = plan.clone();
+    for line in existing_topics::adopt(&mut plan, arguments, &names, &existing) {
+        progress.note(&line);
+    }
     let measured_brokers = Brokers::find(arguments, cluster.bootstrap(), &brokers);
     let mut broker = Broker::new(cluster.bootstrap(), &brokers, &measured_brokers.pids());
     broker.is_remote = measured_brokers.is_remote;
@@ -207,27 +232,24 @@ fn run(
         &mut progress,
     );
 
-    let id = RunId(rand::random());
-    let name = arguments
-        .topic
-        .clone()
-        .unwrap_or_else(|| format!("corelog-perf-{:08x}", id.0));
-    let names = topics::names(&name, plan.topics);
     let (topics, created) = match plan.only_reads() {
         true => (topics::existing(&cluster, &names)?, Vec::new()),
-        false => topics::create(&cluster, &names, &plan)?,
+        false => topics::create(&cluster, &names, &requested, &existing)?,
     };
     broker.topic_settings = cluster.topic_settings(&names[0]).ok();
-    for line in topics::warnings(
-        &plan.parts()[0],
-        created.len() < names.len(),
-        broker.topic_settings.as_ref(),
-    ) {
+    if let Some(line) = topics::size_warning(&plan.parts()[0], broker.topic_settings.as_ref()) {
         progress.note(&line);
     }
+    let flush_messages = broker
+        .topic_settings
+        .as_ref()
+        .and_then(|settings| settings.get("flush.messages")?.as_deref());
 
     let mut run = Run {
         scanning: Scanning::new(&cluster, &topics, &plan, arguments.audit),
+        quotas: cluster.quotas().ok().flatten(),
+        acks_from_page_cache: broker.io_backend.is_none() && flush_messages != Some("1"),
+        aftermath: Aftermath::default(),
         arguments,
         plan,
         id,
@@ -304,6 +326,7 @@ fn run(
         baseline_after,
         baseline_write,
         limit: None,
+        failed_conditions: Vec::new(),
         steps: measured.steps,
         search: measured.search,
         reads: measured.reads,
@@ -312,7 +335,7 @@ fn run(
             .unwrap_or_else(|| proof::not_run(arguments.audit)),
     };
     Ok(Finished {
-        report: report.with_limits(),
+        report: report.with_limits().with_conditions(&arguments.fail_on),
         histograms: measured.histograms,
         directory: None,
     })
@@ -360,7 +383,7 @@ impl Run<'_> {
                 self.offer_more_load(plan, &mut outcome)?;
             }
             if rate == Rate::Max {
-                max_bytes_per_s = outcome.report.acked_mb_per_s * 1e6;
+                max_bytes_per_s = outcome.report.lasting_mb_per_s() * 1e6;
             }
             let given_up = outcome
                 .report
@@ -481,11 +504,7 @@ fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {
         name: plan.workload.clone(),
         topic: run.name.clone(),
         topics: plan.topics,
-        partitions_per_topic: if plan.classes.is_empty() {
-            run.topics[0].leaders.len() as u32
-        } else {
-            plan.partitions
-        },
+        partitions_per_topic: plan.partitions,
         classes: ClassReport::all(plan),
         replication_factor: plan.replication,
         message_size: plan.message_bytes,

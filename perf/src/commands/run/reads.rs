@@ -115,6 +115,7 @@ impl Run<'_> {
                 client_sent_bytes: totals.network_sent_bytes,
                 client_received_bytes: totals.network_received_bytes,
                 interface: end.interface_since(&begin),
+                waiting_share: None,
             },
         }
     }

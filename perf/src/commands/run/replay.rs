@@ -174,6 +174,7 @@ fn report(replay: ReplayPlan, watched: &Watched, results: &[PassesResult]) -> Re
             client_received_bytes: end.totals.network_received_bytes
                 - begin.totals.network_received_bytes,
             interface: end.meter.interface_since(&begin.meter),
+            waiting_share: None,
         },
     }
 }

@@ -1,7 +1,5 @@
 //! Runs a search for the highest sustainable rate. Each trial is one load step, and its result decides the next trial's rate.
 
-use std::time::Duration;
-
 use super::error::RunError;
 use super::generator::judged_by;
 use super::proof::Loss;
@@ -9,9 +7,8 @@ use super::step::StepPlan;
 use super::{Measured, Run};
 use crate::load::producer::ledger::Ledger;
 use crate::results::report::{RawHistogram, SearchReport, StepReport, TryKind, TryReport};
-use crate::results::search::{Finding, Judge, Outcome, RateSearch, Trial, WITHIN_SHARE};
+use crate::results::search::{Finding, Miss, Outcome, RateSearch, Trial, WITHIN_SHARE};
 use crate::setup::offer::{Hold, RateUnit, SearchPlan};
-use crate::setup::plan::LoadPlan;
 
 impl Run<'_> {
     /// Runs the search. The report's `steps` gets only the final rate, and its `search` field lists all trials. Losing a worker ends the search.
@@ -21,13 +18,6 @@ impl Run<'_> {
         measured: &mut Measured,
         ledgers: &mut [Vec<Ledger>],
     ) -> Result<Option<Loss>, RunError> {
-        let has_mixed_sizes = self.plan.size_mix.is_some() || !self.plan.classes.is_empty();
-        let judge = Judge {
-            hold: plan.hold,
-            linger: Duration::from_secs_f64(self.plan.mean_by_bytes(LoadPlan::pending_s)),
-            mean_record_bytes: has_mixed_sizes.then(|| self.plan.mean_message_bytes()),
-            subscriptions: self.plan.mean_by_bytes(|part| part.readings().into()),
-        };
         let report = measured.search.insert(nothing_yet(&plan));
         let (mut search, first) = RateSearch::new(plan.unit, plan.start_per_s);
         let mut next = Some(first);
@@ -43,7 +33,7 @@ impl Run<'_> {
             let early = self.interrupt.is_asked();
             let kind = kind(trial);
             let judged = kind != TryKind::ClosedLoop && !early;
-            let miss = judged.then(|| judge.miss(&step.report)).flatten();
+            let miss = judged.then(|| Miss::of(plan.hold, &step.report)).flatten();
             let tried = TryReport::of(
                 kind,
                 &step.report,
@@ -54,7 +44,7 @@ impl Run<'_> {
             let confirmed = kind == TryKind::Confirmation && tried.held == Some(true);
             report.tries.push(tried);
             let outcome = Outcome {
-                acked_per_s: acked_per_s(plan.unit, &step.report),
+                acked_per_s: lasting_per_s(plan.unit, &step.report),
                 miss,
             };
             let place = measured.steps.len();
@@ -109,10 +99,11 @@ fn kind(trial: Trial) -> TryKind {
     }
 }
 
-fn acked_per_s(unit: RateUnit, step: &StepReport) -> f64 {
+fn lasting_per_s(unit: RateUnit, step: &StepReport) -> f64 {
+    let lasting_share = step.lasting_mb_per_s() / step.acked_mb_per_s.max(1e-9);
     match unit {
-        RateUnit::BytesPerS => step.acked_mb_per_s * 1e6,
-        RateUnit::RecordsPerS => step.acked_records_per_s,
+        RateUnit::BytesPerS => step.lasting_mb_per_s() * 1e6,
+        RateUnit::RecordsPerS => step.acked_records_per_s * lasting_share,
     }
 }
 

@@ -6,9 +6,11 @@ use std::time::Duration;
 use super::Run;
 use super::backlog::{BacklogWatch, LOAD_MAX};
 use super::error::RunError;
+use super::evidence::Recorded;
 use super::generator::{advised, judge};
 use super::groups;
 use super::remote_workers::{ThreadGroupResult, Workers};
+use super::step_backlogs::Backlogs;
 use super::step_history::StepHistory;
 use super::supervise::StepRun;
 use crate::commands::worker::WorkerError;
@@ -19,7 +21,6 @@ use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::ledger::Ledger;
 use crate::load::record::ProducerNumber;
-use crate::load::schedule::Schedule;
 use crate::load::thread_group::{LoadOrder, LoadResult, TopicLedger};
 use crate::load::timeline::Timeline;
 use crate::output::progress::Extent;
@@ -28,7 +29,8 @@ use crate::results::outage::{in_all, outages};
 use crate::results::ramp::ramp;
 use crate::results::report::transactions::TransactionsReport;
 use crate::results::report::{
-    CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, WorkerStepReport,
+    CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, Sustainability,
+    WorkerStepReport,
 };
 
 /// The delay between the last connection and the first record.
@@ -89,6 +91,7 @@ impl StepHistograms {
 
 impl Run<'_> {
     pub(super) fn step(&mut self, plan: StepPlan) -> Result<StepOutcome, RunError> {
+        self.await_recovery();
         let device_bytes = self.device_written_bytes();
         self.follow_leaders();
         let starts = self.end_offsets()?;
@@ -97,9 +100,8 @@ impl Run<'_> {
         self.producer_count += order.producers.len() as u32;
         self.groups
             .extend(order.members.iter().map(|member| member.group.clone()));
-        let schedules = order.producers.iter().map(|it| it.schedule).collect();
         let mut remote_workers = std::mem::take(&mut self.remote_workers);
-        let step_run = self.run_load(order, plan, &mut remote_workers, schedules);
+        let step_run = self.run_load(order, plan, &mut remote_workers, &starts);
         self.remote_workers = remote_workers;
         let (mut step_run, history) = step_run?;
         for (worker, result) in step_run.group_results.iter().enumerate() {
@@ -131,8 +133,14 @@ impl Run<'_> {
         order: LoadOrder,
         plan: StepPlan,
         remote_workers: &mut Workers,
-        schedules: Vec<Schedule>,
+        starts: &[Vec<i64>],
     ) -> Result<(StepRun, StepHistory), RunError> {
+        let schedules = order
+            .producers
+            .iter()
+            .map(|producer| producer.schedule)
+            .collect();
+        let window = order.window;
         let delay = match remote_workers.are_remote() {
             true => START_DELAY_OF_WORKERS,
             false => START_DELAY,
@@ -153,7 +161,9 @@ impl Run<'_> {
             let readings = self.plan.readings().into();
             BacklogWatch::new(backlog, message_bytes, readings, plan.warmup, plan.duration)
         });
-        let mut history = StepHistory::new(timeline, backlog, message_bytes);
+        let watch = self.watch_replication(starts, start_ns, start_ns + window.end_ns);
+        let backlogs = Backlogs::new(self.plan.mean_message_bytes(), watch);
+        let mut history = StepHistory::new(timeline, backlog, backlogs, message_bytes);
         let step_run = self.supervise_step(prepared, start_ns, &mut history);
         Ok((step_run, history))
     }
@@ -304,7 +314,12 @@ impl Run<'_> {
             cpu.client_cpu_s_per_gb = (acked_bytes > 0).then(|| used_s / cpu.payload_gb);
         }
         let generator = judge(load, lag.summary(), send_delay.summary(), latency.summary());
-        let report = StepReport {
+        let readings = after.records_to_consume as f64 / after.acked_records as f64;
+        let received = latency
+            .summary()
+            .zip(end_to_end.summary())
+            .map(|(sent, received)| received.count as f64 / (sent.count as f64 * readings));
+        let mut report = StepReport {
             rate,
             load,
             seconds,
@@ -317,7 +332,9 @@ impl Run<'_> {
             acked_records_per_s: per_s(after.acked_records, before.acked_records),
             consumed_mb_per_s: per_s(after.consumed_bytes, before.consumed_bytes) / 1e6,
             fetches_per_s: per_s(after.fetches, before.fetches),
+            sustainability: Sustainability::default(),
             publish_latency: latency.summary(),
+            end_to_end_share: received.map(|share| share.min(1.0)),
             end_to_end_latency: end_to_end.summary(),
             end_to_end_uncertainty_ms: end_to_end
                 .summary()
@@ -351,6 +368,7 @@ impl Run<'_> {
                 client_sent_bytes: after.network_sent_bytes - before.network_sent_bytes,
                 client_received_bytes: after.network_received_bytes - before.network_received_bytes,
                 interface: meter_after.interface_since(&meter_before),
+                waiting_share: history.network_waiting_share(),
             },
             workers,
             outages: outages(&history.timeline.seconds),
@@ -386,6 +404,16 @@ impl Run<'_> {
         for of in ledgers {
             by_topic[of.topic].push(of.ledger);
         }
+        let recorded = Recorded {
+            window_s: (
+                measured.opened_ns as f64 / 1e9,
+                measured.closed_ns as f64 / 1e9,
+            ),
+            backlogs: &history.backlogs,
+            totals: after,
+            ledgers: &by_topic,
+        };
+        report.sustainability = self.judge_step(&report, &recorded);
         Ok(StepOutcome {
             report,
             ledgers: by_topic,

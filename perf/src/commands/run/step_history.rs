@@ -1,6 +1,7 @@
 //! The history of a load step: per second and, if the step builds and drains a consumer backlog, per stage of that backlog.
 
 use super::backlog::BacklogWatch;
+use super::step_backlogs::Backlogs;
 use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::load::thread_group::Sample;
@@ -8,10 +9,16 @@ use crate::load::timeline::Timeline;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::report::{BacklogReport, StageReport};
 
+/// Fewer samples can all fall into ordinary sends.
+const NETWORK_SAMPLES_MIN: usize = 4;
+
 /// The history that the main thread records while the load runs.
 pub struct StepHistory {
     pub timeline: Timeline,
     pub backlog: Option<BacklogWatch>,
+    pub backlogs: Backlogs,
+    /// For each second in which the producers were pressed: whether they waited for the network.
+    pub network_waits: Vec<bool>,
     message_bytes: u64,
     stages: Vec<StageSamples>,
     last_ns: u64,
@@ -30,10 +37,17 @@ struct StageSamples {
 }
 
 impl StepHistory {
-    pub fn new(timeline: Timeline, backlog: Option<BacklogWatch>, message_bytes: u64) -> Self {
+    pub fn new(
+        timeline: Timeline,
+        backlog: Option<BacklogWatch>,
+        backlogs: Backlogs,
+        message_bytes: u64,
+    ) -> Self {
         Self {
             timeline,
             backlog,
+            backlogs,
+            network_waits: Vec::new(),
             message_bytes,
             stages: Vec::new(),
             last_ns: 0,
@@ -42,7 +56,11 @@ impl StepHistory {
     }
 
     pub fn add(&mut self, sample: &Sample) {
+        let count = self.timeline.seconds.len();
         self.timeline.add(sample);
+        if let Some(second) = self.timeline.seconds.get(count) {
+            self.backlogs.add(second, &sample.totals);
+        }
         if self.backlog.is_some() {
             self.add_to_stage(sample);
         }
@@ -69,6 +87,13 @@ impl StepHistory {
         samples.consumed_bytes += now.consumed_bytes - last.consumed_bytes;
         samples.replayed_bytes += now.replayed_bytes - last.replayed_bytes;
         samples.latency.merge(&sample.latency);
+    }
+
+    /// The share of the sampled seconds in which the producers waited for the network.
+    pub fn network_waiting_share(&self) -> Option<f64> {
+        let waits = self.network_waits.iter().filter(|waited| **waited).count();
+        let count = self.network_waits.len();
+        (count >= NETWORK_SAMPLES_MIN).then(|| waits as f64 / count as f64)
     }
 
     /// Describes the backlog's current size for the progress bar.
@@ -158,7 +183,12 @@ mod tests {
             drain_ratio: 1.0,
         };
         let watch = BacklogWatch::new(backlog, 100, 1, Duration::ZERO, Duration::ZERO);
-        let mut history = StepHistory::new(Timeline::new(Vec::new(), 100.0), Some(watch), 100);
+        let mut history = StepHistory::new(
+            Timeline::new(Vec::new(), 100.0),
+            Some(watch),
+            Backlogs::new(100.0, None),
+            100,
+        );
         let live = Live::default();
         let seconds = [
             (1, LoadStage::Steady, 1),

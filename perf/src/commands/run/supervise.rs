@@ -1,6 +1,7 @@
 //! Supervises a running load step. The main thread watches the clock, the brokers' CPU and the events of the thread groups. A thread group is
 //! the producers and consumers of one process: this one, or a remote worker.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -16,6 +17,7 @@ use crate::load::live::Totals;
 use crate::load::load_stage::LoadStage;
 use crate::load::thread_group::LoadEvent;
 use crate::output::progress::Extent;
+use crate::probe::send_queues::waits_for_network;
 
 /// How long consumers may take to reach the last record after the producers have finished.
 const CATCH_UP: Duration = Duration::from_secs(10);
@@ -96,6 +98,7 @@ impl Run<'_> {
         start_ns: u64,
         history: &mut StepHistory,
     ) -> StepRun {
+        let broker_ports = &self.ports_of_own_load();
         let mut watch = Watch {
             seconds: SampleMerger::new(controls.len()),
             totals: vec![Totals::default(); controls.len()],
@@ -151,6 +154,12 @@ impl Run<'_> {
                     watch.take(thread_group, event);
                     while let Some(second) = watch.seconds.next() {
                         history.add(&second);
+                        if watch.closed.is_none()
+                            && !broker_ports.is_empty()
+                            && history.backlogs.are_producers_pressed()
+                        {
+                            history.network_waits.push(waits_for_network(broker_ports));
+                        }
                         self.show(history);
                     }
                 }
@@ -165,6 +174,14 @@ impl Run<'_> {
             meter_before: watch.opened.unwrap_or_else(read_meter),
             meter_after: watch.closed.unwrap_or_else(read_meter),
         }
+    }
+
+    /// The ports that this process's producers send to. Empty if workers generate the load.
+    fn ports_of_own_load(&self) -> Vec<u16> {
+        let topics = self.topics.iter().filter(|_| self.plan.workers.is_empty());
+        let leaders = topics.flat_map(|topic| &topic.leaders);
+        let ports = leaders.filter_map(|leader| leader.0.rsplit_once(':')?.1.parse().ok());
+        Vec::from_iter(ports.collect::<BTreeSet<u16>>())
     }
 
     fn show(&mut self, history: &StepHistory) {
@@ -183,7 +200,9 @@ impl Run<'_> {
         let replayed = second
             .replay_mb_per_s
             .map_or_else(String::new, |rate| format!(", replayed {rate:.0} MB/s"));
-        let backlog = history.unread().unwrap_or_default();
+        let backlog = history
+            .unread()
+            .unwrap_or_else(|| history.backlogs.progress());
         let failed: u64 = timeline
             .seconds
             .iter()

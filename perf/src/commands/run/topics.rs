@@ -5,6 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::Run;
+use super::existing_topics::ExistingTopics;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
 use crate::kafka::client::coordinator::delete_groups;
 use crate::kafka::client::error::ClientError;
@@ -73,58 +74,40 @@ pub fn create(
     cluster: &Cluster,
     names: &[String],
     plan: &LoadPlan,
+    existing: &ExistingTopics,
 ) -> Result<(Vec<Arc<Topic>>, Vec<String>), ClientError> {
     let mut created = Vec::new();
     for (name, part) in names.iter().zip(plan.of_topics()) {
-        if cluster.create_topic(
-            name,
-            part.partitions,
-            part.replication,
-            &part.topic_settings,
-        )? {
+        if !existing.contains_key(name)
+            && cluster.create_topic(
+                name,
+                part.partitions,
+                part.replication,
+                &part.topic_settings,
+            )?
+        {
             created.push(name.clone());
         }
     }
-    let topics = names
-        .iter()
-        .zip(plan.of_topics())
-        .map(|(name, part)| cluster.await_topic(name, part.partitions).map(Arc::new))
-        .collect::<Result<_, _>>()?;
-    Ok((topics, created))
+    let topics = names.iter().zip(plan.of_topics()).map(|(name, part)| {
+        // A class spreads its records over a given number of partitions.
+        let found = existing.get(name).filter(|_| plan.classes.is_empty());
+        let partitions = found.map_or(part.partitions, |topic| topic.partitions);
+        cluster.await_topic(name, partitions).map(Arc::new)
+    });
+    Ok((topics.collect::<Result<_, _>>()?, created))
 }
 
-/// Returns warnings about topics that do not match the plan. `existed` is true if the run did not create all topics. `configs` are those
-/// of the first topic.
-pub fn warnings(plan: &LoadPlan, existed: bool, configs: Option<&Settings>) -> Vec<String> {
-    let config = |name: &str| configs?.get(name)?.as_deref();
-    let mut lines = Vec::new();
-    let differing = plan
-        .topic_settings
-        .iter()
-        .filter(|(name, value)| config(name) != Some(value));
-    let names: Vec<_> = differing.map(|(name, _)| name.as_str()).collect();
-    if existed && !names.is_empty() {
-        lines.push(format!(
-            "warning: the topic already exists, so corelog-perf does not apply these topic configs: {}",
-            names.join(", ")
-        ));
-    }
-    if existed && plan.driver.is_some() && plan.replication > 1 {
-        lines.push(
-            "warning: the topic already exists, so it keeps its own replication factor".to_owned(),
-        );
-    }
+/// Warns if the plan's records are too large for a topic with these configs.
+pub fn size_warning(plan: &LoadPlan, configs: Option<&Settings>) -> Option<String> {
     let largest_bytes = plan.largest_message_bytes();
-    let limit_bytes = config("max.message.bytes").and_then(|value| value.parse::<usize>().ok());
-    if let Some(limit_bytes) =
-        limit_bytes.filter(|limit| largest_bytes > *limit && !plan.only_reads())
-    {
-        lines.push(format!(
+    let limit_bytes: usize = configs?.get("max.message.bytes")?.as_ref()?.parse().ok()?;
+    (largest_bytes > limit_bytes && !plan.only_reads()).then(|| {
+        format!(
             "warning: records of {largest_bytes} bytes exceed the topic's max.message.bytes of {limit_bytes}, and fail unless they compress; \
              raise it with --topic-config"
-        ));
-    }
-    lines
+        )
+    })
 }
 
 /// Looks up existing topics without changing them.

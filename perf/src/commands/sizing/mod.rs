@@ -15,12 +15,15 @@ mod error;
 mod flag_values;
 mod flags;
 mod fullest_broker;
+mod headline;
+mod lasting_rate;
 mod load_flags;
 mod measured;
 mod measured_cpu;
 mod measured_fan_out;
 mod measured_load;
 mod measured_writes;
+mod one_broker_report;
 mod outcome;
 mod page;
 mod print;
@@ -119,8 +122,8 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     if let (Some(list), Some(price)) = (&mut list, arguments.cross_rack_price) {
         list.fill_in(price)?;
     }
-    if let (Some(list), Some(price)) = (&mut list, arguments.storage_price) {
-        list.fill_in_storage(price)?;
+    if let Some(list) = &mut list {
+        list.fill_in_volumes(arguments.volume_prices())?;
     }
     let load = arguments.demand.load.as_deref();
     let capture = load
@@ -241,7 +244,7 @@ fn inputs(
 
 /// Sizes the load again with another value for each input that no flag gives.
 fn add_assumptions(estimate: &mut Estimate, arguments: &SizeArgs, known: Known<'_>) {
-    if !estimate.demand.has_ingest() || !estimate.answer.remedies.is_empty() {
+    if !estimate.demand.has_ingest() || estimate.has_obstacle {
         return;
     }
     for other in assumptions::alternatives(arguments, estimate) {

@@ -58,7 +58,10 @@ impl Reported {
             reports.has_lagged |= report.why_late().is_some();
             let path = report.path().to_owned();
             let first = if report.schema() == Schema::RUN {
-                reports.runs.push((path, RunReport::read(report)?));
+                let run = RunReport::read(report)?;
+                let warning = |verdict| format!("The load of {} was {verdict}.", path.display());
+                reports.warnings.extend(run.failed_verdict().map(warning));
+                reports.runs.push((path, run));
                 *first_run.get_or_insert(report)
             } else {
                 reports.units.push((path, report.fields()?));

@@ -12,9 +12,12 @@ use corelog_sizing::replication_cost::Batches;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
+use super::lasting_rate;
 use super::provenance::Provenance;
 use crate::kafka::compression::Compression;
-use crate::results::report::{Limit, LimitKind, MoreLoad, StoredError, StoredReport};
+use crate::results::report::{
+    Limit, LimitKind, MoreLoad, StoredError, StoredReport, Sustainability,
+};
 
 /// Corelog writes a partition's batches from the journal (its write-ahead log) to the segment file once this much has accumulated.
 const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
@@ -132,6 +135,8 @@ struct Step {
     more_load: Vec<MoreLoad>,
     /// Bytes written to disk per payload byte, summed over all replicas, including journal writes.
     write_amplification: Option<f64>,
+    #[serde(skip)]
+    failed_verdict: Option<Sustainability>,
     cpu: Cpu,
 }
 
@@ -193,10 +198,27 @@ impl Cpu {
 /// The rates and costs of these methods count payload after compression, unless their comment says otherwise.
 impl RunReport {
     pub fn read(report: &StoredReport) -> Result<Self, StoredError> {
-        Ok(Self {
+        let mut run = Self {
             limit: Limit::of_run(report.at("")),
             ..report.fields()?
-        })
+        };
+        let stored = report.at("/steps").as_array().into_iter().flatten();
+        for (step, stored) in run.steps.iter_mut().zip(stored) {
+            let mut stored = stored.clone();
+            let failed_verdict = lasting_rate::scale_down(&mut stored);
+            if let (Some(_), Ok(scaled)) = (&failed_verdict, Step::deserialize(&stored)) {
+                *step = Step {
+                    failed_verdict,
+                    ..scaled
+                };
+            }
+        }
+        Ok(run)
+    }
+
+    /// The verdict on the step that sizing uses, unless that step was sustainable.
+    pub fn failed_verdict(&self) -> Option<&Sustainability> {
+        self.busiest_step()?.failed_verdict.as_ref()
     }
 
     /// The MB/s that one broker stored at the run's highest rate, as leader and follower together.

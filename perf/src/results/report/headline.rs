@@ -243,6 +243,18 @@ impl Headline {
                     null_broker(|null| null.mb_per_s),
                 ));
             }
+            let verdict = &step.sustainability;
+            if let (false, Some(lasting)) = (verdict.sustainable, verdict.sustainable_mb_per_s) {
+                let acked = Some(step.acked_mb_per_s);
+                results.push(Ratio::new(
+                    &name,
+                    "sustainable",
+                    lasting,
+                    "MB/s",
+                    "acknowledged",
+                    acked,
+                ));
+            }
             // Omit the latency at `--rate max` (closed loop), because it hides queueing delay.
             if let (Loop::Open, Some(latency)) = (step.load, &step.publish_latency) {
                 let quantiles: [(&str, Quantile); 5] = [

@@ -5,6 +5,7 @@ mod backlog;
 mod baseline_lines;
 mod classes;
 mod deletion;
+mod failed_conditions;
 mod files;
 mod groups;
 mod headline;
@@ -17,6 +18,7 @@ mod search;
 mod settings;
 mod stored;
 mod summary;
+mod sustainability;
 pub mod transactions;
 mod workers;
 mod workloads;
@@ -34,6 +36,11 @@ pub use limit::{Limit, LimitKind, MoreLoad};
 pub use search::{SearchReport, TryKind, TryReport};
 pub use stored::{Schema, StoredError, StoredReport};
 pub use summary::{number, text};
+#[cfg(test)]
+pub use sustainability::Reason;
+pub use sustainability::{
+    Backlog, Evidence, Level, Quota, ReasonKind, Replication, Sustainability,
+};
 pub use workers::{ClockReport, WorkerReport, WorkerStepReport};
 pub use workloads::workloads_text;
 
@@ -86,6 +93,9 @@ pub struct Report {
     pub headline: Headline,
     /// The bottleneck at the highest rate. `with_limits` fills in this field and the `limit` of each step.
     pub limit: Option<Limit>,
+    /// Each way in which the run met a condition of `--fail-on`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_conditions: Vec<String>,
 }
 
 /// The settings of the load. Fields use the OpenMessaging Benchmark's names where it has them.
@@ -204,10 +214,14 @@ pub struct StepReport {
     pub consumed_mb_per_s: f64,
     /// Fetch responses per second, including empty responses.
     pub fetches_per_s: f64,
+    pub sustainability: Sustainability,
     /// The time from a record's scheduled send to its ack, for records scheduled within the measured window.
     pub publish_latency: Option<LatencySummary>,
     /// The time from the intended send until a consumer receives the record.
     pub end_to_end_latency: Option<LatencySummary>,
+    /// The share of the window's records that the consumers received. Their latency leaves out the rest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_to_end_share: Option<f64>,
     /// The largest error of the end-to-end latency if producers and consumers use different clocks. Absent with a single clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_to_end_uncertainty_ms: Option<f64>,
@@ -260,6 +274,14 @@ pub struct StepReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workers: Vec<WorkerStepReport>,
     pub timeline: Vec<Second>,
+}
+
+impl StepReport {
+    /// The rate to plan with: the sustainable rate, or the acknowledged rate if that is unknown.
+    pub fn lasting_mb_per_s(&self) -> f64 {
+        let lasting = self.sustainability.sustainable_mb_per_s;
+        lasting.unwrap_or(self.acked_mb_per_s)
+    }
 }
 
 /// The results of building and draining a consumer backlog. Sizes are GB of payload, summed over all subscriptions.
@@ -350,6 +372,10 @@ pub struct NetworkReport {
     pub client_received_bytes: u64,
     /// All traffic on the bootstrap connection's network interface in the same period.
     pub interface: Option<InterfaceBytes>,
+    /// The share of the seconds in which sent bytes waited for the network. Sampled only while this
+    /// process's producers send as fast as they can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_share: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -50,6 +50,7 @@ pub fn report() -> (Report, Vec<RawHistogram>) {
         headline: Headline::of(None, None, &steps, None, &[]),
         steps,
         limit: None,
+        failed_conditions: Vec::new(),
         search: None,
         reads: Vec::new(),
         audit: AuditReport {
@@ -152,6 +153,8 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
         acked_records_per_s: 1.0,
         consumed_mb_per_s: 0.0,
         fetches_per_s: 0.0,
+        sustainability: super::Sustainability::at(acked_mb_per_s),
+        end_to_end_share: None,
         publish_latency: latency.summary(),
         end_to_end_latency: None,
         end_to_end_uncertainty_ms: None,

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::limit::{Limit, StepMeasurements};
-use super::{Loop, StepReport, number};
+use super::{Loop, StepReport, Sustainability, number};
 use crate::input::quantity::Rate;
 use crate::output::columns::{Column, Columns};
 use crate::probe::histogram::LatencySummary;
@@ -53,6 +53,7 @@ pub struct TryReport {
     pub acked_mb_per_s: f64,
     pub consumed_mb_per_s: f64,
     pub publish_latency: Option<LatencySummary>,
+    pub sustainability: Sustainability,
     pub unsent_records: u64,
     pub generator_valid: bool,
     pub broker_cpu_s_per_gb: Option<f64>,
@@ -79,6 +80,7 @@ impl TryReport {
             consumed_mb_per_s: step.consumed_mb_per_s,
             // Omit the latency of the trial at the maximum rate (closed loop), because it hides queueing delay.
             publish_latency: step.publish_latency.filter(|_| step.load == Loop::Open),
+            sustainability: step.sustainability.clone(),
             unsent_records: step.unsent_records,
             generator_valid: step.generator.valid,
             broker_cpu_s_per_gb: step.cpu.broker_cpu_s_per_gb,

@@ -12,6 +12,9 @@ use crate::output::plural::counted;
 /// The report warns if other programs used at least this fraction of the machine's cores.
 const OTHERS_NOTED: f64 = 0.1;
 
+/// The report warns if the end-to-end latency covers less than this share of the records.
+const RECEIVED_SHARE_MIN: f64 = 0.99;
+
 pub fn text(report: &Report, columns: Columns) -> String {
     let mut out = String::new();
     write_all(&mut out, report, columns).expect("writing to a string does not fail");
@@ -75,6 +78,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     if let Some(search) = &report.search {
         search::write(out, search, columns)?;
     }
+    write_verdicts(out, report)?;
     write_limits(out, report)?;
     for step in &report.steps {
         write_remarks(out, step, columns)?;
@@ -125,7 +129,9 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     for remark in report.audit.deletion_remarks() {
         writeln!(out, "{remark}")?;
     }
-    groups::write_consumption(out, report)
+    groups::write_consumption(out, report)?;
+    let mut failed = report.failed_conditions.iter();
+    failed.try_for_each(|condition| writeln!(out, "FAILED (--fail-on): {condition}."))
 }
 
 fn write_what_is_read(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
@@ -229,6 +235,19 @@ fn write_headline(out: &mut String, report: &Report, columns: Columns) -> std::f
     writeln!(out, "{}", columns.table(&laid_out, rows))
 }
 
+fn write_verdicts(out: &mut String, report: &Report) -> std::fmt::Result {
+    for step in &report.steps {
+        writeln!(
+            out,
+            "At {}, the load is {}.",
+            step.rate, step.sustainability
+        )?;
+    }
+    report
+        .unseen()
+        .map_or(Ok(()), |unseen| writeln!(out, "{unseen}"))
+}
+
 /// Writes the bottleneck and resource utilization of each load step, except steps that simply reached their offered rate.
 fn write_limits(out: &mut String, report: &Report) -> std::fmt::Result {
     let trial = report.limiting_trial().into_iter();
@@ -290,6 +309,16 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
             number(step.consumed_mb_per_s),
             uncertain(step)
         )?;
+        if let Some(share) = step
+            .end_to_end_share
+            .filter(|share| *share < RECEIVED_SHARE_MIN)
+        {
+            writeln!(
+                out,
+                "At {rate}, that latency is a lower bound: the consumers received only {:.0} % of the records.",
+                share * 100.0
+            )?;
+        }
     }
     writeln!(
         out,

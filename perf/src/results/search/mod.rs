@@ -12,7 +12,7 @@
 mod tests;
 mod verdict;
 
-pub use verdict::{Judge, Miss};
+pub use verdict::Miss;
 
 use crate::input::quantity::Rate;
 use crate::setup::offer::RateUnit;
@@ -55,7 +55,7 @@ impl Trial {
 /// The result of a trial.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The acknowledged rate, in the search's `RateUnit`.
+    /// The acknowledged rate that can last, in the search's `RateUnit`.
     pub acked_per_s: f64,
     /// Why the trial failed the `--hold` condition, or None if it passed. Ignored for a closed loop.
     pub miss: Option<Miss>,

@@ -96,4 +96,8 @@ pub enum PlanError {
         "a workload with classes needs --bootstrap, so that a replay cannot reach the captured cluster by default"
     )]
     ClassesNeedBootstrap,
+    #[error(
+        "a latency limit in --fail-on needs a fixed --rate, because the rate max hides queueing delay"
+    )]
+    LatencyBoundInClosedLoop,
 }

@@ -60,6 +60,13 @@ impl RunArgs {
     }
 
     fn without_search(&self, rates: Vec<Rate>) -> Result<Offer, PlanError> {
+        let bounds_latency = self
+            .fail_on
+            .iter()
+            .any(|condition| condition.needs_fixed_rate());
+        if bounds_latency && rates.iter().all(|rate| *rate == Rate::Max) {
+            return Err(PlanError::LatencyBoundInClosedLoop);
+        }
         let flags = [
             ("hold", self.hold.is_some()),
             ("try-duration", self.try_duration.is_some()),

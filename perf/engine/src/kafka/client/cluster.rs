@@ -42,6 +42,9 @@ const PARTITIONS_PER_REQUEST_MAX: u32 = 5_000;
 const RESOURCE_TOPIC: i8 = 2;
 const RESOURCE_BROKER: i8 = 4;
 
+/// The `config_source` of a config that is set on the topic itself.
+const SOURCE_TOPIC: i8 = 1;
+
 /// A broker's address, `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BrokerAddress(pub String);
@@ -361,14 +364,24 @@ impl Cluster {
     }
 
     pub fn broker_settings(&self, node_id: i32) -> Result<Settings, ClientError> {
-        self.settings(RESOURCE_BROKER, &node_id.to_string())
+        self.settings(RESOURCE_BROKER, &node_id.to_string(), None)
     }
 
     pub fn topic_settings(&self, topic: &str) -> Result<Settings, ClientError> {
-        self.settings(RESOURCE_TOPIC, topic)
+        self.settings(RESOURCE_TOPIC, topic, None)
     }
 
-    fn settings(&self, resource_type: i8, name: &str) -> Result<Settings, ClientError> {
+    /// The configs that are set on the topic, without those that it inherits from the broker.
+    pub fn topic_overrides(&self, topic: &str) -> Result<Settings, ClientError> {
+        self.settings(RESOURCE_TOPIC, topic, Some(SOURCE_TOPIC))
+    }
+
+    fn settings(
+        &self,
+        resource_type: i8,
+        name: &str,
+        source: Option<i8>,
+    ) -> Result<Settings, ClientError> {
         let resource = DescribeConfigsResource::default()
             .with_resource_type(resource_type)
             .with_resource_name(text(name))
@@ -386,7 +399,10 @@ impl Cluster {
                 result.error_code,
                 result.error_message.as_deref(),
             )?;
-            settings.extend(result.configs.iter().map(|setting| {
+            let configs = result.configs.iter();
+            let configs =
+                configs.filter(|config| source.is_none_or(|source| config.config_source == source));
+            settings.extend(configs.map(|setting| {
                 (
                     setting.name.to_string(),
                     setting.value.as_ref().map(|v| v.to_string()),

@@ -97,6 +97,13 @@ pub fn partitions<'a>(
     Ok(error)
 }
 
+/// The `throttle_time_ms` of a Fetch response. 0 if the response is too short to have one.
+pub(crate) fn throttle_ms(frame: &[u8]) -> u64 {
+    let mut cursor = Cursor::new(frame);
+    let after_correlation_id = cursor.i32().and_then(|_| cursor.i32());
+    after_correlation_id.map_or(0, |throttle_ms| throttle_ms.max(0) as u64)
+}
+
 /// The session id of a Fetch response of version `FETCH_VERSION`.
 pub(crate) fn session_id(frame: &[u8]) -> Result<i32, Truncated> {
     let mut cursor = Cursor::new(frame);

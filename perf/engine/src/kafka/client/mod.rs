@@ -18,5 +18,7 @@ pub mod fetch;
 pub(crate) mod fetch_session;
 pub mod offsets;
 pub mod placement;
+pub mod quotas;
+pub mod replication;
 pub mod transaction_coordinator;
 pub mod wire;

@@ -11,7 +11,9 @@ use crate::kafka::client::batches::whole_batches;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::{Connection, Traffic};
 use crate::kafka::client::error::{ClientError, ErrorCode};
-use crate::kafka::client::fetch::{FETCH_VERSION, FetchLimits, partitions, session_id};
+use crate::kafka::client::fetch::{
+    FETCH_VERSION, FetchLimits, partitions, session_id, throttle_ms,
+};
 use crate::kafka::client::fetch_session::FetchSession;
 use crate::kafka::client::offsets::{OffsetAt, list_offsets};
 use kafka_protocol::messages::ApiKey;
@@ -96,6 +98,8 @@ pub struct Reader {
     asked: Option<i32>,
     /// The incremental fetch session (KIP-227). After a leader change, a new `Reader` starts a new session.
     session: FetchSession,
+    /// The sum of `throttle_time_ms` since `take_throttle_ms` was last called.
+    throttle_ms: u64,
 }
 
 impl Drop for Reader {
@@ -126,6 +130,7 @@ impl Reader {
             buffer: Vec::new(),
             asked: None,
             session: FetchSession::default(),
+            throttle_ms: 0,
         })
     }
 
@@ -149,6 +154,10 @@ impl Reader {
         self.connection.take_traffic()
     }
 
+    pub fn take_throttle_ms(&mut self) -> u64 {
+        mem::take(&mut self.throttle_ms)
+    }
+
     /// Seeks to these positions. Call it only while no fetch is in flight, such as after `step` has returned false.
     pub fn rewind(&mut self, positions: Vec<Position>) {
         assert!(self.asked.is_none(), "a fetch is in flight");
@@ -166,6 +175,7 @@ impl Reader {
         };
         let mut buffer = mem::take(&mut self.buffer);
         let size_bytes = self.connection.receive(&mut buffer)?;
+        self.throttle_ms += throttle_ms(&buffer[..size_bytes]);
         let (mut fetched, mut deleted) = (Vec::new(), Vec::new());
         // Return an error from these calls only at the end, so that the records that have arrived are still passed to `each`.
         let asked = self

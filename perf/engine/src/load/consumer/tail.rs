@@ -112,6 +112,7 @@ pub fn tail(
                     streak.end();
                 }
                 live.moved(reader.take_traffic());
+                Live::add(&live.fetch_throttle_ms, reader.take_throttle_ms());
                 Live::add(&live.fetches, u64::from(step.is_ok()));
             }
             plan.positions = reader.positions().to_vec();

@@ -247,12 +247,12 @@ pub fn ack_of(acks: &[PartitionAck], place: usize, partition: i32) -> Option<&Pa
     in_place.or_else(|| acks.iter().find(is_its))
 }
 
-/// Parses a Produce response, starting after its correlation id.
+/// Parses a Produce response, starting after its correlation id. Returns its `throttle_time_ms`.
 pub fn read_acks(
     body: &[u8],
     version: i16,
     mut each: impl FnMut(PartitionAck),
-) -> Result<(), Truncated> {
+) -> Result<u64, Truncated> {
     let is_flexible = version >= PRODUCE_VERSION_V2;
     let count = |cursor: &mut Cursor<'_>| {
         if is_flexible {
@@ -304,8 +304,7 @@ pub fn read_acks(
         }
         skip_tags(&mut cursor)?;
     }
-    cursor.i32()?; // throttle time
-    Ok(())
+    Ok(cursor.i32()?.max(0) as u64)
 }
 
 #[cfg(test)]

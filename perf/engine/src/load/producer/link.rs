@@ -25,6 +25,7 @@ pub struct InFlight {
 pub struct Answer {
     pub spans: Vec<BatchSpan>,
     pub acks: Vec<PartitionAck>,
+    pub throttle_ms: u64,
 }
 
 /// The connection broke, or the peer does not speak Kafka.
@@ -209,11 +210,12 @@ impl Link {
                 )));
             }
             let mut acks = Vec::with_capacity(request.spans.len());
-            read_acks(body, self.version, |ack| acks.push(ack))
+            let throttle_ms = read_acks(body, self.version, |ack| acks.push(ack))
                 .map_err(|error| LinkError::Protocol(error.to_string()))?;
             each(Answer {
                 spans: request.spans,
                 acks,
+                throttle_ms,
             });
             start = end;
         }

@@ -100,6 +100,9 @@ impl Outcomes {
 
     pub fn answered(&mut self, answer: Answer, live: &Live) {
         Live::subtract(&live.requests_in_flight, 1);
+        if answer.throttle_ms > 0 {
+            Live::add(&live.produce_throttle_ms, answer.throttle_ms);
+        }
         let now_ns = self.clock.now_ns();
         for (place, span) in answer.spans.into_iter().enumerate() {
             let ack = ack_of(&answer.acks, place, span.partition as i32);

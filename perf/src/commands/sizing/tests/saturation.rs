@@ -259,3 +259,18 @@ fn pending_write_back_never_makes_a_byte_count_more_than_twice() {
     assert!((2_000_000..2_100_000).contains(&factor(1.5)));
     assert_eq!(factor(2.5), 2_500_000);
 }
+
+#[test]
+fn a_plan_uses_only_the_rate_that_lasts() {
+    let lagging = |lasting_mb_per_s: f64| {
+        let mut report = with_idle_broker(offered(66.0, 66.0));
+        let reason = json!({"kind": "replication_behind", "text": "replication fell behind"});
+        report["steps"][0]["sustainability"] = json!({
+            "sustainable": false, "reasons": [reason], "sustainable_mb_per_s": lasting_mb_per_s
+        });
+        from(&report, LOAD)
+    };
+    let (slow, fast) = (lagging(10.0), lagging(40.0));
+    assert!(warns(&slow, "not sustainable: replication fell behind"));
+    assert!(slow.answer.brokers_needed > 3 * fast.answer.brokers_needed);
+}

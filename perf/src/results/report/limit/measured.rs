@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::more_load::MoreLoad;
 use crate::probe::cpu::VolumeUse;
+use crate::results::report::Sustainability;
 
 /// Threads that are never the bottleneck, because no request waits for them: Corelog's thread that pre-faults memory, and the JVM's compilers.
 const BACKGROUND_THREADS: [&str; 3] = ["page-toucher", "C1 Compiler", "C2 Compiler"];
@@ -117,6 +118,7 @@ pub struct Step {
     pub workers: Vec<Worker>,
     pub timeline: Vec<Second>,
     pub more_load: Vec<MoreLoad>,
+    pub sustainability: Option<Sustainability>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -180,6 +182,7 @@ pub struct Thread {
 #[serde(default)]
 pub struct Network {
     pub interface: Option<Interface>,
+    pub waiting_share: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -241,6 +244,15 @@ impl Run {
 
     fn baselines(&self) -> impl Iterator<Item = &Baseline> {
         self.baseline_before.iter().chain(&self.baseline_after)
+    }
+}
+
+impl Step {
+    /// The sustainable rate, or the acknowledged rate if that is unknown.
+    pub fn lasting_mb_per_s(&self) -> f64 {
+        let verdict = self.sustainability.as_ref();
+        let lasting = verdict.and_then(|verdict| verdict.sustainable_mb_per_s);
+        lasting.unwrap_or(self.acked_mb_per_s)
     }
 }
 

@@ -42,8 +42,14 @@ pub enum LimitKind {
     DiskBusy,
     /// Requests queued in the broker for something other than CPU, and the disk was not measured.
     BrokerQueue,
-    /// The network interface of the load generator's machine was saturated.
+    /// The load generator's network interface, or the path to a broker, was saturated.
     Network,
+    Quota,
+    /// The followers or the consumers fell behind, although no measured resource was saturated.
+    Replication,
+    Consumers,
+    /// The rate dropped during the step, although no measured resource was saturated.
+    Burst,
     Failures,
     Unknown,
 }
@@ -63,6 +69,10 @@ impl LimitKind {
             Self::DiskBusy => "waits for a busy disk, which may take more",
             Self::BrokerQueue => "the broker, probably its disk",
             Self::Network => "the network",
+            Self::Quota => "a client quota",
+            Self::Replication => "replication",
+            Self::Consumers => "the consumers",
+            Self::Burst => "a burst that ended",
             Self::Failures => "errors or stalls",
             Self::Unknown => "an unknown cause",
         }
@@ -71,7 +81,9 @@ impl LimitKind {
     /// Advice on how to get a run that saturates the broker. None if this kind of limit means that the broker was saturated.
     fn advice(self) -> Option<&'static str> {
         Some(match self {
-            Self::BrokerCpu | Self::Disk | Self::BrokerQueue => return None,
+            Self::BrokerCpu | Self::Disk | Self::BrokerQueue | Self::Replication | Self::Burst => {
+                return None;
+            }
             Self::Offer => "use --rate max",
             Self::DiskBusy => {
                 "offer more load until the rate stops rising (--saturate, or more --producers)"
@@ -82,6 +94,8 @@ impl LimitKind {
             Self::SharedCores => "give each broker and the load generator cores of their own",
             Self::SharedDisk => "give each broker a disk of its own",
             Self::Network => "generate the load on more machines with --workers",
+            Self::Quota => "raise the quota of the client id corelog-perf, or of its user",
+            Self::Consumers => "add --consumers, or raise --fetch-bytes",
             Self::Failures => "fix their cause and repeat the run",
             Self::Unknown => "add --producers and see whether the rate rises",
         })
@@ -133,7 +147,7 @@ impl Limit {
             );
         }
         let steps = report["steps"].as_array()?.iter();
-        let rates = steps.map(|step| step["acked_mb_per_s"].as_f64().unwrap_or(0.0));
+        let rates = steps.map(|step| StepMeasurements::read(step).0.lasting_mb_per_s());
         Self::of_highest_rate(rates.zip(Self::of_steps(report)).collect())
     }
 
@@ -153,7 +167,7 @@ impl Limit {
         rules::limit(&measured::Run::default(), &StepMeasurements::of(step).0)
     }
 
-    /// Picks the run's bottleneck from each step's acknowledged rate and bottleneck. Among steps near the highest rate, it prefers one that
+    /// Picks the run's bottleneck from each step's sustainable rate and bottleneck. Among steps near the highest rate, it prefers one that
     /// saturated the broker.
     fn of_highest_rate(limits: Vec<(f64, Self)>) -> Option<Self> {
         let highest = limits.iter().map(|(rate, _)| *rate).fold(0.0, f64::max);
@@ -228,7 +242,12 @@ impl Report {
             tried.limit = Some(rules::limit(&run, &tried.measurements.0));
         }
         let tries = search.tries.iter();
-        let limits = tries.filter_map(|tried| Some((tried.acked_mb_per_s, tried.limit.clone()?)));
+        let limits = tries.filter_map(|tried| {
+            Some((
+                tried.measurements.0.lasting_mb_per_s(),
+                tried.limit.clone()?,
+            ))
+        });
         self.limit = Limit::of_highest_rate(limits.collect());
         self
     }

@@ -10,8 +10,9 @@ use super::usage::{Resource, Usage, is_disk_shared, percent};
 use super::{Limit, LimitKind};
 use crate::kafka::client::failure::Failure;
 use crate::output::plural::counted;
+use crate::results::report::ReasonKind;
 
-/// A step that acknowledges this share of the offered rate kept up.
+/// In a report without verdicts, a step that acknowledges this share of the offered rate kept up.
 const OFFER_MET: f64 = 0.99;
 
 /// A step that sent every record also counts as keeping up if its acks fell short by at most this share, and by at most `EDGE_S_MAX` seconds of
@@ -52,6 +53,12 @@ const QUEUED_S_MIN: f64 = 0.1;
 /// If a broker has this many disk writes in progress per request, the requests spend most of their time at the disk.
 const WRITES_PER_REQUEST_MIN: f64 = 0.6;
 
+/// The path to a broker is full if sent bytes waited for it in this share of the samples.
+const NETWORK_WAITING_MIN: f64 = 0.8;
+
+/// If the load uses more of the machine's CPU, sent bytes may wait for the kernel instead.
+const NETWORK_OWN_CPU_MAX: f64 = 0.5;
+
 type Finding = Option<(LimitKind, String)>;
 
 struct Evidence<'a> {
@@ -69,6 +76,7 @@ pub fn limit(run: &Run, step: &Step) -> Limit {
     };
     let (kind, evidence) = evidence
         .offer()
+        .or_else(|| evidence.quota())
         .or_else(|| evidence.many_failures())
         .or_else(|| evidence.saturated(Resource::BrokerQuota, LimitKind::BrokerCpu))
         .or_else(|| evidence.saturated(Resource::BrokerCores, LimitKind::BrokerCpu))
@@ -79,11 +87,15 @@ pub fn limit(run: &Run, step: &Step) -> Limit {
         .or_else(|| evidence.waiting_for_others())
         .or_else(|| evidence.disk(Resource::DiskBandwidth))
         .or_else(|| evidence.shared_quota())
+        .or_else(|| evidence.full_path())
         .or_else(|| evidence.queue_in_broker())
         .or_else(|| evidence.too_few_cores())
         .or_else(|| evidence.saturated(Resource::Network, LimitKind::Network))
+        .or_else(|| evidence.reason(ReasonKind::ReplicationBehind, LimitKind::Replication))
+        .or_else(|| evidence.reason(ReasonKind::ConsumersBehind, LimitKind::Consumers))
         .or_else(|| evidence.failures())
         .or_else(|| evidence.plateau())
+        .or_else(|| evidence.reason(ReasonKind::RateDropped, LimitKind::Burst))
         .or_else(|| evidence.small_window())
         .or_else(|| evidence.busy_disk())
         .or_else(|| evidence.late_generator())
@@ -149,8 +161,49 @@ impl Evidence<'_> {
         let gap = 1.0 - share;
         let is_edge =
             step.unsent_records == 0 && gap <= EDGE_SHARE_MAX && gap * step.seconds <= EDGE_S_MAX;
-        let evidence = "the broker kept up with the load".to_owned();
-        (share >= OFFER_MET || is_edge).then_some((LimitKind::Offer, evidence))
+        let kept_up = match &step.sustainability {
+            Some(verdict) if verdict.sustainable => true,
+            Some(verdict)
+                if verdict
+                    .reasons
+                    .iter()
+                    .any(|reason| reason.kind != ReasonKind::Errors) =>
+            {
+                false
+            }
+            _ => share >= OFFER_MET || is_edge,
+        };
+        kept_up.then(|| {
+            (
+                LimitKind::Offer,
+                "the broker kept up with the load".to_owned(),
+            )
+        })
+    }
+
+    fn reason(&self, reason: ReasonKind, kind: LimitKind) -> Finding {
+        let found = self.step.sustainability.as_ref()?.reason(reason)?;
+        Some((kind, found.text.clone()))
+    }
+
+    fn quota(&self) -> Finding {
+        self.reason(ReasonKind::Quota, LimitKind::Quota)
+            .or_else(|| {
+                let quota = self.step.sustainability.as_ref()?.throttled_by.as_ref()?;
+                Some((LimitKind::Quota, format!("{quota} throttled the load")))
+            })
+    }
+
+    fn full_path(&self) -> Finding {
+        let share = self.step.network.waiting_share?;
+        let evidence = format!(
+            "sent bytes waited for the network in {} of the samples",
+            percent(share)
+        );
+        let machine = self.step.cpu.machine;
+        let is_full =
+            share >= NETWORK_WAITING_MIN && machine.busy - machine.others <= NETWORK_OWN_CPU_MAX;
+        is_full.then_some((LimitKind::Network, evidence))
     }
 
     /// The broker and load generator processes that ran on this machine.

@@ -53,7 +53,7 @@ pub fn utilization(report: &Report) -> Markup {
 }
 
 fn fastest<'a>(steps: impl Iterator<Item = &'a StepReport>) -> Option<&'a StepReport> {
-    steps.max_by(|one, other| one.acked_mb_per_s.total_cmp(&other.acked_mb_per_s))
+    steps.max_by(|one, other| one.lasting_mb_per_s().total_cmp(&other.lasting_mb_per_s()))
 }
 
 fn sentence(report: &Report) -> String {
@@ -71,8 +71,7 @@ fn sentence(report: &Report) -> String {
         None => "at the maximum rate".to_owned(),
     };
     let kept_up = |step: &&StepReport| {
-        let limit = step.limit.as_ref();
-        step.generator.valid && limit.is_some_and(|limit| limit.kind == LimitKind::Offer)
+        step.load == Loop::Open && step.generator.valid && step.sustainability.sustainable
     };
     let latency = fastest(report.steps.iter().filter(kept_up)).and_then(|step| {
         let (rate, p99) = (
@@ -84,7 +83,10 @@ fn sentence(report: &Report) -> String {
         ))
     });
     let (reached, latency) = (number(step.acked_mb_per_s), latency.unwrap_or_default());
-    format!("{reached} MB/s acknowledged {offered}.{latency}")
+    format!(
+        "{reached} MB/s acknowledged {offered}, which is {}.{latency}",
+        step.sustainability
+    )
 }
 
 fn usage_chart(limit: &Limit) -> Markup {

@@ -38,6 +38,7 @@ pub fn warnings(report: &Report) -> Markup {
                 "Partial: " (report.failure.as_deref().unwrap_or("the run was interrupted")) "."
             }
         }
+        @for condition in &report.failed_conditions { p class="bad" { "Failed (--fail-on): " (condition) "." } }
         @if let Some(last) = late.last() {
             @let rates: Vec<String> = late.iter().map(|step| step.rate.to_string()).collect();
             p class="bad" {
@@ -94,10 +95,12 @@ pub fn summary(report: &Report) -> Markup {
                     (number(latency.p999_ms)) " ms"
                 }
                 @if let Some(rate) = step.replay_mb_per_s { ", " (number(rate)) " MB/s of concurrent replay" }
-                @if let Some(limit) = &step.limit { "; limited by " (limit.kind.name()) } "."
+                @if let Some(limit) = &step.limit { "; limited by " (limit.kind.name()) } ". "
+                span class=[(!step.sustainability.sustainable).then_some("bad")] { "The load is " (step.sustainability) "." }
             }
             @if let Some(ramp) = &step.ramp { p class="remark" { "At " (step.rate) ", " (ramp) "." } }
         }
+        @if let Some(unseen) = report.unseen() { p class="soft" { (unseen) } }
         @if let Some(advice) = report.steps.iter().rev().find_map(|step| step.generator.advice.as_ref()) {
             p class="remark" { "What to do about the load generator's lag: " (advice) "." }
         }

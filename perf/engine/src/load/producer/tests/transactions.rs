@@ -65,6 +65,7 @@ impl Session {
             Answer {
                 spans: vec![span],
                 acks: vec![ack],
+                throttle_ms: 0,
             },
             &self.live,
         );

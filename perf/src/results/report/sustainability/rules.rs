@@ -1,0 +1,244 @@
+//! The rules of the verdict, one for each reason.
+
+use super::backlog::Backlog;
+use super::rate_drop::{self, RateDrop, rate_drop};
+use super::{Reason, ReasonKind, Sustainability};
+use crate::output::plural::counted;
+use crate::results::ramp::whole_seconds;
+use crate::results::report::{Loop, StepReport, number};
+
+/// A client counts as throttled if the brokers told it to wait for this share of the step.
+const THROTTLED_SHARE_MIN: f64 = 0.02;
+
+/// A rate within this share of a quota is at the quota.
+const QUOTA_SHARE_MAX: f64 = 0.03;
+
+/// What the step's report does not contain. Rates are uncompressed payload.
+#[derive(Debug, Default)]
+pub struct Evidence {
+    /// The measured window, since the step's start.
+    pub window_s: (f64, f64),
+    /// From the schedule to the ack. Empty in a closed loop.
+    pub producers: Backlog,
+    /// None without followers.
+    pub replication: Option<Replication>,
+    /// From the high watermark to the average subscription. Empty without consumers.
+    pub consumers: Backlog,
+    pub quotas: Vec<Quota>,
+    pub unseen: Vec<String>,
+}
+
+#[derive(Debug, Default)]
+pub struct Replication {
+    /// From the ack to the high watermark, until the ISR shrinks. Empty with `acks=all`.
+    pub backlog: Backlog,
+    /// The share of the load that goes to the partitions whose followers lag.
+    pub lagging_share: f64,
+    /// How many more replicas of running brokers are out of sync than before the step.
+    pub dropped_replicas: u64,
+}
+
+#[derive(Debug)]
+pub struct Quota {
+    /// Kafka's name, such as `producer_byte_rate`.
+    pub name: &'static str,
+    /// The sum of the throttle times in the step's responses, including the warm-up.
+    pub throttled_s: f64,
+    /// The quota of each broker. None if it is unknown or not set.
+    pub bytes_per_s: Option<f64>,
+    /// The share of the load's payload rate that counts against the quota of the busiest broker.
+    pub counted_share: f64,
+}
+
+/// A reason, and the rate that avoids it.
+type Finding = (Reason, Option<f64>);
+
+fn finding(kind: ReasonKind, text: String, lasting_mb_per_s: Option<f64>) -> Finding {
+    (Reason { kind, text }, lasting_mb_per_s)
+}
+
+struct Rules<'a> {
+    step: &'a StepReport,
+    evidence: &'a Evidence,
+    rate_drop: Option<RateDrop>,
+}
+
+impl Sustainability {
+    pub fn of(step: &StepReport, evidence: &Evidence) -> Self {
+        let (from_s, to_s) = evidence.window_s;
+        let seconds: Vec<_> = whole_seconds(&step.timeline, from_s, to_s).collect();
+        let mut rules = Rules {
+            step,
+            evidence,
+            rate_drop: None,
+        };
+        let throttling = evidence.quotas.iter().find(|quota| rules.throttles(quota));
+        let producers = rules.producers();
+        // A fixed rate that keeps up drops only after it has caught up. A quota lets bursts
+        // through, and a paused consumer changes what the producers get.
+        let can_drop = (step.load == Loop::Closed || producers.is_some())
+            && throttling.is_none()
+            && step.backlog.is_none();
+        rules.rate_drop = can_drop.then(|| rate_drop(&seconds)).flatten();
+
+        let quotas = evidence.quotas.iter();
+        let mut findings: Vec<_> = quotas.filter_map(|quota| rules.quota(quota)).collect();
+        let is_explained = throttling.is_some() && !findings.is_empty();
+        findings.extend(rules.dropped());
+        let backlogs = [producers, rules.consumers()].into_iter().flatten();
+        findings.extend(rules.replication());
+        // Between a quota's bursts, any rate can be measured. Only the quota itself lasts.
+        findings.extend(backlogs.map(|(reason, rate)| (reason, rate.filter(|_| !is_explained))));
+        findings.extend(rules.errors());
+
+        let mut unseen = evidence.unseen.clone();
+        if seconds.len() < rate_drop::SECONDS_MIN {
+            let seconds_min = rate_drop::SECONDS_MIN;
+            unseen.push(format!("a drop of the rate, which needs {seconds_min} s"));
+        }
+        let rates = findings.iter().filter_map(|(_, rate)| *rate);
+        Self {
+            sustainable: findings.is_empty(),
+            sustainable_mb_per_s: if findings.is_empty() {
+                Some(step.acked_mb_per_s)
+            } else {
+                rates.reduce(f64::min)
+            },
+            reasons: findings.into_iter().map(|(reason, _)| reason).collect(),
+            rate_drop: rules.rate_drop,
+            throttled_by: throttling.map(Quota::description),
+            unseen,
+        }
+    }
+}
+
+impl Quota {
+    fn description(&self) -> String {
+        match self.bytes_per_s {
+            Some(bytes_per_s) => {
+                let rate = number(bytes_per_s / 1e6);
+                format!("the quota {} of {rate} MB/s per broker", self.name)
+            }
+            None => format!("the quota {} or request_percentage", self.name),
+        }
+    }
+}
+
+impl Rules<'_> {
+    fn mb_per_s(&self, records_per_s: f64) -> f64 {
+        records_per_s * self.step.acked_mb_per_s / self.step.acked_records_per_s.max(1e-9)
+    }
+
+    /// The rate at which the backlog's records left, after the drop if there was one.
+    fn left_mb_per_s(&self, backlog: &Backlog, whole_records_per_s: f64) -> f64 {
+        let later = self
+            .rate_drop
+            .and_then(|drop| backlog.left_records_per_s_from(drop.at_s));
+        self.mb_per_s(later.unwrap_or(whole_records_per_s))
+    }
+
+    fn throttles(&self, quota: &Quota) -> bool {
+        quota.throttled_s > THROTTLED_SHARE_MIN * self.evidence.window_s.1
+    }
+
+    /// A broker first allows about ten seconds of a quota at once. A short step may therefore
+    /// exceed a quota without being throttled, or fall into the pause that follows a burst.
+    fn quota(&self, quota: &Quota) -> Option<Finding> {
+        let allowed = quota.bytes_per_s? / 1e6 / quota.counted_share;
+        let rate = self
+            .step
+            .offered_mb_per_s
+            .unwrap_or(self.step.acked_mb_per_s);
+        let is_in_pause = self.step.load == Loop::Closed
+            && self.throttles(quota)
+            && rate < (1.0 - QUOTA_SHARE_MAX) * allowed;
+        let text = format!("{} allows {} MB/s", quota.description(), number(allowed));
+        (rate > (1.0 + QUOTA_SHARE_MAX) * allowed || is_in_pause)
+            .then(|| finding(ReasonKind::Quota, text, Some(allowed)))
+    }
+
+    fn dropped(&self) -> Option<Finding> {
+        let drop = self.rate_drop?;
+        let text = format!(
+            "the rate dropped from {} to {} MB/s after {:.0} s",
+            number(drop.earlier_mb_per_s),
+            number(drop.later_mb_per_s),
+            drop.at_s
+        );
+        Some(finding(
+            ReasonKind::RateDropped,
+            text,
+            Some(drop.later_mb_per_s),
+        ))
+    }
+
+    fn producers(&self) -> Option<Finding> {
+        let growth = self.evidence.producers.growth()?;
+        let (acked, offered) = (self.step.acked_mb_per_s, self.step.offered_mb_per_s?);
+        let text = format!(
+            "the producers fell {:.1} s behind, and only {} of {} MB/s were acknowledged",
+            growth.behind_s,
+            number(acked),
+            number(offered)
+        );
+        Some(finding(ReasonKind::ProducersBehind, text, Some(acked)))
+    }
+
+    fn replication(&self) -> Option<Finding> {
+        let replication = self.evidence.replication.as_ref()?;
+        let growth = replication.backlog.growth();
+        let behind = growth.map(|growth| format!("the followers {:.1} s", growth.behind_s));
+        let dropped = (replication.dropped_replicas > 0).then(|| {
+            let replicas = counted(replication.dropped_replicas, "replica");
+            format!("{replicas} left the ISR")
+        });
+        let text = match (behind, dropped) {
+            (Some(behind), Some(dropped)) => format!("with {behind} back until {dropped}"),
+            (Some(behind), None) => format!("with {behind} back at the end"),
+            (None, Some(dropped)) => format!("and {dropped}"),
+            (None, None) => return None,
+        };
+        // The whole load must slow down until the partitions that lag keep up.
+        let lasting = growth.map(|growth| {
+            let missing = growth.entered_records_per_s - growth.left_records_per_s;
+            let lagging_share = replication
+                .lagging_share
+                .max(missing / growth.entered_records_per_s);
+            self.mb_per_s(growth.entered_records_per_s - missing / lagging_share)
+        });
+        let text = format!("replication fell behind, {text}");
+        Some(finding(ReasonKind::ReplicationBehind, text, lasting))
+    }
+
+    fn consumers(&self) -> Option<Finding> {
+        if let Some(backlog) = &self.step.backlog {
+            let text = "the consumers did not drain the backlog".to_owned();
+            return (backlog.built_gb.is_some() && backlog.drain_s.is_none())
+                .then(|| finding(ReasonKind::ConsumersBehind, text, None));
+        }
+        let backlog = &self.evidence.consumers;
+        let growth = backlog.growth()?;
+        let text = format!(
+            "the consumers fell {:.1} s behind, and each subscription read only {} of {} MB/s",
+            growth.behind_s,
+            number(self.mb_per_s(growth.left_records_per_s)),
+            number(self.mb_per_s(growth.entered_records_per_s))
+        );
+        let read = self.left_mb_per_s(backlog, growth.left_records_per_s);
+        Some(finding(ReasonKind::ConsumersBehind, text, Some(read)))
+    }
+
+    fn errors(&self) -> Option<Finding> {
+        let step = self.step;
+        let text = match (
+            step.errors.keys().next(),
+            step.consumer_errors.keys().next(),
+        ) {
+            (Some(error), _) => format!("records failed: {error}"),
+            (None, Some(error)) => format!("a consumer failed: {error}"),
+            (None, None) if step.acked_mb_per_s > 0.0 => return None,
+            (None, None) => "no record was acknowledged".to_owned(),
+        };
+        Some(finding(ReasonKind::Errors, text, None))
+    }
+}

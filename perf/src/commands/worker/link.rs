@@ -36,6 +36,7 @@ pub struct Link {
     writer: FrameWriter,
     /// The received messages, each with its arrival time on the local clock.
     incoming: Receiver<Incoming>,
+    has_sent_payload_file: bool,
     _heartbeat: Heartbeat,
 }
 
@@ -131,6 +132,7 @@ impl Link {
             clock,
             writer,
             incoming,
+            has_sent_payload_file: false,
             _heartbeat: heartbeat,
         })
     }
@@ -166,7 +168,23 @@ impl Link {
     }
 
     /// Asks the worker to connect its producers. `await_ready` receives the result.
-    pub fn prepare(&self, order: LoadOrder, offset: ClockOffset) -> Result<(), WorkerError> {
+    pub fn prepare(
+        &mut self,
+        mut order: LoadOrder,
+        offset: ClockOffset,
+    ) -> Result<(), WorkerError> {
+        if !self.has_sent_payload_file
+            && let Some(file) = order.payload_files().next()
+        {
+            let size_bytes = file.bytes().len();
+            self.writer
+                .write_with_raw(&ToWorker::PayloadFile { size_bytes }, file.bytes())
+                .map_err(|source| WorkerError::Lost {
+                    address: self.address.clone(),
+                    source,
+                })?;
+            self.has_sent_payload_file = true;
+        }
         self.send_message(&ToWorker::Prepare {
             order: Box::new(order),
             origin_unix_ns: self.clock.origin_unix_ns() - offset.offset_ns,

@@ -14,7 +14,7 @@ use crate::load::thread_group::{LoadEvent, LoadOrder, LoadResult};
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};
 
-pub const PROTOCOL_VERSION: u32 = 9;
+pub const PROTOCOL_VERSION: u32 = 10;
 
 /// Identifies a build. Coordinator and worker must be the same build, so that their records and results have the same meaning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +76,10 @@ pub enum ToWorker {
     Alive,
     /// Asks for the worker's current time, to measure its clock offset.
     Clock,
+    /// The run's payload file follows this frame, as raw bytes. It precedes the first `Prepare`.
+    PayloadFile {
+        size_bytes: usize,
+    },
     /// Connects the producers of this load. The worker stamps records as if its clock had started at `origin_unix_ns`, so that all workers
     /// use the coordinator's wall clock.
     Prepare {

@@ -17,6 +17,7 @@ use super::wire::{
 use crate::kafka::client::connection::security;
 use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
+use crate::load::payload::FILE_BYTES_MAX;
 use crate::load::thread_group::{LoadEvent, LoadOrder, ThreadGroup, ThreadGroupControl};
 use crate::output::plural::counted;
 use crate::probe::clock::Clock;
@@ -52,6 +53,8 @@ pub struct Session {
     writer: FrameWriter,
     clock: Clock,
     stage: Stage,
+    /// Empty if the run has no payload file.
+    payload_file: Arc<Vec<u8>>,
 }
 
 impl Session {
@@ -91,6 +94,7 @@ impl Session {
             writer,
             clock,
             stage: Stage::Idle,
+            payload_file: Arc::default(),
         };
         let end = session.follow();
         if session.is_at_work() {
@@ -107,6 +111,10 @@ impl Session {
                 Ok(ToWorker::Clock) => {
                     let at_ns = self.clock.now_ns();
                     self.writer.write(&FromWorker::Clock { at_ns })?;
+                }
+                Ok(ToWorker::PayloadFile { size_bytes }) => {
+                    let bytes = self.reader.read_raw(size_bytes, FILE_BYTES_MAX as usize)?;
+                    self.payload_file = Arc::new(bytes);
                 }
                 Ok(ToWorker::Prepare {
                     security_protocol, ..
@@ -145,7 +153,11 @@ impl Session {
         }
     }
 
-    fn prepare(&mut self, order: LoadOrder, origin_unix_ns: i64) -> Result<(), SessionEnd> {
+    fn prepare(&mut self, mut order: LoadOrder, origin_unix_ns: i64) -> Result<(), SessionEnd> {
+        let bytes = &self.payload_file;
+        if !order.payload_files().all(|file| file.set_bytes(bytes)) {
+            return Err(SessionEnd::UnexpectedMessage);
+        }
         // Join the previous load's thread. It has already sent `Ended`, so this does not block.
         self.end_load();
         let length = match order.has_backlog {

@@ -170,6 +170,22 @@ fn rates_of_two_workers_add_up_and_the_merged_histogram_holds_every_record() {
     assert!(acked > 0 && acked <= records, "{acked}");
 }
 
+#[test]
+fn workers_get_a_payload_file_larger_than_a_frame_and_start_in_different_parts_of_it() {
+    let half_bytes = 100 * (super::wire::FRAME_BYTES_MAX / 200 + 1);
+    let halves = [vec![b'a'; half_bytes], vec![b'b'; half_bytes]].concat();
+    let brokers = [(); 2].map(|()| FakeBroker::start(|_| Reaction::Append));
+    let mut order = order(&[&brokers[0].address, &brokers[1].address]);
+    let file = crate::load::payload::PayloadFile::new(halves, 100);
+    order.settings[0].payloads = PayloadPool::File(file);
+    assert!(merged(work(&[worker(), worker()], order)).errors.is_empty());
+    let last_payload_bytes = brokers.map(|broker| {
+        let records = broker.appended.try_recv().expect("a batch").records;
+        records[records.len() - 2]
+    });
+    assert_eq!(last_payload_bytes, *b"ab");
+}
+
 /// Checks each topic's log against the workers' ledgers, which list the records that were acknowledged.
 fn audit(load: &LoadResult, logs: &[Vec<Appended>]) -> AuditFindings {
     let mut findings = AuditFindings::default();

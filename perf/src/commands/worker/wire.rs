@@ -80,6 +80,19 @@ impl FrameReader {
         self.0.read_exact(&mut frame)?;
         Ok(serde_json::from_slice(&frame)?)
     }
+
+    /// Reads the raw bytes that the last frame has announced.
+    pub fn read_raw(&mut self, size_bytes: usize, bytes_max: usize) -> Result<Vec<u8>, WireError> {
+        if size_bytes > bytes_max {
+            return Err(WireError::TooLarge {
+                got: size_bytes,
+                max: bytes_max,
+            });
+        }
+        let mut bytes = vec![0; size_bytes];
+        self.0.read_exact(&mut bytes)?;
+        Ok(bytes)
+    }
 }
 
 /// A writer that several threads can share. Their frames do not interleave.
@@ -95,6 +108,11 @@ impl FrameWriter {
     }
 
     pub fn write(&self, message: &impl Serialize) -> Result<(), WireError> {
+        self.write_with_raw(message, &[])
+    }
+
+    /// Writes a frame, and then `raw`, whose size the message must announce.
+    pub fn write_with_raw(&self, message: &impl Serialize, raw: &[u8]) -> Result<(), WireError> {
         let mut frame = vec![0; PREFIX_BYTES];
         serde_json::to_writer(&mut frame, message)?;
         let got = frame.len() - PREFIX_BYTES;
@@ -107,7 +125,8 @@ impl FrameWriter {
         frame[..PREFIX_BYTES].copy_from_slice(&(got as u32).to_be_bytes());
         // Poisoning is harmless: a panicked thread left at most a partial frame, which the peer detects.
         let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(stream.write_all(&frame)?)
+        stream.write_all(&frame)?;
+        Ok(stream.write_all(raw)?)
     }
 }
 

@@ -42,7 +42,27 @@ impl LoadPlan {
         if has_zeros && self.compression != Compression::None {
             lines.push(ZEROS_ARE_CHEAP.to_owned());
         }
+        lines.extend(self.small_file_warning());
         lines
+    }
+
+    /// A file that is smaller than a batch cannot give both full batches and its own ratio.
+    fn small_file_warning(&self) -> Option<String> {
+        let Payload::File(path) = &self.payload else {
+            return None;
+        };
+        let file_bytes = std::fs::metadata(path).ok()?.len() as usize;
+        if self.compression == Compression::None || file_bytes >= self.batch_bytes_max {
+            return None;
+        }
+        let effect = if self.file_batches().repeat_file(file_bytes) {
+            "a batch repeats its one message, and compresses far better than real records"
+        } else {
+            "a compressed batch holds it at most once, and stays below batch.size"
+        };
+        Some(format!(
+            "warning: the payload file has only {file_bytes} bytes, so {effect}; use a larger file"
+        ))
     }
 
     pub fn ignored_lines(&self) -> Vec<String> {

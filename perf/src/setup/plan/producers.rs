@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use super::LoadPlan;
 use crate::input::quantity::Rate;
+use crate::load::keys::KeyDistributor;
 use crate::load::payload::{PayloadError, PayloadPool};
 use crate::load::producer::batch::ProducerIdentity;
-use crate::load::producer::plain_batch_bytes_max;
+use crate::load::producer::file_fit::FileBatches;
 use crate::load::producer::text_tuning::BatchModel;
 use crate::load::record::ProducerNumber;
 use crate::load::schedule::Schedule;
@@ -16,7 +17,7 @@ use crate::load::thread_group::{ProducerOrder, ProducerSettings};
 impl LoadPlan {
     /// Reads or generates the payloads of this part.
     pub fn open_payloads(&self) -> Result<PayloadPool, PayloadError> {
-        PayloadPool::open(&self.payload, self.largest_message_bytes(), &|ratio| {
+        let mut pool = PayloadPool::open(&self.payload, self.largest_message_bytes(), &|ratio| {
             let full_count = self.batch_bytes_max as f64 * ratio / self.mean_message_bytes();
             let model = BatchModel {
                 sizes: &self
@@ -31,7 +32,21 @@ impl LoadPlan {
                 codec: self.compression,
             };
             model.tuned(ratio)
-        })
+        })?;
+        if let PayloadPool::File(file) = &mut pool {
+            self.file_batches().fit(file);
+        }
+        Ok(pool)
+    }
+
+    pub(super) fn file_batches(&self) -> FileBatches {
+        FileBatches {
+            batch_bytes: self.batch_bytes_max,
+            codec: self.compression,
+            mean_message_bytes: self.mean_message_bytes(),
+            has_mixed_sizes: self.size_mix.is_some(),
+            has_keys: self.keys.distributor != KeyDistributor::NoKey,
+        }
     }
 
     /// None in a closed loop.
@@ -63,7 +78,6 @@ impl LoadPlan {
                     transactions.duration_max = Some(Duration::from_secs_f64(part.pending_s()));
                 }
             }
-            let plain_bytes_max = plain_batch_bytes_max(part.batch_bytes_max, part.compression);
             ProducerSettings {
                 acks: part.acks,
                 retry: part.retry,
@@ -75,9 +89,7 @@ impl LoadPlan {
                 batch_bytes_max: part.batch_bytes_max,
                 request_bytes_max: part.request_bytes_max,
                 keys: part.keys,
-                payloads: payloads
-                    .clone()
-                    .truncated_to(plain_bytes_max, part.largest_message_bytes()),
+                payloads: payloads.clone(),
                 compression: part.compression,
                 pattern,
                 class_records_per_s: Some(producer_records_per_s).filter(|rate| *rate > 0.0),

@@ -273,6 +273,24 @@ impl BatchTemplate {
         schedule: &Schedule,
         clock: &Clock,
     ) -> usize {
+        self.encode_with(slot, span, schedule, clock, |_, _| Shares::default())
+    }
+
+    pub(super) fn sums(&self) -> &RecordSums {
+        &self.sums
+    }
+
+    /// Like `encode`, for fillers that differ from the template's. `fill` gets each record's value
+    /// with its old stamp, and its checksums in the template. It returns the filler's contribution.
+    #[inline]
+    pub(super) fn encode_with(
+        &self,
+        slot: &mut [u8],
+        span: &BatchSpan,
+        schedule: &Schedule,
+        clock: &Clock,
+        mut fill: impl FnMut(&mut [u8], Shares) -> Shares,
+    ) -> usize {
         let count = span.record_count as usize;
         let size_bytes = self.places[count - 1].end as usize;
         self.header
@@ -284,7 +302,9 @@ impl BatchTemplate {
             let sequence = span.first_sequence + index as u64;
             let intended_unix_ns = clock.unix_ns(span.intended_ns(schedule, index as u32));
             let stamp_start = place.stamp_start as usize;
-            let mut shares = place.shares ^ shares_of.of(sequence, intended_unix_ns);
+            let value = &mut slot[stamp_start..place.end as usize - HEADER_COUNT_BYTES];
+            let of_filler = fill(value, place.shares);
+            let mut shares = place.shares ^ of_filler ^ shares_of.of(sequence, intended_unix_ns);
             if let (Some(keys), Some(records)) = (&self.keys, &span.keyed) {
                 let key = keys.bytes(records[index].key);
                 let key_start = stamp_start - self.key_to_stamp_bytes;

@@ -8,12 +8,14 @@ use super::batch::{
     LENGTH_AT, LENGTH_COUNTS_FROM, ProducerIdentity,
 };
 use super::batch_limit::BatchLimit;
+use super::file_records::FileRecords;
 use super::ledger::Ledger;
 use super::mixed_batch::MixedBatches;
 use super::size_estimate::{SizeEstimate, plain_batch_bytes_max};
 use super::span::BatchSpan;
 use crate::kafka::compression::Compression;
 use crate::kafka::compressor::Compressor;
+use crate::load::payload::PayloadFile;
 use crate::load::schedule::Schedule;
 use crate::probe::clock::Clock;
 
@@ -24,6 +26,8 @@ enum Records {
         /// The most records that fit `batch.size` after compression. Kafka's Java producer splits an oversized batch afterwards; this producer
         /// avoids building one.
         fitting_count: u32,
+        /// None if every batch has the payloads of the template.
+        file: Option<FileRecords>,
     },
     Mixed(MixedBatches),
 }
@@ -37,6 +41,11 @@ impl Records {
         clock: &Clock,
     ) -> usize {
         match self {
+            Self::OneSize {
+                template,
+                file: Some(file),
+                ..
+            } => file.encode(template, out, span, schedule, clock),
             Self::OneSize { template, .. } => {
                 template.grow_slot(out, span.record_count);
                 template.encode(out, span, schedule, clock)
@@ -90,8 +99,35 @@ impl BatchEncoder {
             records: Records::OneSize {
                 template: Box::new(template),
                 fitting_count,
+                file: None,
             },
             compressor,
+            plain: Vec::new(),
+            batch_bytes_max,
+            estimate: SizeEstimate::INITIAL,
+        }
+    }
+
+    /// Like `new`, for a template of the payload `file`.
+    pub fn of_file(
+        template_of: impl Fn(usize) -> BatchTemplate,
+        file: &PayloadFile,
+        batch_bytes: usize,
+        compression: Compression,
+    ) -> Self {
+        let template = template_of(file.plain_batch_bytes().unwrap_or(batch_bytes));
+        let has_one_record = file.bytes().len() == file.message_bytes();
+        let batch_bytes_max = match template.record_count_max() {
+            1 => template.batch_bytes_max(),
+            _ => template.batch_bytes_max().min(batch_bytes),
+        };
+        Self {
+            records: Records::OneSize {
+                fitting_count: template.record_count_max(),
+                template: Box::new(template),
+                file: (!has_one_record).then(|| FileRecords::new(file, compression)),
+            },
+            compressor: Compressor::new(compression),
             plain: Vec::new(),
             batch_bytes_max,
             estimate: SizeEstimate::INITIAL,
@@ -133,6 +169,7 @@ impl BatchEncoder {
             Records::OneSize {
                 template,
                 fitting_count,
+                ..
             } => {
                 let mut count = template.record_count_max();
                 if codec != Compression::None {
@@ -150,7 +187,9 @@ impl BatchEncoder {
                     Compression::None => 1.0,
                     _ => self.estimate.cautious_ratio(),
                 };
-                let plain_bytes_max = plain_batch_bytes_max(self.batch_bytes_max, codec);
+                let plain_bytes_max = batches
+                    .plain_batch_bytes()
+                    .unwrap_or_else(|| plain_batch_bytes_max(self.batch_bytes_max, codec));
                 let overhead_bytes = batches.overhead_bytes(self.batch_bytes_max);
                 BatchLimit {
                     units_max: ((room_bytes as f64 / ratio) as usize).min(plain_bytes_max),
@@ -242,26 +281,16 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_grows_neither_into_repeated_payloads_nor_beyond_batch_size() {
-        let random = PayloadPool::Random {
+    fn a_batch_does_not_grow_into_repeated_payloads() {
+        let pool = PayloadPool::Random {
             random_bytes_ratio: 0.5,
             pool_size: 20,
         };
-        let noise = PayloadPool::Random {
-            random_bytes_ratio: 1.0,
-            pool_size: 100,
-        };
-        let zeros_then_noise = [vec![0; 64 * 256], noise.fillers(256, 100, 1).concat()].concat();
-        for (pool, counts) in [
-            (random, 20..21),
-            (PayloadPool::File(zeros_then_noise.into()), 64..78),
-        ] {
-            let (run, producer, none) = (RunId(1), ProducerNumber(2), ProducerIdentity::NONE);
-            let template = |bytes| BatchTemplate::new(run, producer, none, 256, bytes, None, &pool);
-            let mut encoder = BatchEncoder::new(template, 4096, Compression::Zstd);
-            (0..200).for_each(|_| encoder.estimate.observe(1000, 1));
-            assert!(counts.contains(&full_count(&encoder)), "{counts:?}");
-        }
+        let (run, producer, none) = (RunId(1), ProducerNumber(2), ProducerIdentity::NONE);
+        let template = |bytes| BatchTemplate::new(run, producer, none, 256, bytes, None, &pool);
+        let mut encoder = BatchEncoder::new(template, 4096, Compression::Zstd);
+        (0..200).for_each(|_| encoder.estimate.observe(1000, 1));
+        assert_eq!(full_count(&encoder), 20);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Encodes batches whose records have mixed sizes. Their layouts differ, so each is encoded in full instead of patched from a template.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use rand::rngs::SmallRng;
@@ -14,7 +15,7 @@ use super::batch_limit::RECORD_OVERHEAD_BYTES;
 use super::record_sums::HEADER_COUNT_BYTES;
 use super::span::BatchSpan;
 use crate::load::keys::{KEY_BYTES, Keys};
-use crate::load::payload::PayloadPool;
+use crate::load::payload::{FileReader, PayloadPool};
 use crate::load::record::{ProducerNumber, RunId, STAMP_BYTES, STAMP_CHECKED_BYTES, Stamp};
 use crate::load::schedule::Schedule;
 use crate::load::size_mix::{RecordSizes, SizeMix};
@@ -33,6 +34,8 @@ pub struct MixedBatches {
     payloads: PayloadPool,
     /// One period of a text payload, and then enough for the largest record.
     text: Vec<u8>,
+    /// Present with a payload file.
+    reader: Option<FileReader>,
 }
 
 impl MixedBatches {
@@ -62,6 +65,18 @@ impl MixedBatches {
                 }
                 PayloadPool::Random { .. } | PayloadPool::File(_) => Vec::new(),
             },
+            reader: match payloads {
+                PayloadPool::File(file) => Some(file.stream()),
+                PayloadPool::Random { .. } | PayloadPool::Text(_) => None,
+            },
+        }
+    }
+
+    /// The limit that a payload file sets for a batch before compression.
+    pub fn plain_batch_bytes(&self) -> Option<usize> {
+        match &self.payloads {
+            PayloadPool::File(file) => file.plain_batch_bytes(),
+            PayloadPool::Random { .. } | PayloadPool::Text(_) => None,
         }
     }
 
@@ -87,6 +102,16 @@ impl MixedBatches {
         out.clear();
         out.resize(BATCH_HEADER_BYTES, 0);
         let mut values_bytes = 0;
+        // Take the bytes of all records at once, so that other producers get none between them.
+        let filler_bytes = |index| self.sizes.bytes(span.record(index)) - STAMP_BYTES;
+        let taken = self
+            .reader
+            .iter()
+            .flat_map(|reader| reader.take((0..span.record_count).map(filler_bytes).sum()));
+        let mut taken = TakenBytes {
+            rest: 0..0,
+            ranges: taken,
+        };
         for index in 0..span.record_count {
             let record = span.record(index);
             let value_bytes = self.sizes.bytes(record);
@@ -97,7 +122,7 @@ impl MixedBatches {
             out.resize(value_start + value_bytes + HEADER_COUNT_BYTES, 0);
             let value = &mut out[value_start..value_start + value_bytes];
             let (stamp_bytes, filler) = value.split_at_mut(STAMP_BYTES);
-            self.fill(filler, span, index, values_bytes);
+            self.fill(filler, span, index, values_bytes, &mut taken);
             let stamp = Stamp {
                 run: self.run,
                 producer: self.producer,
@@ -117,8 +142,15 @@ impl MixedBatches {
     }
 
     /// Writes a record's payload into `filler`, which must be zeroed. `before_bytes` is the size of the batch's earlier values, so that the
-    /// records of a batch get consecutive slices of a payload file.
-    fn fill(&self, filler: &mut [u8], span: &BatchSpan, index: u32, before_bytes: usize) {
+    /// records of a batch get consecutive slices of the text.
+    fn fill(
+        &self,
+        filler: &mut [u8],
+        span: &BatchSpan,
+        index: u32,
+        before_bytes: usize,
+        taken: &mut TakenBytes<impl Iterator<Item = Range<usize>>>,
+    ) {
         match &self.payloads {
             PayloadPool::Text(text) => {
                 let first = (span.first_record as usize % text.period_bytes) * TEXT_STRIDE_BYTES;
@@ -135,11 +167,27 @@ impl MixedBatches {
                 let random_bytes = (filler.len() as f64 * random_bytes_ratio) as usize;
                 SmallRng::seed_from_u64(seed).fill_bytes(&mut filler[..random_bytes]);
             }
-            // The payload file is at least as long as the largest record, so the subtraction cannot underflow.
-            PayloadPool::File(bytes) => {
-                let start = (before_bytes + STAMP_BYTES) % (bytes.len() - filler.len() + 1);
-                filler.copy_from_slice(&bytes[start..start + filler.len()]);
+            PayloadPool::File(file) => taken.copy(file.bytes(), filler),
+        }
+    }
+}
+
+/// The byte ranges of a payload file that one batch has taken and not used yet.
+struct TakenBytes<R> {
+    rest: Range<usize>,
+    ranges: R,
+}
+
+impl<R: Iterator<Item = Range<usize>>> TakenBytes<R> {
+    fn copy(&mut self, file: &[u8], mut filler: &mut [u8]) {
+        while !filler.is_empty() {
+            if self.rest.is_empty() {
+                self.rest = self.ranges.next().expect("the batch took all its bytes");
             }
+            let (head, tail) = filler.split_at_mut(self.rest.len().min(filler.len()));
+            head.copy_from_slice(&file[self.rest.start..][..head.len()]);
+            self.rest.start += head.len();
+            filler = tail;
         }
     }
 }

@@ -8,6 +8,8 @@ mod accumulator;
 pub mod batch;
 mod batch_limit;
 mod encoder;
+pub mod file_fit;
+mod file_records;
 pub mod frame;
 mod keyed;
 mod latencies;
@@ -34,7 +36,6 @@ pub mod transactions;
 mod unkeyed;
 
 pub use plan::{ProducerPlan, ProducerResult, Window};
-pub use size_estimate::plain_batch_bytes_max;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -42,14 +43,13 @@ use std::sync::Arc;
 use rustix::event::{Timespec, poll};
 
 use self::accumulator::Accumulator;
-use self::batch::{BatchTemplate, ProducerIdentity};
+use self::batch::ProducerIdentity;
 use self::encoder::BatchEncoder;
 use self::frame::{
     Acks, PARTITIONS_PER_REQUEST_MAX, PRODUCE_VERSION_MAX, PRODUCE_VERSION_MIN, PRODUCE_VERSION_V2,
     ProduceFrame,
 };
 use self::link::Link;
-use self::mixed_batch::MixedBatches;
 use self::outcome::{Fate, Outcomes};
 use self::path::Path;
 use self::patterned::Patterned;
@@ -110,32 +110,7 @@ enum Next {
 impl Producer {
     /// Connects to every leader. An unreachable broker is an error here, whereas during the load it is only counted in the results.
     pub fn connect(plan: ProducerPlan, clock: Clock, live: Arc<Live>) -> Result<Self, ClientError> {
-        let template_of = |plain_bytes| {
-            BatchTemplate::new(
-                plan.run,
-                plan.number,
-                plan.identity,
-                plan.message_bytes,
-                plain_bytes,
-                plan.keys.clone(),
-                &plan.payloads,
-            )
-        };
-        let (batch_bytes, codec) = (plan.batch_bytes_max, plan.compression);
-        let encoder = match &plan.size_mix {
-            Some(mix) => {
-                let batches = MixedBatches::new(
-                    plan.run,
-                    plan.number,
-                    plan.identity,
-                    mix,
-                    plan.keys.clone(),
-                    &plan.payloads,
-                );
-                BatchEncoder::of_mixed_sizes(batches, batch_bytes, codec)
-            }
-            None => BatchEncoder::new(template_of, batch_bytes, codec),
-        };
+        let encoder = plan.encoder();
         let partitioning_keys = plan.keys.as_ref().filter(|_| plan.pattern.is_none());
         let accumulator = partitioning_keys.map(|keys| {
             let seed = u64::from(plan.run.0) << 32 | u64::from(plan.number.0);

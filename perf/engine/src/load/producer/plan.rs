@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::batch::ProducerIdentity;
+use super::batch::{BatchTemplate, ProducerIdentity};
+use super::encoder::BatchEncoder;
 use super::frame::Acks;
 use super::ledger::Ledger;
 use super::lockstep::Lockstep;
+use super::mixed_batch::MixedBatches;
 use super::pattern::Pattern;
 use super::retry::RetryPolicy;
 use super::span::ValueSizes;
@@ -79,6 +81,35 @@ pub struct ProducerPlan {
 }
 
 impl ProducerPlan {
+    pub(super) fn encoder(&self) -> BatchEncoder {
+        let (run, number, identity) = (self.run, self.number, self.identity);
+        let (batch_bytes, codec) = (self.batch_bytes_max, self.compression);
+        let (message_bytes, payloads) = (self.message_bytes, &self.payloads);
+        let template_of = |plain_bytes| {
+            let keys = self.keys.clone();
+            BatchTemplate::new(
+                run,
+                number,
+                identity,
+                message_bytes,
+                plain_bytes,
+                keys,
+                payloads,
+            )
+        };
+        match (&self.size_mix, payloads) {
+            (Some(mix), _) => {
+                let keys = self.keys.clone();
+                let batches = MixedBatches::new(run, number, identity, mix, keys, payloads);
+                BatchEncoder::of_mixed_sizes(batches, batch_bytes, codec)
+            }
+            (None, PayloadPool::File(file)) => {
+                BatchEncoder::of_file(template_of, file, batch_bytes, codec)
+            }
+            (None, _) => BatchEncoder::new(template_of, batch_bytes, codec),
+        }
+    }
+
     pub(super) fn value_sizes(&self) -> ValueSizes {
         match &self.size_mix {
             Some(mix) => ValueSizes::Mixed(mix.of_producer(self.number)),

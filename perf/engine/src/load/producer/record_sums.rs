@@ -59,6 +59,8 @@ pub struct RecordSums {
     intended: FieldShares,
     /// What each byte of a key contributes to the record's CRC within the batch, indexed by byte position and byte value.
     of_key_byte: Box<[[u32; 256]; KEY_BYTES]>,
+    /// The same for each byte of a change in the filler's CRC.
+    of_filler_byte: Box<[[u32; 256]; 4]>,
 }
 
 impl RecordSums {
@@ -78,7 +80,16 @@ impl RecordSums {
                 after_key.of(share_of(&key))
             })
         };
+        // Another filler changes the record's CRC twice: by its own bytes, and by the stamp's checksum.
+        let after_filler = Shift::new(HEADER_COUNT_BYTES);
+        let of_filler_byte = |place: usize| {
+            std::array::from_fn(|value| {
+                let change = (value as u32) << (8 * place);
+                after_filler.of(change) ^ filler.in_batch.of(share_of(&change.to_le_bytes()))
+            })
+        };
         Self {
+            of_filler_byte: Box::new(std::array::from_fn(of_filler_byte)),
             sequence: FieldShares::new(SEQUENCE_AT, &filler),
             intended: FieldShares::new(INTENDED_AT, &filler),
             of_key_byte: Box::new(std::array::from_fn(of_key_byte)),
@@ -91,6 +102,13 @@ impl RecordSums {
             sequence: Nearby::new(&self.sequence),
             intended: Nearby::new(&self.intended),
         }
+    }
+
+    /// The contribution of a filler whose CRC, XOR that of the template's filler, is `change`.
+    pub fn of_filler(&self, change: u32) -> Shares {
+        let [a, b, c, d] = change.to_le_bytes().map(usize::from);
+        let of = &self.of_filler_byte;
+        Shares::new(change, of[0][a] ^ of[1][b] ^ of[2][c] ^ of[3][d])
     }
 
     pub fn of_key(&self, key: &[u8; KEY_BYTES]) -> Shares {
@@ -116,6 +134,17 @@ pub struct BatchShares<'a> {
 impl BatchShares<'_> {
     pub fn of(&mut self, sequence: u64, intended_unix_ns: i64) -> Shares {
         self.sequence.of(sequence) ^ self.intended.of(intended_unix_ns as u64)
+    }
+
+    /// The `change` for `RecordSums::of_filler` of a `value` that was sent before. It is the part of
+    /// the stamp's checksum that the template, the sequence and the time do not explain.
+    pub fn filler_change(&mut self, value: &[u8], of_template: Shares) -> u32 {
+        let field = |at: usize| *value[at..].first_chunk().expect("a value has a stamp");
+        let sequence = u64::from_le_bytes(field(SEQUENCE_AT));
+        let intended_unix_ns = i64::from_le_bytes(field(INTENDED_AT));
+        let checksum = value[STAMP_CHECKED_BYTES..].first_chunk();
+        let checksum = u32::from_le_bytes(*checksum.expect("a value has a stamp"));
+        checksum ^ (of_template ^ self.of(sequence, intended_unix_ns)).own()
     }
 }
 

@@ -9,7 +9,7 @@ use crate::kafka::compression::Compression;
 use crate::load::consumer::group::MemberPlan;
 use crate::load::consumer::{PassesPlan, ReadPlan, ScanPlan};
 use crate::load::keys::KeyPlan;
-use crate::load::payload::PayloadPool;
+use crate::load::payload::{PayloadFile, PayloadPool};
 use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::frame::Acks;
@@ -78,7 +78,7 @@ impl LoadOrder {
                 .cloned()
                 .collect()
         }
-        (0..thread_group_count)
+        let mut orders: Vec<Self> = (0..thread_group_count)
             .map(|thread_group| Self {
                 producers: part(&self.producers, thread_group, thread_group_count),
                 consumers: part(&self.consumers, thread_group, thread_group_count),
@@ -90,7 +90,24 @@ impl LoadOrder {
                 },
                 ..self.clone()
             })
-            .collect()
+            .collect();
+        // Each process starts in another part of a payload file. Only the first ones have producers.
+        let sending_count = thread_group_count.min(self.producers.len());
+        for (thread_group, order) in orders.iter_mut().take(sending_count).enumerate() {
+            for file in order.payload_files() {
+                file.start_at(thread_group as f64 / sending_count as f64);
+            }
+        }
+        orders
+    }
+
+    /// The payload file of each class. All have the same bytes, because a run has one file.
+    pub fn payload_files(&mut self) -> impl Iterator<Item = &mut PayloadFile> {
+        let pools = self.settings.iter_mut();
+        pools.filter_map(|settings| match &mut settings.payloads {
+            PayloadPool::File(file) => Some(file),
+            PayloadPool::Random { .. } | PayloadPool::Text(_) => None,
+        })
     }
 }
 

@@ -27,6 +27,7 @@ use crate::load::consumer::{
 use crate::load::keys::Keys;
 use crate::load::live::{Live, Totals};
 use crate::load::load_stage::LoadStage;
+use crate::load::payload::PayloadFile;
 use crate::load::producer::lockstep::Lockstep;
 use crate::load::producer::{Producer, ProducerPlan, ProducerResult, Window};
 use crate::load::schedule::Schedule;
@@ -89,6 +90,7 @@ impl ThreadGroup {
     /// Connects every producer, and waits until all members have joined each consumer group. An unreachable broker is an error here, whereas
     /// during the load it is only counted in the results.
     pub fn gather(mut order: LoadOrder, clock: Clock) -> Result<Self, ClientError> {
+        order.payload_files().for_each(PayloadFile::rewind);
         let control = ThreadGroupControl::default();
         let key_plans = order.settings.iter().map(|settings| settings.keys);
         let keys: Vec<_> = key_plans

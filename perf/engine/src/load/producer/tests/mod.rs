@@ -1,6 +1,7 @@
 //! The producer against a fake broker on a real socket.
 
 mod mixed_sizes;
+mod payload_file;
 mod transactions;
 
 use std::sync::Arc;

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use super::client_cases::ClientCases;
 use super::error::MeasuredError;
 use super::reported::Reported;
-use super::text_report;
+use super::{one_broker_report, text_report};
+use crate::results::collection::one_broker::OneBroker;
 use crate::results::collection::{
     self, COMMITS, Collection, Contender, FULL_LOAD_CASES, REPRODUCE, UNIT_COSTS, UNIT_COSTS_CASE,
 };
@@ -25,8 +26,16 @@ pub enum Found {
 /// Reads the reports at `paths`. `case` selects a case (workload) of a report that has several.
 pub fn find(paths: &[PathBuf], case: Option<&str>) -> Result<Found, MeasuredError> {
     let (mut reports, mut warnings) = (Vec::new(), Vec::new());
-    let mut has_cases = false;
+    let (mut has_cases, mut known_limits) = (false, Vec::new());
     for path in paths {
+        if let Some(stored) = OneBroker::open(path)? {
+            let run = one_broker_report::read(&stored)?;
+            reports.push(run.report);
+            warnings.extend(run.warnings);
+            known_limits.push(run.limit);
+            continue;
+        }
+        check_script_report(path)?;
         let opened = Collection::open(path);
         if !opened
             .as_ref()
@@ -97,10 +106,44 @@ pub fn find(paths: &[PathBuf], case: Option<&str>) -> Result<Found, MeasuredErro
     if case.is_some() && !has_cases {
         return Err(MeasuredError::CaseWithoutSeries);
     }
-    Ok(Found::One(Reported {
-        warnings,
-        ..Reported::of(&reports)?
-    }))
+    let mut reported = Reported::of(&reports)?;
+    reported.warnings.splice(0..0, warnings);
+    for limit in known_limits {
+        limit.apply(&mut reported);
+    }
+    Ok(Found::One(reported))
+}
+
+/// Refuses the files of `scripts/reproduce` that would give a wrong plan or an unclear error.
+fn check_script_report(path: &Path) -> Result<(), MeasuredError> {
+    let nothing = |missing| MeasuredError::Nothing {
+        path: path.to_owned(),
+        missing,
+    };
+    if let Some(directory) = OneBroker::around(path) {
+        return Err(nothing(format!(
+            "its runs shared the brokers, so each counts the work of the others; use --from {}",
+            directory.join("report.json").display()
+        )));
+    }
+    let report = collection::script_report(path).unwrap_or_default();
+    let Some(reason) = report["partial"]
+        .as_str()
+        .filter(|_| report["schema"].is_null())
+    else {
+        return Ok(());
+    };
+    let directory = if path.is_dir() {
+        Some(path)
+    } else {
+        path.parent()
+    };
+    let full_load = directory.map(|directory| directory.join(FULL_LOAD_CASES));
+    let advice = full_load
+        .filter(|full_load| full_load.is_dir())
+        .map(|full_load| format!("; what it measured is in {}", full_load.display()));
+    let advice = advice.unwrap_or_default();
+    Err(nothing(format!("the run stopped early ({reason}){advice}")))
 }
 
 fn of_clients(clients: &ClientCases, case: Option<&str>) -> Result<Found, MeasuredError> {

@@ -3,6 +3,7 @@
 //! Every command that takes a report opens it here, so that all accept the same paths.
 
 mod files;
+pub mod one_broker;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -196,10 +197,15 @@ pub fn read(path: &Path) -> Result<StoredReport, StoredError> {
     StoredReport::parse(file, &text, &SCHEMAS)
 }
 
+/// The JSON of a report of any schema, including a benchmark script's own format.
+pub fn script_report(path: &Path) -> Option<Value> {
+    let text = files::read(&file_of(path)).ok()?;
+    corelog_base::checked_json::value(text.as_bytes()).ok()
+}
+
 /// The command line that is stored in a report of any schema, including a benchmark script's own format.
 pub fn command_line(path: &Path) -> Option<Vec<String>> {
-    let text = files::read(&file_of(path)).ok()?;
-    let report = corelog_base::checked_json::value(text.as_bytes()).ok()?;
+    let report = script_report(path)?;
     let argv: &Value = report.pointer("/provenance/argv").or(report.get("argv"))?;
     Vec::deserialize(argv).ok()
 }

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import html
 import json
 import os
 import pathlib
 import subprocess
 import sys
-import textwrap
 import time
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -30,8 +28,6 @@ SEGMENT_BYTES = 64 << 20
 PEER_VOLUME_BYTES = 4 << 30
 CACHE_BYTES = 256 << 20
 DISK_BYTES = 8e9
-# A rate counts as reached from this share of it on.
-KEPT_UP = 0.99
 # A resource counts as the limit from this use on. After a miss, the long run offers this share of what the probe reached.
 SATURATED = 0.9
 SETTINGS = ["auto.leader.rebalance.enable=false", "log.retention.check.interval.ms=250", "log.segment.delete.delay.ms=0"]
@@ -67,6 +63,9 @@ class Measured:
     machine_busy: float
     broker_cores: dict[int, float]
     problems: list[str]
+    # From the verdicts of the runs: why the offered rate cannot last, and the lowest rate of a topic that can.
+    unsustainable: list[str]
+    lasting_mb_per_s: float
 
     @property
     def total_mb_per_s(self) -> float:
@@ -75,7 +74,7 @@ class Measured:
     @property
     def share_mb_per_s(self) -> float:
         """The slowest part counts for all three, so that following cannot make up for leading."""
-        return len(SHARE) * min(self.consumed_mb_per_s, *self.acked_mb_per_s.values())
+        return len(SHARE) * min(self.lasting_mb_per_s, self.consumed_mb_per_s, *self.acked_mb_per_s.values())
 
 
 @contextlib.contextmanager
@@ -116,6 +115,7 @@ def measure(cluster: LocalCluster, topics: Sequence[Topic], mb_per_s: float | No
         if report["audit"]["outcome"] != "passed":
             problems.append(f"{out.name}: the audit of {topic.name} is {report['audit']['outcome']}")
     took_s = time.monotonic() - began
+    verdicts = {topic.name: step["sustainability"] for topic, step in zip(topics, steps)}
     return Measured(
         offered_mb_per_s=mb_per_s,
         seconds=seconds,
@@ -125,6 +125,8 @@ def measure(cluster: LocalCluster, topics: Sequence[Topic], mb_per_s: float | No
         machine_busy=steps[0]["cpu"]["machine"]["busy"],
         broker_cores={node: (procfs.cpu_seconds(pid) - cpu_before[node]) / took_s for node, pid in cluster.pids.items()},
         problems=problems,
+        unsustainable=[f"{name}: {reason['text']}" for name, verdict in verdicts.items() for reason in verdict["reasons"]],
+        lasting_mb_per_s=min(step["sustainability"]["sustainable_mb_per_s"] or step["acked_mb_per_s"] for step in steps),
     )
 
 
@@ -139,13 +141,14 @@ def limit_of(overloaded: Measured, unreplicated: Measured) -> str:
 
 def summarize(target: float, probe: Measured, steady: Measured, unreplicated: Measured) -> dict[str, str]:
     reached = steady.share_mb_per_s
-    is_met = reached >= KEPT_UP * target
+    is_met = steady.offered_mb_per_s == target and not steady.unsustainable
+    why = f" Not sustainable: {'; '.join(steady.unsustainable)}." if steady.unsustainable else ""
     parts = ", ".join(f"{name} {rate:.0f}" for name, rate in steady.acked_mb_per_s.items())
     answer = "Unknown, because an audit has failed" if steady.problems else "Yes" if is_met else "Not on this machine"
     return {
         "Question": f"Does one broker carry a share of {target:.0f} MB/s, with replication factor 3?",
         "Answer": f"{answer}: {reached:.0f} MB/s for {steady.seconds} s, which is {reached / target:.2f} of the share.",
-        "Parts": f"In MB/s: offered {steady.offered_mb_per_s:.0f}; {parts}; consumed {steady.consumed_mb_per_s:.0f}.",
+        "Parts": f"In MB/s: offered {steady.offered_mb_per_s:.0f}; {parts}; consumed {steady.consumed_mb_per_s:.0f}.{why}",
         "Probe": f"Offered the whole share for {probe.seconds} s, the broker took {probe.total_mb_per_s:.0f} MB/s.",
         "Without replication": f"{unreplicated.total_mb_per_s:.0f} MB/s from one producer, on the same disk and without a consumer. "
         f"The result is {reached / unreplicated.total_mb_per_s:.2f} of that.",
@@ -161,15 +164,15 @@ def write_report(out: pathlib.Path, target: float, runs: dict[str, Measured]) ->
         lines["FAILED"] = "; ".join(failures)
     report: dict[str, Any] = {"summary": lines, "share_mb_per_s": runs["steady"].share_mb_per_s, "failures": failures}
     results.write_json(out / "report.json", report | {"runs": {name: dataclasses.asdict(measured) for name, measured in runs.items()}})
-    text = "\n".join(textwrap.fill(f"{name}: {line}", 100, subsequent_indent="  ") for name, line in lines.items())
-    results.write_text(out / "report.txt", text)
-    paragraphs = "".join(f"<p><b>{name}:</b> {html.escape(line)}</p>" for name, line in lines.items())
-    (out / "report.html").write_text(f"<!doctype html><meta charset=utf-8><title>One broker's share</title>{paragraphs}\n")
-    print(text)
+
+
+def render(binary: pathlib.Path, out: pathlib.Path) -> bool:
+    """Writes the text and the page, and prints the text. Call it once report.json has its provenance."""
+    return subprocess.run([f"{binary}-perf", "render-one-broker", out], stdin=subprocess.DEVNULL, check=False).returncode == 0
 
 
 def reproduce(binary: pathlib.Path, data: pathlib.Path, out: pathlib.Path, target: float, seconds: int, base_port: int) -> bool:
-    """Writes the report, and returns whether all audits have passed. `target` is in MB/s."""
+    """Writes report.json, and returns whether all audits have passed. `target` is in MB/s."""
     cores = sorted(os.sched_getaffinity(0))
     # The load generators get as many cores as a broker. More shards than partitions would only fill the peers' memory with journals.
     shard_cores = cores[: min(PARTITIONS, max(1, len(cores) // 4))]

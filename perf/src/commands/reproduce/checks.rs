@@ -1,16 +1,15 @@
 //! Compares what was measured with what was offered and predicted.
 
 use super::full_load::report::FullLoadRun;
-use super::plan::{BATCH_BYTES, Plan, TopicPlan};
+use super::plan::{Plan, TopicPlan};
 use super::report::{BrokerLoad, ReproduceReport, TopicLoad, Window};
+use super::shortfall::shortfall;
 use crate::results::report::{AuditOutcome, number};
 
 const BYTES_DIFFERENCE_MAX: f64 = 0.05;
 const CPU_DIFFERENCE_MAX: f64 = 0.15;
 /// The lowest accepted rate at which a restarted broker catches up, as a fraction of the predicted rate. There is no upper limit.
 const CATCH_UP_SHARE_MIN: f64 = 0.7;
-/// The cluster has kept up if it acknowledged and delivered at least this fraction of the offered rate.
-const KEPT_UP_SHARE_MIN: f64 = 0.98;
 /// The highest accepted ack latency. It detects a stall that the cluster recovers from, which would not show in the mean rate.
 const ACK_LATENCY_MS_MAX: f64 = 8000.0;
 
@@ -202,20 +201,15 @@ fn full_load_doubts(run: &FullLoadRun) -> Vec<String> {
 /// The failures of one topic's load. If the load ended early (`is_partial`), its rate is not checked, but lost or failed records still count.
 fn load_failures(plan: &TopicPlan, load: &TopicLoad, is_partial: bool) -> Vec<String> {
     let topic = plan.label;
-    // Allow for each producer's last batch, which is still being filled when the load ends.
-    let filling_mb_per_s = (u64::from(plan.producers) * BATCH_BYTES) as f64 / 1e6 / load.seconds;
     let mut failures = Vec::from_iter(audit_failure(topic, load.audit.outcome));
-    let (reached, failed_count) = (
-        load.acked_mb_per_s.min(load.consumed_mb_per_s),
-        load.failed_records(),
-    );
-    if failed_count > 0
-        || (!is_partial && reached + filling_mb_per_s < KEPT_UP_SHARE_MIN * load.offered_mb_per_s)
-    {
+    if let Some(reason) = shortfall(&load.sustainability).filter(|_| !is_partial) {
         failures.push(format!(
-            "The cluster DID NOT KEEP UP with {topic}: {} of {} MB/s, {failed_count} records failed.",
-            number(reached),
-            number(load.offered_mb_per_s)
+            "The cluster DID NOT KEEP UP with {topic}: {reason}."
+        ));
+    }
+    if let failed_count @ 1.. = load.failed_records() {
+        failures.push(format!(
+            "The cluster DID NOT KEEP UP with {topic}: {failed_count} records failed."
         ));
     }
     if let Some(latency) = load

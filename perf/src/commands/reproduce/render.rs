@@ -49,8 +49,15 @@ fn command_lines(report: &ReproduceReport) -> impl Iterator<Item = String> {
     lines.map(|argv| argv.join(" "))
 }
 
+fn advice(verdict: &Verdict) -> Option<String> {
+    let premise = format!("If a broker writes {}", rate(REFERENCE_BROKER_BYTES_PER_S));
+    Some(verdict.brokers?.sentence(&premise))
+}
+
 fn answer(verdict: &Verdict, columns: Columns) -> String {
-    format!("{}\n{}", verdict.question, columns.fit(&verdict.summary))
+    let advice = advice(verdict).map_or_else(String::new, |advice| columns.fit(&advice));
+    let summary = columns.fit(&verdict.summary);
+    format!("{}\n{summary}{advice}", verdict.question)
 }
 
 fn findings(report: &ReproduceReport, columns: Columns) -> String {
@@ -101,6 +108,7 @@ pub fn page(report: &ReproduceReport) -> String {
     let body = html! {
         (page::answer(&report.verdict.summary))
         @for failure in &report.failures { p class="bad" { (failure) } }
+        @if let Some(advice) = advice(&report.verdict) { p { (advice) } }
         (opening_chart(report))
         @for (title, items) in lists(&report.verdict) {
             h2 { (title) }

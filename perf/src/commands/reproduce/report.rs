@@ -8,9 +8,10 @@ use serde_json::Value;
 use super::costs::UnitCosts;
 use super::full_load::report::FullLoad;
 use super::plan::Plan;
+use super::sizings::Advice;
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::provenance::{BrokerMachine, Machine, Tool, unix_ms_now};
-use crate::results::report::{AuditReport, Report, WorkerReport};
+use crate::results::report::{AuditReport, Report, Sustainability, WorkerReport};
 
 const SCHEMA: &str = "corelog-perf-reproduce";
 const SCHEMA_VERSION: u32 = 1;
@@ -60,6 +61,8 @@ pub struct Verdict {
     pub answer: Answer,
     /// The verdict in words, for the top of the report.
     pub summary: String,
+    /// The brokers that the reference estimate needs.
+    pub brokers: Option<Advice>,
     pub measured: Vec<String>,
     pub extrapolated: Vec<String>,
     pub not_measured: Vec<String>,
@@ -157,6 +160,7 @@ pub struct TopicLoad {
     pub offered_mb_per_s: f64,
     pub acked_mb_per_s: f64,
     pub consumed_mb_per_s: f64,
+    pub sustainability: Sustainability,
     pub errors: BTreeMap<String, u64>,
     pub resent: BTreeMap<String, u64>,
     pub unsent_records: u64,
@@ -220,6 +224,7 @@ impl TopicLoad {
             offered_mb_per_s: step.offered_mb_per_s?,
             acked_mb_per_s: step.acked_mb_per_s,
             consumed_mb_per_s: step.consumed_mb_per_s,
+            sustainability: step.sustainability.clone(),
             errors: step.errors.clone(),
             resent: step.resent.clone(),
             unsent_records: step.unsent_records,

@@ -11,6 +11,7 @@ use super::report::{
     BrokerLoad, BrokerLoads, CatchUp, Phase, REFERENCE_DISK, ReproduceReport, Window,
 };
 use super::section::{MISSED, Section};
+use super::sizings::Advice;
 use super::units::{amount, audit_outcome, bytes, rate};
 use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
@@ -295,27 +296,21 @@ fn estimate(
 
 fn sizings(report: &ReproduceReport) -> Section<'static> {
     let text = "Calculated by corelog-perf size for 1 GB/s with the measured costs, on brokers with 350 TB of disk, 1 GB/s of network, 16 \
-                cores and 64 GB, and with --racks 1. Three racks, the default of size, round each count up to a multiple of three. \
-                The reference estimate uses the full bandwidth of six disks, so any write overhead or uneven \
-                placement requires more brokers. The measured disk rate is too low if the load generator was the limit. Costs from nearly idle brokers overstate the \
-                CPU that busy ones need.";
-    let heading = [
-        "",
-        "disk",
-        "at 100 %",
-        "one lost",
-        "at 70 %",
-        "at 70 %, one lost",
-        "total cores",
-        "limit",
-    ];
+                cores and 64 GB, in three equal racks. The reference estimate uses the full bandwidth of six disks, so any write overhead \
+                raises its lower bound. The measured disk rate is too low if the load generator was the limit. Costs from nearly idle \
+                brokers overstate the CPU that busy ones need.";
+    let heading = ["", "disk", "lower bound", "to buy", "total cores", "limit"];
     let mut section = Section::new("Brokers needed at full scale", text, &heading);
+    let counts = |advice: Option<Advice>| {
+        let counts = advice
+            .into_iter()
+            .flat_map(|advice| [advice.lower_bound, advice.to_buy]);
+        counts.map(|count| count.to_string())
+    };
+    let disk = std::iter::once(rate(REFERENCE_BROKER_BYTES_PER_S));
     section.row(
         "reference estimate",
-        [
-            rate(REFERENCE_BROKER_BYTES_PER_S),
-            amount(REFERENCE_BROKERS),
-        ],
+        disk.chain(counts(report.verdict.brokers)),
     );
     let cell = |value: &Value, show: fn(f64) -> String| {
         value.as_f64().map_or_else(|| "-".to_owned(), show)
@@ -325,9 +320,8 @@ fn sizings(report: &ReproduceReport) -> Section<'static> {
         let cpu = constraints
             .find(|constraint| constraint["resource"] == "cpu")
             .unwrap_or(&Value::Null);
-        let counts = ["at_full", "one_lost", "at_headroom", "at_headroom_one_lost"];
         let mut cells = vec![cell(&sizing["broker"]["disk_bytes_per_s"]["value"], rate)];
-        cells.extend(counts.map(|count| cell(&sizing["brokers"][count], amount)));
+        cells.extend(counts(Advice::of(sizing)));
         cells.push(cell(&cpu["cluster_needs"], amount));
         cells.push(sizing["binding"].as_str().unwrap_or("-").replace('_', " "));
         section.row(

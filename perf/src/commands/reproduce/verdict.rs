@@ -5,6 +5,7 @@ use super::full_load::plan::{Batches, RETENTION_BYTES};
 use super::full_load::report::{BrokerUse, FullLoad, FullLoadRun};
 use super::plan::{BATCH_BYTES, REFERENCE_BROKER_BYTES_PER_S, REFERENCE_BROKERS, full_bytes_per_s};
 use super::report::{Answer, BrokerLoad, Phase, ReproduceReport, Verdict};
+use super::sizings;
 use super::units::{amount, percent, rate};
 use crate::output::plural::counted;
 use crate::results::report::{AuditOutcome, LimitKind};
@@ -32,6 +33,7 @@ pub fn of(report: &ReproduceReport) -> Verdict {
         question: QUESTION,
         answer,
         summary,
+        brokers: sizings::reference_advice(),
         ..Verdict::default()
     };
     if let Some(full_load) = &report.full_load {
@@ -177,18 +179,13 @@ fn add_full_load(verdict: &mut Verdict, full_load: &FullLoad) {
         }
     }
     let counts = full_load.runs.iter().filter_map(|run| {
-        let (sized, batches) = (run.sized?, run.batches.name());
-        let (least, safe) = (sized.at_full, sized.at_headroom_one_lost);
-        Some(format!(
-            "{least} brokers with {batches} ({safe} with a reserve)"
-        ))
+        let to_buy = run.sized?.to_buy?;
+        Some(format!("{to_buy} with {}", run.batches.name()))
     });
     let counts = listed(counts);
     if !counts.is_empty() {
         verdict.extrapolated.push(format!(
-            "With the measured write overhead, disks that write no more than {} need {counts}. The reserve keeps disks at 70 % after the \
-             loss of a broker. These counts are those of `size --racks 1`: with its default of three racks, `size` rounds them up to a \
-             multiple of three.",
+            "With the measured write overhead and disks that write {}, the brokers to buy are {counts}.",
             rate(REFERENCE_BROKER_BYTES_PER_S)
         ));
     }
@@ -199,6 +196,13 @@ fn measurement(run: &FullLoadRun) -> String {
         Some(limit) if limit.kind != LimitKind::Offer => format!(" The limit was {limit}."),
         _ => String::new(),
     };
+    let reason = run
+        .sustainability
+        .as_ref()
+        .and_then(super::shortfall::shortfall);
+    let reason = reason.map_or_else(String::new, |reason| {
+        format!(" The full load is not sustainable: {reason}.")
+    });
     let audit = run.audit;
     let checked = match audit.outcome {
         AuditOutcome::Passed => format!(
@@ -209,7 +213,7 @@ fn measurement(run: &FullLoadRun) -> String {
         AuditOutcome::NotRun | AuditOutcome::Incomplete => "The audit did not finish.".to_owned(),
     };
     format!(
-        "With {}: {} for {:.0} s, which is {}.{limit} One broker used {}. {checked}",
+        "With {}: {} for {:.0} s, and {} of the full load can last.{reason}{limit} One broker used {}. {checked}",
         run.batches.name(),
         rate(run.acked_bytes_per_s.min(run.consumed_bytes_per_s)),
         run.seconds,

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::super::plan::{REFERENCE_BROKER_BYTES_PER_S, REFERENCE_BROKERS, REFERENCE_BYTES_PER_S};
+use super::super::shortfall::shortfall;
 use super::plan::Batches;
 use crate::kafka::client::failure::Failure;
 use crate::probe::cpu::CpuUse;
-use crate::results::report::{AuditOutcome, Limit, Report, StepReport};
+use crate::results::report::{AuditOutcome, Limit, Report, StepReport, Sustainability};
 
-/// A run counts as having sustained the full load if it reached this fraction of the offered rate. The margin allows for records that are in
-/// flight when the measurement starts or ends.
+/// A run of an older report has no verdict. It has kept up if it reached this share of its rate.
 const CARRIED_SHARE_MIN: f64 = 0.99;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -29,8 +29,10 @@ pub struct FullLoadRun {
     pub seconds: f64,
     pub acked_bytes_per_s: f64,
     pub consumed_bytes_per_s: f64,
-    /// The fraction of the offered rate that was both acknowledged and consumed. At most 1.
+    /// The fraction of the offered rate that was acknowledged and consumed, and can last. At most 1.
     pub share: f64,
+    /// None in older reports.
+    pub sustainability: Option<Sustainability>,
     pub request_bytes: f64,
     pub ack_p99_ms: Option<f64>,
     pub failed_records: u64,
@@ -65,6 +67,8 @@ pub struct BrokerUse {
 pub struct BrokerCounts {
     pub at_full: u64,
     pub at_headroom_one_lost: u64,
+    /// What `size` recommends in three racks. The other counts are for one rack. None in older reports.
+    pub to_buy: Option<u64>,
 }
 
 impl FullLoadRun {
@@ -77,7 +81,7 @@ impl FullLoadRun {
             let brokers = step.cpu.brokers.iter().flat_map(|broker| &broker.used);
             brokers.map(read).fold(0.0, f64::max) / step.seconds
         };
-        let reached_mb_per_s = step.acked_mb_per_s.min(step.consumed_mb_per_s);
+        let reached_mb_per_s = step.lasting_mb_per_s().min(step.consumed_mb_per_s);
         let findings = report.audit.findings.clone().unwrap_or_default();
         Some(Self {
             batches,
@@ -85,6 +89,7 @@ impl FullLoadRun {
             acked_bytes_per_s: 1e6 * step.acked_mb_per_s,
             consumed_bytes_per_s: 1e6 * step.consumed_mb_per_s,
             share: (reached_mb_per_s / step.offered_mb_per_s?).min(1.0),
+            sustainability: Some(step.sustainability.clone()),
             request_bytes: 1e6 * step.wire_mb_per_s / step.produce_requests_per_s.max(1e-9),
             ack_p99_ms: step.publish_latency.map(|latency| latency.p99_ms),
             failed_records: failed_records(step),
@@ -112,7 +117,10 @@ impl FullLoadRun {
     }
 
     pub fn has_reached_rate(&self) -> bool {
-        self.share >= CARRIED_SHARE_MIN
+        match &self.sustainability {
+            Some(verdict) => shortfall(verdict).is_none(),
+            None => self.share >= CARRIED_SHARE_MIN,
+        }
     }
 
     pub fn is_carried(&self) -> bool {

@@ -15,7 +15,7 @@ use super::{checks, loads, render, sizings};
 use crate::commands::unit_costs::ReplicaCost;
 use crate::output::columns::Columns;
 use crate::probe::broker_metrics::BrokerMachine;
-use crate::results::report::{AuditOutcome, sample};
+use crate::results::report::{AuditOutcome, Sustainability, sample};
 
 #[derive(Parser)]
 struct CommandLine {
@@ -105,6 +105,11 @@ fn perfect_report() -> ReproduceReport {
         ..costs()
     });
     report
+}
+
+fn unsustainable(kind: &str) -> Sustainability {
+    let verdict = serde_json::json!({"reasons": [{"kind": kind, "text": "it fell behind"}]});
+    serde_json::from_value(verdict).unwrap()
 }
 
 /// One machine per entry of `racks`, with node ids from 1. An empty string means that the machine has no rack.
@@ -198,7 +203,7 @@ fn a_loss_a_backlog_a_stall_and_wrong_bytes_fail_but_cpu_only_warns() {
         logs(report).audit.outcome = AuditOutcome::Failed
     });
     fails_with("DID NOT KEEP UP", |report| {
-        logs(report).acked_mb_per_s *= 0.9
+        logs(report).sustainability = unsustainable("producers_behind")
     });
     fails_with("DID NOT KEEP UP", |report| logs(report).unsent_records = 1);
     fails_with("waited 11000 ms", |report| {
@@ -209,6 +214,9 @@ fn a_loss_a_backlog_a_stall_and_wrong_bytes_fail_but_cpu_only_warns() {
     fails_with("PARTIAL: interrupted", |report| {
         report.partial = Some("interrupted".to_owned())
     });
+    let (failures, _) =
+        judged(|report| logs(report).sustainability = unsustainable("replication_behind"));
+    assert!(failures.is_empty(), "the kills shrink the ISR");
     let (failures, doubts) = judged(|report| broker(report).cpu *= 1.2);
     assert!(failures.is_empty() && doubts.contains("CPU"));
 }

@@ -8,7 +8,7 @@ use super::super::full_load::report::{Audit, BrokerUse, FullLoad, FullLoadRun};
 use super::super::plan::Plan;
 use super::super::report::{Answer, ReproduceReport};
 use super::super::{checks, render, sizings, verdict};
-use super::{parse, perfect_report};
+use super::{parse, perfect_report, unsustainable};
 use crate::output::columns::Columns;
 use crate::results::report::{AuditOutcome, sample, write_json};
 
@@ -29,6 +29,7 @@ fn run(batches: Batches, brokers: usize, share: f64) -> FullLoadRun {
         acked_bytes_per_s: bytes_per_s,
         consumed_bytes_per_s: bytes_per_s,
         share,
+        sustainability: None,
         request_bytes: 16_000.0,
         ack_p99_ms: Some(9.0),
         failed_records: 0,
@@ -161,11 +162,24 @@ fn a_run_that_lost_failed_or_left_out_records_is_no_yes() {
     assert_eq!(unverified, (Answer::NotReached, 0));
 
     let mut behind = prediction_check(6, 1e9);
-    behind.loads.get_mut("logs").unwrap().consumed_mb_per_s = 0.0;
+    behind.loads.get_mut("logs").unwrap().sustainability = unsustainable("consumers_behind");
     assert_eq!(verdict::of(&behind).answer, Answer::NotReached);
     let mut partial = full_load(3, [1.0, 1.0]);
     partial.partial = Some("interrupted".to_owned());
     assert_eq!(verdict::of(&partial).answer, Answer::Incomplete);
+}
+
+#[test]
+fn a_full_load_is_carried_only_if_its_run_is_sustainable() {
+    let mut report = full_load(3, [1.0, 0.985]);
+    let runs = &mut report.full_load.as_mut().unwrap().runs;
+    runs[0].sustainability = Some(unsustainable("rate_dropped"));
+    runs[1].sustainability = Some(crate::results::report::Sustainability::at(492.0));
+    assert_eq!(
+        Vec::from_iter(runs.iter().map(FullLoadRun::is_carried)),
+        [false, true]
+    );
+    assert!(verdict::of(&report).measured[1].contains("not sustainable: it fell behind"));
 }
 
 #[test]
@@ -224,6 +238,25 @@ fn write_overhead_makes_six_disks_of_500_mb_per_s_too_few() {
     let at_full = |factor| sizings::broker_counts(factor).unwrap().at_full;
     assert_eq!([1.0, write_factor, 2.1].map(at_full), [6, 7, 13]);
     assert_eq!(run(Batches::Large, 3, 0.0).write_factor(3), None);
+}
+
+#[test]
+fn the_report_leads_with_the_lower_bound_and_the_count_to_buy() {
+    let mut report = full_load(3, [1.0, 1.0]);
+    let runs = &mut report.full_load.as_mut().unwrap().runs;
+    runs[0].sized = sizings::broker_counts(1.04).ok();
+    runs[1].sized = sizings::broker_counts(2.1).ok();
+    let report = judged(report);
+    let text = render::text(&report, Columns::WIDE);
+    let opening = Vec::from_iter(text.split("\n\n").next().unwrap().split_whitespace()).join(" ");
+    for form in [opening, render::page(&report)] {
+        assert!(form.contains("at least 6 brokers. Buy 9,"), "{form}");
+    }
+    let measured = report.verdict.extrapolated.join(" ");
+    assert!(
+        measured.contains("9 with large batches and 18 with"),
+        "{measured}"
+    );
 }
 
 #[test]

@@ -5,6 +5,7 @@ use serde::Serialize;
 use crate::cpu::{CPU_UNITS_PER_CORE, UnitCosts};
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
+use crate::volume::Offer;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerCapacity {
@@ -16,7 +17,7 @@ pub struct BrokerCapacity {
     pub disk_read_bytes_per_s: Option<Sourced<u64>>,
     /// None: unlimited.
     pub disk_iops: Option<Sourced<u64>>,
-    /// The disk space. It may be None only if the user gives `--brokers` and asks for the highest ingest rate.
+    /// The disk space. None: unknown, so it limits nothing.
     pub disk_bytes: Option<Sourced<u64>>,
     /// The highest rate at which a benchmarked broker stored data, as leader and follower together.
     pub stored_bytes_per_s_max: Option<Sourced<u64>>,
@@ -45,6 +46,10 @@ pub struct BrokerCapacity {
     /// The bytes sent to one follower per MB of compressed payload.
     pub wire_bytes_per_mb: Sourced<u64>,
     pub cost: UnitCosts,
+    /// The prices of a machine type from a list. The disk amounts that it sells by the unit are
+    /// upper bounds until a plan has sized them.
+    #[serde(skip)]
+    pub offer: Option<Offer>,
 }
 
 impl BrokerCapacity {
@@ -79,7 +84,7 @@ impl BrokerCapacity {
             Resource::DiskReads => self.disk_read_bytes_per_s.as_ref()?,
             Resource::DiskIops => self.disk_iops.as_ref()?,
             Resource::BrokerThroughput => self.stored_bytes_per_s_max.as_ref()?,
-            Resource::ReplicationFactor => return None,
+            Resource::ReplicationFactor | Resource::RebuildTime => return None,
         };
         Some(&amount.source)
     }

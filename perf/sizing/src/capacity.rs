@@ -9,7 +9,7 @@ use crate::constraint::Constraint;
 use crate::demand::{Demand, INGEST_BYTES_PER_S_MAX, TIME_S_MAX};
 use crate::plan::{Planner, Target, highest};
 use crate::resource::Resource;
-use crate::spread::Spread;
+use crate::spread::{Failure, Spread};
 
 /// A higher partition count is preferred, because it spreads more reliably, even if it lowers the highest ingest rate by up to this fraction.
 const INGEST_TOLERANCE: f64 = 0.001;
@@ -33,7 +33,7 @@ pub struct Carried {
     /// The highest ingest rate if disk space were unlimited.
     pub throughput_bytes_per_s_max: u64,
     /// The longest retention at the `--ingest` rate, or at the highest ingest rate if that flag is not set. With tiered storage, it is the
-    /// local retention. None if the disk size is unknown.
+    /// local retention. None without a disk size or a rebuild deadline.
     pub retention_s_max: Option<u64>,
 }
 
@@ -73,6 +73,13 @@ pub fn highest_ingest(
     cluster.highest_ingest(target, cluster.counts_space())
 }
 
+/// The longest retention at the ingest rate of `demand`. None without a disk size or a rebuild
+/// deadline.
+pub fn longest_retention(planner: &Planner<'_>, spread: &Spread, target: Target) -> Option<u64> {
+    let cluster = Cluster::new(planner.demand, planner.broker, spread);
+    cluster.longest_retention(target, planner.demand.ingest_bytes_per_s.value)
+}
+
 struct Cluster<'a> {
     demand: Demand,
     broker: &'a BrokerCapacity,
@@ -88,10 +95,10 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Whether disk space limits the ingest rate. It does not if the user gave neither an ingest rate nor a retention: the model then finds the
-    /// highest rate first, and computes the retention that fits the disks.
+    /// Whether the retention limits the ingest rate, through the disk space or a rebuild deadline.
     fn counts_space(&self) -> bool {
-        self.broker.disk_bytes.is_some() && self.demand.has_fixed_retention()
+        let has_limit = self.broker.disk_bytes.is_some() || self.demand.rebuild_s_max.is_some();
+        has_limit && self.demand.has_fixed_retention()
     }
 
     fn constraints(
@@ -103,8 +110,8 @@ impl<'a> Cluster<'a> {
         let mut demand = self.demand.clone();
         demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
         let mut constraints =
-            Constraint::all(&demand, self.broker, self.spread.held_after(target.failure));
-        constraints.retain(|limit| counts_space || limit.resource != Resource::DiskSpace);
+            Constraint::of_cluster(&demand, self.broker, self.spread, target.failure);
+        constraints.retain(|limit| counts_space || !limit.resource.grows_with_retention());
         constraints
     }
 
@@ -115,14 +122,19 @@ impl<'a> Cluster<'a> {
     }
 
     fn longest_retention(&self, target: Target, ingest_bytes_per_s: u64) -> Option<u64> {
-        self.broker.disk_bytes.as_ref()?;
-        Some(highest(TIME_S_MAX, |retention_s| {
+        let limits = |retention_s| {
             let mut demand = self.demand.clone();
             demand.ingest_bytes_per_s.value = ingest_bytes_per_s;
             demand.set_local_retention(retention_s);
-            let space = Constraint::disk_space(&demand, self.broker);
-            target.is_met(space.as_slice(), self.spread)
-        }))
+            let mut limits = Vec::from_iter(Constraint::disk_space(&demand, self.broker));
+            // With tiered storage, a rebuild does not depend on the local retention.
+            if target.failure != Failure::None && demand.tiering.is_none() {
+                limits.extend(Constraint::rebuild_time(&demand, self.broker, self.spread));
+            }
+            limits
+        };
+        let fits = |retention_s| target.is_met(&limits(retention_s), self.spread);
+        (!limits(1).is_empty()).then(|| highest(TIME_S_MAX, fits))
     }
 
     fn carried(&self, target: Target) -> Carried {

@@ -9,6 +9,7 @@ use crate::cpu_curve::CpuCurve;
 use crate::demand::Demand;
 use crate::disk_writes::{DiskWrites, in_large_operations};
 use crate::fan_out::cpu_needs;
+use crate::rebuild;
 use crate::resource::Resource;
 use crate::skew::Skew;
 use crate::source::Sourced;
@@ -95,6 +96,38 @@ impl Constraint {
         let (needs, has) = ([demand.disk_bytes(); 2], broker.disk_bytes.as_ref()?.value);
         let space = Self::new(Resource::DiskSpace, demand, needs, has).on_disks_of(broker);
         Some(space.with_skew(topic_shares::skew(demand, Resource::DiskSpace), demand))
+    }
+
+    /// The deadline for a rebuild, if there is one. The needs are scaled so that the fullest broker
+    /// of `spread` gets its rebuild time, so the constraint holds for no other spread.
+    pub(crate) fn rebuild_time(
+        demand: &Demand,
+        broker: &BrokerCapacity,
+        spread: &Spread,
+    ) -> Option<Self> {
+        let deadline_us = demand.rebuild_s_max.as_ref()?.value * 1_000_000;
+        let time_s = rebuild::of(demand, broker, spread).seconds_beside_new_writes;
+        let needs = (time_s.unwrap_or(f64::INFINITY) * 1e6 / spread.held_max()) as u128;
+        Some(Self::new(
+            Resource::RebuildTime,
+            demand,
+            [needs; 2],
+            deadline_us,
+        ))
+    }
+
+    /// All that limits the brokers of `spread`, if they must survive the failure `worst`.
+    pub(crate) fn of_cluster(
+        demand: &Demand,
+        broker: &BrokerCapacity,
+        spread: &Spread,
+        worst: Failure,
+    ) -> Vec<Self> {
+        let mut all = Self::all(demand, broker, spread.held_after(worst));
+        if worst != Failure::None {
+            all.extend(Self::rebuild_time(demand, broker, spread));
+        }
+        all
     }
 
     /// One constraint for each resource whose amount per broker is known. The fullest broker holds
@@ -260,8 +293,10 @@ pub struct ConstraintReport {
     pub utilisation_one_lost: Option<f64>,
     /// The utilization after the loss of a rack or of a broker, whichever is worse.
     pub utilisation_rack_lost: Option<f64>,
-    /// The utilization after the other brokers have taken over a lost broker's replicas, even if the plan does not assume that they do.
-    /// None if they cannot take them over.
+    /// The utilization after the loss of several brokers. None if the plan allows for only one.
+    pub utilisation_brokers_lost: Option<f64>,
+    /// The utilization after the other brokers have taken over the lost brokers' replicas, even if
+    /// the plan does not assume that they do. None if they cannot take them over.
     pub utilisation_healed: Option<f64>,
     #[serde(skip)]
     pub shown: Shown,
@@ -275,6 +310,16 @@ pub struct Shown {
 }
 
 impl ConstraintReport {
+    /// The utilization after the worst failure that the plan allows for. None for a single broker.
+    pub fn utilisation_after_failure(&self) -> Option<f64> {
+        let all = [
+            self.utilisation_one_lost,
+            self.utilisation_rack_lost,
+            self.utilisation_brokers_lost,
+        ];
+        all.into_iter().flatten().reduce(f64::max)
+    }
+
     pub fn at(
         constraint: &Constraint,
         spread: &Spread,
@@ -306,8 +351,10 @@ impl ConstraintReport {
                 .shape
                 .survives_rack_loss()
                 .then(|| after(Failure::Rack)),
+            utilisation_brokers_lost: (spread.shape.lost_broker_count > 1)
+                .then(|| constraint.utilisation(&spread.without_rack_loss(), Failure::Brokers)),
             utilisation_healed: healed
-                .map(|(constraint, healed)| constraint.utilisation(healed, Failure::Broker)),
+                .map(|(constraint, healed)| constraint.utilisation(healed, Failure::Brokers)),
             shown: Shown {
                 cluster_needs: resource.amount(cluster_needs as f64),
                 broker_has: resource.amount(broker_has as f64),

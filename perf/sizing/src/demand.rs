@@ -65,6 +65,10 @@ pub struct Demand {
     pub framing_factor: Sourced<f64>,
     pub write_path: Sourced<WritePath>,
     pub lost_broker: Sourced<LostBroker>,
+    /// How many brokers may be lost at the same time. Above 1, it is below the replication factor.
+    pub lost_broker_count: Sourced<u64>,
+    /// The deadline for rebuilding a lost broker while it also takes new writes.
+    pub rebuild_s_max: Option<Sourced<u64>>,
     /// The replication factor.
     #[serde(rename = "copies")]
     pub replication_factor: Sourced<u64>,
@@ -223,7 +227,15 @@ impl Demand {
         }
     }
 
-    /// Whether the retention is an input. If not, it is computed as the longest that the disks of `--brokers` can hold.
+    /// Whether the time on disk is only the default, which neither a flag nor a capture asks for.
+    pub fn has_assumed_retention(&self) -> bool {
+        self.retention_s.source == Source::Default
+            && self.tiering.is_none()
+            && self.topics.is_none()
+    }
+
+    /// Whether the retention limits the ingest. If neither is an input, the model finds the highest
+    /// ingest first, and then the retention that fits.
     pub fn has_fixed_retention(&self) -> bool {
         self.has_ingest() || self.retention_s.source == Source::Flag || self.tiering.is_some()
     }

@@ -1,14 +1,12 @@
 //! The size of a cluster: the broker count, the limiting resource, and the consequences for broker rebuilds, partitions and segments.
 
-use std::rc::Rc;
-
 use corelog_perf_engine::input::quantity::Percent;
 use corelog_perf_engine::plural::counted;
 use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
 use crate::bucket::Bucket;
-use crate::capacity::{self, Capacity};
+use crate::capacity::Capacity;
 use crate::consequences::{Cache, ConsumerGroup, DatabaseModel, Rebuild};
 use crate::constraint::{BrokerCounts, Constraint, ConstraintReport};
 use crate::cores::Cores;
@@ -17,14 +15,15 @@ use crate::demand::{Demand, LostBroker};
 use crate::disk_writes::DiskWrites;
 use crate::disks::Disks;
 use crate::measured::Measured;
-use crate::notation;
+use crate::notation::bytes;
 use crate::plan::{Placements, Planner, Target};
-use crate::remedy::{Obstacle, with_more_partitions};
+use crate::remedy::{self, Obstacle, with_more_partitions};
 use crate::resource::Resource;
+use crate::solved::{Solution, Solved, brokers_to_buy};
 use crate::source::{Source, Sourced};
-use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
+use crate::spread::{Failure, Shape, Spread};
 use crate::topic_shares::{self, TopicShare};
-use crate::warnings;
+use crate::{rebuild, shortfall, warnings};
 
 pub const SCHEMA: &str = "corelog-perf-sizing";
 pub const SCHEMA_VERSION: u32 = 1;
@@ -63,6 +62,12 @@ pub struct Estimate {
     pub topics: Vec<TopicShare>,
     #[serde(skip)]
     pub(crate) placements: Placements,
+    /// `broker` before its disk was sized to the load.
+    #[serde(skip)]
+    pub(crate) limits: BrokerCapacity,
+    /// Whether no broker count meets the target.
+    #[serde(skip)]
+    pub has_obstacle: bool,
 }
 
 /// The main result: the cluster to build, or why no cluster can carry the load.
@@ -74,6 +79,9 @@ pub struct Answer {
     pub limited_by: Resource,
     /// The fewest brokers for the load, even if that exceeds the largest possible cluster.
     pub brokers_needed: u64,
+    /// The fewest brokers without any reserve: at 100 % utilization, with all brokers up.
+    pub brokers_lower_bound: u64,
+    pub solved: Solved,
     /// Whether the broker counts include spare capacity to reassign a lost broker's replicas to the other brokers.
     pub lost_broker: LostBroker,
     /// None if a lost broker's replicas cannot be reassigned: the cluster has no spare broker, or a replication factor of 1.
@@ -110,13 +118,10 @@ impl Healed {
     /// Evaluates `healed`, the placement after a lost broker's replicas are reassigned. `needed` is the plan's broker count. If the plan already
     /// allows for that reassignment, `needed` is reused as `brokers_needed` instead of searching again.
     fn of(planner: &Planner<'_>, healed: &Spread, target: Target, needed: u64) -> Self {
-        let constraints = planner.constraints(healed, target);
-        let after_loss = Target {
-            failure: Failure::Broker,
-            ..target
-        };
-        let (tightest, _) = after_loss.tightest(&constraints, healed);
-        let is_within_limits = after_loss.is_met(&constraints, healed);
+        let mut constraints = planner.constraints(healed, target);
+        constraints.retain(|constraint| constraint.resource != Resource::RebuildTime);
+        let (tightest, _) = target.tightest(&constraints, healed);
+        let is_within_limits = target.is_met(&constraints, healed);
         let is_known = planner.demand.lost_broker.value == LostBroker::Heal
             || is_within_limits && healed.shape.brokers == needed;
         let search = || {
@@ -126,7 +131,7 @@ impl Healed {
         };
         Self {
             limited_by: tightest.resource,
-            utilisation: tightest.utilisation(healed, Failure::Broker),
+            utilisation: tightest.utilisation(healed, target.failure),
             is_within_limits,
             brokers_needed: if is_known { needed } else { search() },
         }
@@ -135,42 +140,56 @@ impl Healed {
 
 impl Estimate {
     /// Evaluates a cluster of `brokers` brokers. If that is None, finds the smallest cluster that stays within `utilisation_max` even after the
-    /// loss of a broker or a rack.
+    /// loss of a broker or a rack. It first [solves](crate::solved) for missing inputs.
     pub fn of(
-        mut demand: Demand,
-        mut broker: BrokerCapacity,
+        demand: Demand,
+        broker: BrokerCapacity,
         utilisation_max: Percent,
         brokers: Option<u64>,
         measured: &Measured,
     ) -> Self {
         let target = Target::planned(utilisation_max);
-        let given = brokers.map(|brokers| given_cluster(&mut demand, &broker, brokers, target));
+        let Solution {
+            demand,
+            mut broker,
+            limits,
+            solved,
+            spread,
+            capacity,
+        } = Solution::of(demand, broker, brokers, target);
         let planner = Planner::new(&demand, &broker);
         let needed = Needed::of(&planner, target, !measured.is_other_product);
-        let (spread, capacity, source) = match given {
-            Some((spread, capacity)) => (spread, Some(capacity), Source::Flag),
-            None => (
-                planner.layout(needed.brokers, target),
-                None,
-                Source::Derived,
-            ),
-        };
+        let spread = spread
+            .filter(|spread| brokers.is_some() || spread.shape.brokers == needed.brokers)
+            .unwrap_or_else(|| planner.layout(needed.brokers, target));
+        let source = brokers.map_or(Source::Derived, |_| Source::Flag);
         let shape = spread.shape;
         let constraints = planner.constraints(&spread, target);
-        let binding = binding(&demand, &constraints, &spread, target, capacity.as_ref());
+        // A disk that is sized to the load is always at its limit, but does not decide the count.
+        let unsized_constraints = Planner::new(&demand, &limits).constraints(&spread, target);
+        let binding = binding(
+            &demand,
+            &unsized_constraints,
+            &spread,
+            target,
+            capacity.as_ref(),
+        );
         let counts = counts(&planner, utilisation_max);
-        let (problem, remedies) = match (&capacity, needed.obstacle) {
+        let (problem, remedies) = match (brokers, &needed.obstacle) {
             (Some(_), _) if !shape.is_possible() && !measured.is_other_product => {
-                (Some(impossible(&spread)), Vec::new())
+                (Some(shortfall::impossible(&spread)), Vec::new())
             }
             (Some(_), _) if target.is_met(&constraints, &spread) => (None, Vec::new()),
-            (Some(_), None) => {
-                let problem = too_few(&demand, &constraints, &spread, target, needed.brokers);
-                (Some(problem), Vec::new())
+            (Some(_), obstacle) => {
+                let needed = obstacle.as_ref().map_or(Ok(needed.brokers), Err);
+                (
+                    Some(shortfall::too_few(&planner, &spread, target, needed)),
+                    remedy::remedies(&planner, &spread, target),
+                )
             }
-            (_, Some(Obstacle { problem, remedies })) => (
-                Some(format!("No cluster can carry this load: {problem}")),
-                remedies,
+            (None, Some(obstacle)) => (
+                Some(shortfall::no_cluster(&planner, target, obstacle)),
+                obstacle.remedies.clone(),
             ),
             (None, None) => (None, Vec::new()),
         };
@@ -180,6 +199,7 @@ impl Estimate {
                 lost_broker,
                 ..shape
             })
+            .without_rack_loss()
         });
         let healed_spread = healed_spread.as_ref();
         let healed =
@@ -194,7 +214,7 @@ impl Estimate {
         {
             broker.written_bytes_per_mb = derived;
         }
-        let rebuild = rebuild(&demand, &broker, &spread);
+        let rebuild = rebuild::of(&demand, &broker, &spread);
         let mut estimate = Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
@@ -203,6 +223,8 @@ impl Estimate {
                 partitions: problem.is_none().then_some(shape.partitions),
                 limited_by: binding,
                 brokers_needed: needed.brokers,
+                brokers_lower_bound: counts.at_full,
+                solved,
                 lost_broker: shape.lost_broker,
                 healed,
                 problem,
@@ -225,6 +247,7 @@ impl Estimate {
             constraints: constraints
                 .iter()
                 .enumerate()
+                .filter(|(_, constraint)| constraint.resource != Resource::RebuildTime)
                 .map(|(index, constraint)| {
                     let healed = healed_constraints.get(index).zip(healed_spread);
                     ConstraintReport::at(constraint, &spread, healed, utilisation_max)
@@ -233,6 +256,8 @@ impl Estimate {
             chosen_brokers: Sourced::new(shape.brokers, source),
             topics: TopicShare::all(&demand, binding),
             placements,
+            limits,
+            has_obstacle: needed.obstacle.is_some(),
             remarks: Vec::new(),
             demand,
             broker,
@@ -250,11 +275,26 @@ impl Estimate {
         broker: &BrokerCapacity,
         measured: &Measured,
     ) {
+        // The count of a given cluster is for its solved retention and disk, so keep them.
+        let (mut demand, mut broker) = (demand.clone(), broker.clone());
+        if self.demand.retention_s.source == Source::Derived {
+            demand.retention_s.clone_from(&self.demand.retention_s);
+        }
+        if self.answer.solved.disk_bytes.is_some() {
+            let kept = self
+                .capacity
+                .as_ref()
+                .map_or(&self.limits, |_| &self.broker);
+            broker.disk_bytes.clone_from(&kept.disk_bytes);
+        }
+        if self.capacity.is_some() {
+            broker.offer = None;
+        }
         let (planner, target) = (
-            Planner::sharing(demand, broker, &self.placements.quick()),
+            Planner::sharing(&demand, &broker, &self.placements.quick()),
             Target::planned(self.headroom_percent),
         );
-        let (brokers, brokers_needed) = match planner.brokers(target) {
+        let (brokers, brokers_needed) = match brokers_to_buy(&planner, target) {
             Some(brokers) => (Some(brokers), brokers),
             None => {
                 let needed = Needed::of(&planner, target, false);
@@ -281,10 +321,40 @@ impl Estimate {
         self.cross_rack.racks > 1 && self.demand.replication_factor.value > 1
     }
 
+    /// The failures that the plan allows for, such as `2 brokers or a rack`. None for one broker.
+    pub fn planned_loss(&self) -> Option<String> {
+        let brokers = match self.demand.lost_broker_count.value {
+            1 => "a broker".to_owned(),
+            count => format!("{count} brokers"),
+        };
+        let rack = if self.survives_rack_loss() {
+            " or a rack"
+        } else {
+            ""
+        };
+        (self.chosen_brokers.value > 1).then(|| format!("{brokers}{rack}"))
+    }
+
     fn add_remarks(&mut self, spread: &Spread, measured: &Measured) {
         let (demand, broker) = (&self.demand, &self.broker);
-        let mut found =
-            warnings::of_inputs(demand, broker, spread, self.headroom_percent, measured);
+        let mut found = Vec::from_iter(rebuild::warning(self));
+        if let (Some(size), Some(_), None) = (
+            &measured.disk_bytes,
+            self.answer.solved.disk_bytes,
+            broker.offer,
+        ) {
+            found.push(format!(
+                "The measured broker's {} of disk are too small for this load.",
+                bytes(size.value as f64)
+            ));
+        }
+        found.extend(warnings::of_inputs(
+            demand,
+            broker,
+            spread,
+            self.headroom_percent,
+            measured,
+        ));
         let lag_seconds = self.cache.lag_seconds_max_at_peak;
         found.extend(warnings::of_cluster(demand, broker, spread, lag_seconds));
         found.extend(warnings::growth(&self.topics));
@@ -361,31 +431,6 @@ impl Needed {
     }
 }
 
-/// Evaluates the load on exactly `brokers` brokers. If `demand` has no ingest rate or retention, sets it to the most that they can carry.
-fn given_cluster(
-    demand: &mut Demand,
-    broker: &BrokerCapacity,
-    brokers: u64,
-    target: Target,
-) -> (Rc<Spread>, Capacity) {
-    if !demand.has_ingest() {
-        // Estimate the ingest rate from an even spread first: the placement needs a partition count, which depends on that rate.
-        let even =
-            Spread::even(Planner::new(demand, broker).shape(brokers, demand.partitions.value));
-        demand.set_ingest(capacity::highest_ingest(demand, broker, &even, target));
-    }
-    let spread = capacity::best_layout(&Planner::new(demand, broker), brokers, target);
-    let capacity = Capacity::of(demand, broker, &spread, target);
-    if !demand.has_ingest() {
-        demand.set_ingest(capacity.planned.ingest_bytes_per_s_max);
-        demand.partitions.value = spread.shape.partitions;
-        if let (None, Some(longest)) = (capacity.retention_s, capacity.planned.retention_s_max) {
-            demand.retention_s = Sourced::new(longest.max(1), Source::Derived);
-        }
-    }
-    (spread, capacity)
-}
-
 fn counts(planner: &Planner<'_>, headroom: Percent) -> BrokerCounts {
     let count = |utilisation_max, failure| {
         planner.brokers_or_even(Target {
@@ -424,86 +469,4 @@ fn binding(
         }
         _ => target.tightest(constraints, spread).0.resource,
     }
-}
-
-fn rebuild(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Rebuild {
-    let new_writes = (demand.average_log_bytes_per_s() as f64 * spread.held_max()).round();
-    let retained_bytes = match demand.topics {
-        Some(_) => demand.disk_bytes() as f64 * spread.held_max(),
-        None => new_writes * demand.retention_s.value as f64,
-    };
-    // With tiered storage, a new replica copies only the active segments, because the rest is in the bucket.
-    let copied_bytes = match demand.tiering {
-        Some(_) => retained_bytes.min((demand.unsealed_bytes() as f64 * spread.held_max()).round()),
-        None => retained_bytes,
-    };
-    // Reduce the disk rate for an uneven spread over the disks: the rebuild ends only when the fullest disk is done.
-    let disks = broker.disk_count.value;
-    let busy_share = spread.replicas_max(1) as f64 / (spread.replicas_max(disks) * disks) as f64;
-    let disk_rate = (broker.disk_bytes_per_s.value as f64 * busy_share).ceil() as u64;
-    let rate = disk_rate.min(broker.rebuild_bytes_per_s_max());
-    let gain =
-        crate::catch_up::bytes_per_s(rate as f64, new_writes, broker.cores.value) - new_writes;
-    Rebuild {
-        seconds_beside_new_writes: (gain > 0.0).then_some(copied_bytes / gain),
-        ..Rebuild::of(copied_bytes, rate, new_writes, demand.retention_s.value)
-    }
-}
-
-fn impossible(spread: &Spread) -> String {
-    let shape = spread.shape;
-    if shape.brokers > BROKERS_MAX {
-        format!(
-            "--brokers {} cannot run: a cluster has at most {BROKERS_MAX} brokers.",
-            shape.brokers
-        )
-    } else {
-        format!(
-            "This cluster cannot run: {}",
-            Obstacle::too_many_partitions(shape.partitions).problem
-        )
-    }
-}
-
-/// The message that explains why the cluster given with `--brokers` does not meet the target, and how many brokers are needed.
-fn too_few(
-    demand: &Demand,
-    constraints: &[Constraint],
-    spread: &Spread,
-    target: Target,
-    needed: u64,
-) -> String {
-    let survives = |failure| {
-        let utilisation_max = Percent::ALL;
-        Target {
-            utilisation_max,
-            failure,
-        }
-        .is_met(constraints, spread)
-    };
-    let lack = if !survives(Failure::None) {
-        "cannot carry the load".to_owned()
-    } else if !survives(Failure::Broker) {
-        "cannot carry the load after the loss of one broker".to_owned()
-    } else if !survives(Failure::Rack) {
-        "cannot carry the load after the loss of a rack".to_owned()
-    } else {
-        format!("carries the load, but exceeds {}", target.utilisation_max)
-    };
-    let brokers = spread.shape.brokers;
-    let verdict = if needed > brokers {
-        "is too few"
-    } else {
-        "spreads unevenly"
-    };
-    let is_space = target.tightest(constraints, spread).0.resource == Resource::DiskSpace;
-    let assumed = if is_space && demand.retention_s.source == Source::Default {
-        " for the default retention"
-    } else {
-        ""
-    };
-    format!(
-        "--brokers {brokers} {verdict}{assumed}: the cluster {lack}. You need {}.",
-        notation::count(needed)
-    )
 }

@@ -4,11 +4,7 @@ const DAY_S: f64 = 86_400.0;
 
 /// Uses at most two decimals below 10 and one below 1,000, and separates thousands with commas.
 pub fn number(value: f64) -> String {
-    let decimals = match value.abs() {
-        v if v < 10.0 => 2,
-        v if v < 1_000.0 => 1,
-        _ => 0,
-    };
+    let decimals = decimals(value);
     let text = format!("{value:.decimals$}");
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let fraction = fraction.trim_end_matches('0');
@@ -17,6 +13,14 @@ pub fn number(value: f64) -> String {
         grouped
     } else {
         format!("{grouped}.{fraction}")
+    }
+}
+
+fn decimals(value: f64) -> usize {
+    match value.abs() {
+        v if v < 10.0 => 2,
+        v if v < 1_000.0 => 1,
+        _ => 0,
     }
 }
 
@@ -33,7 +37,11 @@ fn grouped(digits: &str) -> String {
 
 /// Rounds up to a whole number with at most two significant digits.
 pub fn rounded_up(value: f64) -> f64 {
-    let step = 10f64.powf((value.log10().floor() - 1.0).max(0.0));
+    rounded_up_to(2, value)
+}
+
+pub(crate) fn rounded_up_to(digits: u8, value: f64) -> f64 {
+    let step = 10f64.powf((value.log10().floor() + 1.0 - f64::from(digits)).max(0.0));
     (value / step).ceil() * step
 }
 
@@ -63,12 +71,33 @@ pub fn bytes_per_s(value: f64) -> String {
 }
 
 pub fn seconds(value: f64) -> String {
+    let (unit_s, unit) = time_unit(value);
+    format!("{} {unit}", number(value / unit_s))
+}
+
+fn time_unit(value: f64) -> (f64, &'static str) {
     match value {
-        v if v >= 2.0 * DAY_S => format!("{} days", number(v / DAY_S)),
-        v if v >= 7_200.0 => format!("{} hours", number(v / 3_600.0)),
-        v if v >= 300.0 => format!("{} minutes", number(v / 60.0)),
-        v => format!("{} s", number(v)),
+        v if v >= 2.0 * DAY_S => (DAY_S, "days"),
+        v if v >= 7_200.0 => (3_600.0, "hours"),
+        v if v >= 300.0 => (60.0, "minutes"),
+        _ => (1.0, "s"),
     }
+}
+
+/// Rounds down to the precision of [`seconds`], so that a longest time still fits as it is printed.
+pub fn rounded_down_s(time_s: u64) -> u64 {
+    let (unit_s, _) = time_unit(time_s as f64);
+    let scale = 10u64.pow(decimals(time_s as f64 / unit_s) as u32);
+    time_s * scale / unit_s as u64 * unit_s as u64 / scale
+}
+
+/// Formats a time as a flag's value, in the largest unit that leaves two digits.
+pub(crate) fn time_flag(time_s: f64, round: fn(f64) -> f64) -> String {
+    let mut units = [(DAY_S, "d"), (3_600.0, "h"), (60.0, "m")].into_iter();
+    let (unit_s, unit) = units
+        .find(|(unit_s, _)| time_s >= 10.0 * unit_s)
+        .unwrap_or((1.0, "s"));
+    format!("{}{unit}", round(time_s / unit_s))
 }
 
 pub fn share(value: f64) -> String {

@@ -19,6 +19,9 @@ const DISK_USAGE_MAX: f64 = 0.95;
 /// reject a cluster that is exactly at its limit.
 const EXCESS_MAX: f64 = 1.0 + 1e-12;
 
+/// The fraction by which a layout with more partitions may exceed the cheapest one.
+const COST_TOLERANCE: f64 = 0.005;
+
 /// Without `--partitions`, the search also tries each of these partition counts per broker, and per disk.
 const PARTITIONS_PER_BROKER: [u64; 5] = [1, 2, 4, 8, 16];
 
@@ -43,11 +46,12 @@ impl Target {
         failure: Failure::None,
     };
 
-    /// The target with which `corelog-perf size` plans: stay within `utilisation_max` even after the loss of a rack.
+    /// The target with which `corelog-perf size` plans: stay within `utilisation_max` even after
+    /// the loss of brokers or a rack.
     pub fn planned(utilisation_max: Percent) -> Self {
         Self {
             utilisation_max,
-            failure: Failure::Rack,
+            failure: Failure::Brokers,
         }
     }
 
@@ -56,6 +60,8 @@ impl Target {
         let allowed = f64::from(self.utilisation_max.hundredths) / 10_000.0;
         let allowed = match constraint.resource {
             Resource::DiskSpace => allowed.min(DISK_USAGE_MAX),
+            // A deadline needs no reserve.
+            Resource::RebuildTime => return constraint.excess(spread, Failure::None, 1.0),
             _ => allowed,
         };
         constraint.excess(spread, self.failure, allowed)
@@ -138,21 +144,26 @@ impl<'a> Planner<'a> {
             partitions,
             replication_factor: self.demand.replication_factor.value,
             lost_broker: self.demand.lost_broker.value,
+            lost_broker_count: self.demand.lost_broker_count.value,
         }
     }
 
     pub fn constraints(&self, spread: &Spread, target: Target) -> Vec<Constraint> {
-        Constraint::all(
-            &self.demand.with_partitions(spread.shape.partitions),
-            self.broker,
-            spread.held_after(target.failure),
-        )
+        let demand = self.demand.with_partitions(spread.shape.partitions);
+        Constraint::of_cluster(&demand, self.broker, spread, target.failure)
+    }
+
+    pub fn is_met(&self, spread: &Spread, target: Target) -> bool {
+        target.is_met(&self.constraints(spread, target), spread)
+    }
+
+    pub fn even_spread(&self, brokers: u64) -> Spread {
+        Spread::even(self.shape(brokers, self.demand.partitions.value))
     }
 
     /// Whether `brokers` brokers would meet `target` with a perfectly even spread, as if partitions could be split between brokers.
     fn is_met_evenly(&self, brokers: u64, target: Target) -> bool {
-        let spread = Spread::even(self.shape(brokers, self.demand.partitions.value));
-        target.is_met(&self.constraints(&spread, target), &spread)
+        self.is_met(&self.even_spread(brokers), target)
     }
 
     /// The replica placements on `brokers` brokers, one for each candidate partition count in ascending order. Just one if `--partitions` is set.
@@ -183,11 +194,19 @@ impl<'a> Planner<'a> {
 
     /// The fewest brokers that meet `target`. None if no cluster within Corelog's limits on brokers and partitions meets it.
     pub fn brokers(&self, target: Target) -> Option<u64> {
-        let is_enough = |spread: Rc<Spread>| {
-            spread.shape.is_possible() && target.is_met(&self.constraints(&spread, target), &spread)
-        };
+        self.candidate_counts(target)
+            .find(|brokers| self.is_enough(*brokers, target))
+    }
+
+    pub fn is_enough(&self, brokers: u64, target: Target) -> bool {
+        self.layouts(brokers)
+            .any(|spread| spread.shape.is_possible() && self.is_met(&spread, target))
+    }
+
+    /// The broker counts that are worth placing for `target`, in ascending order.
+    pub fn candidate_counts(&self, target: Target) -> impl Iterator<Item = u64> {
         // A smaller rack holds as much as a larger one, so a recommended cluster has equal racks.
-        let is_advisable = |brokers: &u64| {
+        let is_advisable = move |brokers: &u64| {
             let shape = self.shape(*brokers, 1);
             let is_unequal = |replication_factor| {
                 Shape {
@@ -196,12 +215,41 @@ impl<'a> Planner<'a> {
                 }
                 .has_unequal_racks()
             };
-            target.failure != Failure::Rack || !self.demand.replication_factors().any(is_unequal)
+            target.failure < Failure::Rack || !self.demand.replication_factors().any(is_unequal)
         };
         (self.demand.brokers_min()..=BROKERS_MAX)
             .filter(is_advisable)
-            .filter(|n| self.is_met_evenly(*n, target))
-            .find(|n| self.layouts(*n).any(is_enough))
+            .filter(move |brokers| self.is_met_evenly(*brokers, target))
+    }
+
+    /// Of the layouts of `brokers` brokers that meet `target`, or else of all, the one with the
+    /// lowest `cost`, and that cost. More partitions win a near tie, because they spread better.
+    pub fn cheapest_layout(
+        &self,
+        brokers: u64,
+        target: Target,
+        cost: impl Fn(&Spread) -> f64,
+    ) -> (Rc<Spread>, f64) {
+        let (met, missed): (Vec<_>, Vec<_>) = self
+            .layouts(brokers)
+            .partition(|spread| self.is_met(spread, target));
+        let priced = |spread: Rc<Spread>| {
+            let cost = cost(&spread);
+            (spread, cost)
+        };
+        let layouts = Vec::from_iter(
+            if met.is_empty() { missed } else { met }
+                .into_iter()
+                .map(priced),
+        );
+        let least = layouts
+            .iter()
+            .map(|layout| layout.1)
+            .fold(f64::INFINITY, f64::min);
+        let cheapest = layouts
+            .into_iter()
+            .rfind(|layout| layout.1 <= least * (1.0 + COST_TOLERANCE));
+        cheapest.expect("there is a layout")
     }
 
     /// The fewest brokers that meet `target`. If no possible cluster does, returns the count that a perfectly even spread would need.

@@ -2,14 +2,14 @@
 
 use corelog_perf_engine::plural::counted;
 
-use crate::capacity::Capacity;
+use crate::capacity::{Capacity, longest_retention};
 use crate::constraint::Constraint;
-use crate::demand::Demand;
-use crate::notation::{bytes, count};
+use crate::demand::{Demand, TIME_S_MAX};
+use crate::notation::{bytes, count, seconds, time_flag};
 use crate::plan::{Planner, Target};
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
-use crate::spread::{BROKERS_MAX, Failure, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
+use crate::spread::{BROKERS_MAX, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
 use crate::tiering::Tiering;
 use crate::topic_shares;
 
@@ -85,42 +85,58 @@ impl Obstacle {
     }
 
     pub fn too_many_brokers(planner: &Planner<'_>, target: Target, needed: u64) -> Self {
-        let problem = format!(
-            "it needs {} brokers, and a cluster has at most {BROKERS_MAX}.",
-            count(needed)
-        );
-        let remedies = if planner.demand.brokers_min() > BROKERS_MAX {
-            vec!["use a lower --replication-factor".to_owned()]
-        } else {
-            remedies(
-                planner,
-                &planner.layout(planner.brokers_max(), target),
-                target,
-            )
-        };
-        Self { problem, remedies }
+        let demand = planner.demand;
+        let needs = format!("it needs {} brokers", count(needed));
+        let limit = format!("and a cluster has at most {BROKERS_MAX}.");
+        if demand.brokers_min() > BROKERS_MAX {
+            return Self {
+                problem: format!("{needs}, {limit}"),
+                remedies: vec!["use a lower --replication-factor".to_owned()],
+            };
+        }
+        let spread = planner.layout(planner.brokers_max(), target);
+        let mut remedies = remedies(planner, &spread, target);
+        let carried = Capacity::of(demand, planner.broker, &spread, target).planned;
+        if carried.ingest_bytes_per_s_max > 0 {
+            let clusters =
+                (demand.ingest_bytes_per_s.value).div_ceil(carried.ingest_bytes_per_s_max);
+            remedies.push(format!("split the load over {} clusters", count(clusters)));
+        }
+        let (tightest, _) = target.tightest(&planner.constraints(&spread, target), &spread);
+        let deadline = demand
+            .rebuild_s_max
+            .as_ref()
+            .filter(|_| tightest.resource == Resource::RebuildTime);
+        let purpose = deadline.map_or_else(String::new, |deadline| {
+            format!(" to rebuild one within {}", seconds(deadline.value as f64))
+        });
+        Self {
+            problem: format!("{needs}{purpose}, {limit}"),
+            remedies,
+        }
     }
 }
 
-/// Suggests changes, such as larger brokers, with which a cluster with the replica placement `spread` would stay within `target`.
-fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<String> {
-    let demand = planner.demand;
+/// Suggests changes, such as larger brokers, with which the cluster of `spread` would meet
+/// `target`.
+pub fn remedies(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<String> {
     let exceeded = exceeded(planner, spread, target);
     let mut remedies = vec![larger_brokers(&exceeded, spread, target)];
-    let carried = Capacity::of(demand, planner.broker, spread, target).planned;
-    let is_only_space = matches!(exceeded[..], [only] if only.resource == Resource::DiskSpace);
-    if let Some(retention_s) = carried.retention_s_max.filter(|_| is_only_space) {
-        remedies.extend(retention_flag(demand, retention_s));
+    if exceeded
+        .iter()
+        .all(|constraint| constraint.resource.grows_with_retention())
+    {
+        let longest_s = longest_retention(planner, spread, target);
+        remedies.extend(longest_s.and_then(|longest_s| retention_flag(planner.demand, longest_s)));
     }
     remedies.extend(tiered_storage(planner, spread, target));
-    let used = |constraint: &Constraint| constraint.utilisation(spread, Failure::Rack);
+    let used = |constraint: &Constraint| match constraint.resource {
+        Resource::RebuildTime => f64::INFINITY,
+        _ => constraint.utilisation(spread, target.failure),
+    };
     let percent = (exceeded.iter().map(used).fold(0.0, f64::max) * 100.0).ceil();
     if percent <= SUGGESTED_PERCENT_MAX {
         remedies.push(format!("--max-utilization {percent}%"));
-    }
-    if carried.ingest_bytes_per_s_max > 0 {
-        let clusters = (demand.ingest_bytes_per_s.value).div_ceil(carried.ingest_bytes_per_s_max);
-        remedies.push(format!("split the load over {} clusters", count(clusters)));
     }
     remedies
 }
@@ -144,15 +160,28 @@ fn exceeded(planner: &Planner<'_>, spread: &Spread, target: Target) -> Vec<Const
 
 /// Formats the flags for brokers that are large enough to meet the `exceeded` constraints.
 fn larger_brokers(exceeded: &[Constraint], spread: &Spread, target: Target) -> String {
-    let larger = |constraint: &Constraint| constraint.flag_for(target.excess(constraint, spread));
+    let larger = |constraint: &Constraint| {
+        let times = target.excess(constraint, spread);
+        let is_endless = constraint.resource == Resource::RebuildTime
+            && constraint.broker_has as f64 * times > TIME_S_MAX as f64 * 1e6;
+        if is_endless {
+            "without --rebuild-within".to_owned()
+        } else {
+            constraint.flag_for(times)
+        }
+    };
     exceeded.iter().map(larger).collect::<Vec<_>>().join(" ")
 }
 
-/// Suggests tiered storage, and also larger brokers if that alone is not enough. None if tiered storage is already on, or if disk space
-/// is not one of the limits that the cluster exceeds.
+/// Suggests tiered storage, and also larger brokers if that alone is not enough. None if tiered
+/// storage is already on, or if the cluster exceeds neither its disk space nor its rebuild
+/// deadline.
 fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Option<String> {
     let is_space = |constraint: &Constraint| constraint.resource == Resource::DiskSpace;
-    if planner.demand.tiering.is_some() || !exceeded(planner, spread, target).iter().any(is_space) {
+    let is_relieved = |constraint: &Constraint| constraint.resource.grows_with_retention();
+    if planner.demand.tiering.is_some()
+        || !exceeded(planner, spread, target).iter().any(is_relieved)
+    {
         return None;
     }
     let mut with_larger_brokers = None;
@@ -188,11 +217,16 @@ fn tiered_storage(planner: &Planner<'_>, spread: &Spread, target: Target) -> Opt
 }
 
 fn retention_flag(demand: &Demand, retention_s: u64) -> Option<String> {
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m"), (1, "s")];
-    let is_fine_enough = |(unit_s, _): &(u64, &str)| retention_s >= 10 * unit_s;
-    let (unit_s, unit) = units.into_iter().find(is_fine_enough)?;
-    let local = demand.tiering.as_ref().map_or("", |_| "local-");
-    Some(format!("--{local}retention {}{unit}", retention_s / unit_s))
+    let is_local = demand.tiering.is_some();
+    let is_shorter = (10..demand.local_retention_s()).contains(&retention_s);
+    // The retention of a capture is only the mean of its topics.
+    (is_shorter || demand.topics.is_some() && !is_local && retention_s >= 10).then(|| {
+        let local = if is_local { "local-" } else { "" };
+        format!(
+            "--{local}retention {}",
+            time_flag(retention_s as f64, f64::floor)
+        )
+    })
 }
 
 /// The smallest cluster that meets `target` if it may have more partitions than `--partitions` asks for. None if that flag is not set.

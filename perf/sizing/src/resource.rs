@@ -24,6 +24,8 @@ pub enum Resource {
     /// The replication factor: each replica of a partition needs a different broker.
     #[serde(rename = "copies")]
     ReplicationFactor,
+    /// The deadline for rebuilding a lost broker.
+    RebuildTime,
 }
 
 impl Resource {
@@ -40,6 +42,7 @@ impl Resource {
             Self::DiskIops => "disk IOPS",
             Self::BrokerThroughput => "broker throughput",
             Self::ReplicationFactor => "replication factor",
+            Self::RebuildTime => "rebuild time",
         }
     }
 
@@ -61,6 +64,7 @@ impl Resource {
             Self::DiskIops => "R*(writes + syncs) + L*C/256 KiB",
             Self::BrokerThroughput => "I*R",
             Self::ReplicationFactor => "R",
+            Self::RebuildTime => "a broker's bytes / (catch-up rate - its new writes)",
         }
     }
 
@@ -77,6 +81,7 @@ impl Resource {
             Self::DiskIops => "--disk-iops",
             Self::BrokerThroughput => "--broker-rate",
             Self::ReplicationFactor => "--replication-factor",
+            Self::RebuildTime => "--rebuild-within",
         }
     }
 
@@ -88,10 +93,16 @@ impl Resource {
         )
     }
 
+    /// Whether a longer retention needs more of the resource.
+    pub(crate) fn grows_with_retention(self) -> bool {
+        matches!(self, Self::DiskSpace | Self::RebuildTime)
+    }
+
     /// Rounds `amount` up and formats it as a value for this resource's command-line flag.
     pub fn flag_value(self, amount: f64) -> String {
         let value = match self {
             Self::Cpu => notation::number(notation::rounded_up(amount / CPU_UNITS_PER_CORE as f64)),
+            Self::RebuildTime => notation::time_flag(amount / 1e6, f64::ceil),
             _ => self.amount(notation::rounded_up(amount)),
         };
         value.replace("bytes", "B").replace([' ', ','], "")
@@ -108,6 +119,7 @@ impl Resource {
             Self::DiskSpace | Self::Memory => notation::bytes(amount),
             Self::Cpu => counted(notation::number(amount / CPU_UNITS_PER_CORE as f64), "core"),
             Self::Partitions | Self::DiskIops | Self::ReplicationFactor => notation::number(amount),
+            Self::RebuildTime => notation::seconds(amount / 1e6),
         }
     }
 
@@ -123,6 +135,7 @@ impl Resource {
             Self::Partitions => "partition_copies",
             Self::DiskIops => "operations_per_s",
             Self::ReplicationFactor => "brokers",
+            Self::RebuildTime => "microseconds",
         }
     }
 }

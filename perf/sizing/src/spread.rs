@@ -11,6 +11,7 @@ use corelog_metadata::balance::{self, BrokerState, Goal};
 use corelog_metadata::placement::BrokerLoads;
 
 use crate::demand::LostBroker;
+use crate::lost_sets;
 
 /// The most nodes in a Corelog cluster.
 pub const BROKERS_MAX: u64 = MEMBERS_MAX as u64;
@@ -29,6 +30,18 @@ pub enum Failure {
     None,
     Broker,
     Rack,
+    /// The loss of `Shape::lost_broker_count` brokers at the same time.
+    Brokers,
+}
+
+impl Failure {
+    fn of_brokers(lost_count: usize) -> Self {
+        if lost_count > 1 {
+            Self::Brokers
+        } else {
+            Self::Broker
+        }
+    }
 }
 
 /// The cluster parameters that determine the replica placement.
@@ -40,6 +53,7 @@ pub struct Shape {
     pub partitions: u64,
     pub replication_factor: u64,
     pub lost_broker: LostBroker,
+    pub lost_broker_count: u64,
 }
 
 impl Shape {
@@ -162,20 +176,36 @@ impl Spread {
             let largest_rack = shape.brokers.div_ceil(shape.racks);
             shares.push((Failure::Rack, leading(shape.brokers - largest_rack)));
         }
-        if shape.heals() {
-            let mut healed = Share::even(shape.replication_factor, shape.brokers - 1);
-            // With one replica in each rack, all of a lost broker's replicas are reassigned to the other brokers in its rack.
-            let rest_of_rack = shape.brokers / shape.racks - 1;
+        if shape.lost_broker_count > 1 {
+            shares.push((
+                Failure::Brokers,
+                leading(shape.brokers - shape.lost_broker_count),
+            ));
+        }
+        let spare_count = shape.brokers.saturating_sub(shape.replication_factor);
+        for lost_count in (1..=shape.lost_broker_count.min(spare_count)).filter(|_| shape.heals()) {
+            let mut healed = Share::even(shape.replication_factor, shape.brokers - lost_count);
+            // With one replica in each rack, the rest of a lost broker's rack gets its replicas.
+            let rest_of_rack = (shape.brokers / shape.racks).saturating_sub(lost_count);
             if shape.racks == shape.replication_factor && rest_of_rack > 0 {
                 healed.followed = 1.0 / rest_of_rack as f64 - healed.led;
             }
-            shares.push((Failure::Broker, healed));
+            shares.push((Failure::of_brokers(lost_count as usize), healed));
         }
         Self {
             shape,
             shares,
             is_placed: false,
         }
+    }
+
+    /// The same placement, in which only brokers get lost.
+    pub fn without_rack_loss(&self) -> Self {
+        let mut spread = self.clone();
+        spread
+            .shares
+            .retain(|(failure, _)| *failure != Failure::Rack);
+        spread
     }
 
     /// Every `Share` (the fractions of partitions led and followed) that a broker has with all brokers up, or after a failure up to `worst`.
@@ -267,6 +297,7 @@ impl Placed {
                 let margin = usize::from(depends_on_order && count > self.led[broker].len());
                 counts.insert((failure, (count + margin).min(held), held));
             }
+            led.iter().map(Vec::len).max().unwrap_or(0)
         };
         add(Failure::None, &[]);
         for broker in brokers.clone() {
@@ -278,9 +309,17 @@ impl Placed {
                 add(Failure::Rack, &lost.collect::<Vec<_>>());
             }
         }
+        let worst_sets = lost_sets::search(self.shape, |lost| add(Failure::Brokers, lost));
         if self.shape.heals() {
-            for lost in self.brokers_to_repair(racks) {
-                self.add_healed_counts(racks, lost, usize::from(depends_on_order), counts);
+            let single = self
+                .brokers_to_repair(racks)
+                .into_iter()
+                .map(|lost| vec![lost]);
+            for lost in single
+                .chain(worst_sets)
+                .chain(lost_sets::within_racks(self.shape, racks))
+            {
+                self.add_healed_counts(racks, &lost, usize::from(depends_on_order), counts);
             }
         }
     }
@@ -300,12 +339,13 @@ impl Placed {
         (0..racks.len()).filter(is_new_kind).collect()
     }
 
-    /// Inserts into `counts` each broker's leader and replica counts after the replicas of broker `lost` are reassigned. It inserts two cases:
-    /// with the leaders that were elected at the failure, and after the preferred leader election for the new replica lists.
+    /// Inserts into `counts` each broker's leader and replica counts after the replicas of the
+    /// `lost` brokers are reassigned. It inserts two cases: with the leaders that were elected at
+    /// the failure, and after the preferred leader election for the new replica lists.
     fn add_healed_counts(
         &self,
         racks: &[usize],
-        lost: usize,
+        lost: &[usize],
         margin: usize,
         counts: &mut BTreeSet<(Failure, usize, usize)>,
     ) {
@@ -314,8 +354,8 @@ impl Placed {
             preferred[replicas[0].0 as usize] += 1;
             replicas.iter().for_each(|node| held[node.0 as usize] += 1);
         }
-        let led = self.led_after(&[lost]);
-        for broker in (0..racks.len()).filter(|broker| *broker != lost) {
+        let led = self.led_after(lost);
+        for broker in (0..racks.len()).filter(|broker| !lost.contains(broker)) {
             let count = led[broker].len();
             let count = count
                 + if count > self.led[broker].len() {
@@ -324,18 +364,19 @@ impl Placed {
                     0
                 };
             for led in [count.min(held[broker]), preferred[broker]] {
-                counts.insert((Failure::Broker, led, held[broker]));
+                counts.insert((Failure::of_brokers(lost.len()), led, held[broker]));
             }
         }
     }
 
-    /// The replicas of each partition after the loss of broker `lost`, as self-healing and `corelog cluster drain` would reassign them.
-    fn repaired(&self, racks: &[usize], lost: usize) -> Vec<Vec<NodeId>> {
+    /// The replicas of each partition after the loss of the `lost` brokers, as self-healing and
+    /// `corelog cluster drain` would reassign them.
+    fn repaired(&self, racks: &[usize], lost: &[usize]) -> Vec<Vec<NodeId>> {
         let node = |broker: &usize| NodeId(*broker as i32);
         let broker = |(broker, rack): (usize, &usize)| balance::Broker {
             node: node(&broker),
             rack: Some(rack.to_string()),
-            state: if broker == lost {
+            state: if lost.contains(&broker) {
                 BrokerState::Leaving
             } else {
                 BrokerState::Open

@@ -121,6 +121,14 @@ pub fn of_cluster(
                 .to_owned(),
         );
     }
+    let lost_count = shape.lost_broker_count;
+    if lost_count > 1 {
+        warnings.push(format!(
+            "Writes survive {lost_count} lost brokers only with min.insync.replicas of at most {} and with {} controller voters.",
+            shape.replication_factor - lost_count,
+            2 * lost_count + 1
+        ));
+    }
     let partitions = counted(count(shape.partitions), "partition");
     let needed = demand.consumer_group_partitions();
     if demand.reader_groups.value > Groups::NONE && needed > shape.partitions {

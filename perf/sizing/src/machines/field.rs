@@ -15,14 +15,21 @@ pub enum Field {
     /// The machine's bandwidth to network volumes such as EBS. It limits the disk rate of a machine without a local disk.
     VolumeRate,
     DiskIops,
+    /// The throughput and the IOPS that a volume has without a charge.
+    IncludedRate,
+    IncludedIops,
     Nic,
+    /// The most replicas on a broker.
+    Partitions,
     Price,
     StoragePrice,
+    ThroughputPrice,
+    IopsPrice,
     CrossRackPrice,
 }
 
 /// The accepted column headers of each field, of which the first is the documented one. Letter case and punctuation do not matter.
-const HEADERS: [(Field, &str); 8] = [
+const HEADERS: [(Field, &str); 11] = [
     (
         Field::Name,
         "name machine machine_type machine_name instance instance_type instance_name api_name server type model machine_types instance_size size_name vm_size sku size",
@@ -43,6 +50,15 @@ const HEADERS: [(Field, &str); 8] = [
     ),
     (Field::VolumeRate, "ebs_bandwidth ebs_throughput"),
     (Field::DiskIops, "disk_iops iops"),
+    (
+        Field::IncludedRate,
+        "included_throughput included_disk_rate free_throughput",
+    ),
+    (Field::IncludedIops, "included_iops free_iops"),
+    (
+        Field::Partitions,
+        "partitions_per_broker partitions partition_limit max_partitions partitions_max replicas_per_broker",
+    ),
     (
         Field::Nic,
         "nic network net network_bandwidth network_speed network_performance max_network_bandwidth \
@@ -67,10 +83,20 @@ const SPECIAL_PRICES: [&str; 12] = [
 ];
 
 impl Field {
+    pub(super) const PRICES: [Self; 5] = [
+        Self::Price,
+        Self::StoragePrice,
+        Self::ThroughputPrice,
+        Self::IopsPrice,
+        Self::CrossRackPrice,
+    ];
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Price => "price_per_month",
             Self::StoragePrice => "storage_price_per_gb_month",
+            Self::ThroughputPrice => "throughput_price_per_mb_s_month",
+            Self::IopsPrice => "iops_price_per_month",
             Self::CrossRackPrice => "cross_rack_price_per_gb",
             _ => {
                 let mut names = known_names().filter(|(field, _)| *field == self);
@@ -95,6 +121,7 @@ impl Field {
                 quantity::bytes_with_unit(&text.trim().replace('b', "B")).map(|size| size.0)
             }
             Self::DiskRate | Self::VolumeRate | Self::Nic => self.rate(text.trim()),
+            Self::IncludedRate => Self::DiskRate.rate(text.trim()),
             _ => count(number, unit),
         }
     }
@@ -182,7 +209,7 @@ impl Header {
     /// Suggests a known header for a misspelt one.
     pub fn suggestion(text: &str) -> Option<&'static str> {
         let name = text.split(['(', '[']).next()?.trim();
-        let prices = [Field::Price, Field::StoragePrice, Field::CrossRackPrice].map(Field::name);
+        let prices = Field::PRICES.map(Field::name);
         nearest(name, known_names().map(|(_, name)| name).chain(prices))
     }
 }
@@ -196,10 +223,16 @@ fn price_field(header: &str) -> Option<Field> {
         unit.currency.is_some() && (unit.periods_per_month.is_some() || unit.bytes.is_some());
     let is_on_demand =
         has(&["demand"]) || words.starts_with(&["pay", "as", "you", "go"].map(str::to_owned));
+    let is_per_mb_s = has(&["mb", "mib"]) && has(&["s"]);
+    let is_of_disk_rate = has(&["disk"]) && has(&["rate"]) && unit.bytes.is_none();
     if !(has(&["price", "cost"]) || is_on_demand || is_only_a_unit || has_priced_unit) {
         None
     } else if has(&["cross", "traffic", "transfer", "egress", "network"]) {
         Some(Field::CrossRackPrice)
+    } else if has(&["iops"]) {
+        Some(Field::IopsPrice)
+    } else if has(&["throughput", "mbps"]) || is_per_mb_s || is_of_disk_rate {
+        Some(Field::ThroughputPrice)
     } else if has(&["storage", "disk", "volume"]) {
         Some(Field::StoragePrice)
     } else {

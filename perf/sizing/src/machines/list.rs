@@ -1,23 +1,21 @@
 //! The machine types in a file, with their resources and prices.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use corelog_perf_engine::input::spelling::did_you_mean;
 use corelog_perf_engine::plural::counted;
 
 use super::field::{Field, Header};
+use super::machine::Machine;
 use super::number::{self, DecimalMark};
-use super::price::{PricePerGb, PriceUnit};
+use super::price::{PRICE_MAX, PricePerGb, PriceUnit, ProvisionedPrice};
 use super::resource_cell::{self, Amount};
 use super::sheet::{Cell, Place, Problem, Sheet};
 use super::{csv_sheet, yaml_sheet};
 
 /// The most machine types in a list. It is limited because each needs its own sizing calculation.
 const MACHINES_MAX: usize = 2_000;
-
-/// The highest accepted price. A higher one must be a typing error, and could overflow a sum.
-const PRICE_MAX: f64 = 1e12;
 
 /// A row that starts with one of these labels is a spreadsheet's summary row, not a machine.
 const SUMMARY_LABELS: [&str; 5] = ["total", "totals", "grand total", "sum", "average"];
@@ -30,76 +28,14 @@ const UNAVAILABLE: [&str; 5] = ["unavailable", "not available", "n/a", "na", "no
 #[error("--machines {0}")]
 pub struct MachinesError(pub String);
 
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Machine {
-    pub name: String,
-    /// Bytes, bytes per second or counts, for the resources that the file gives.
-    pub resources: BTreeMap<Field, u64>,
-    /// The resources whose amount is only an upper bound, such as `Up to 25 Gigabit`.
-    pub ceilings: BTreeSet<Field>,
-    /// The number of disks. Known only if the list gives the disk space as count times size, such as `12 x 28000 HDD`.
-    pub disk_count: Option<u64>,
-    /// The list says that the machine has no disk of its own.
-    pub needs_volume: bool,
-    /// The machine has less than one core.
-    pub has_shared_core: bool,
-    pub price_per_month: f64,
-    /// The price of the machine's storage, which is added to `price_per_month`.
-    pub storage_price_per_month: f64,
-    pub storage_price_per_gb_month: f64,
-    pub cross_rack_price_per_gb: Option<f64>,
-}
-
-impl Machine {
-    /// The amount of a resource to plan with. The machine list's value overrides the command-line `flag`. If the list gives only an upper bound,
-    /// such as `Up to 25 Gigabit`, the lower of the two is used.
-    pub fn amount(&self, field: Field, flag: Option<u64>) -> Option<u64> {
-        match (self.resources.get(&field).copied(), flag) {
-            (Some(ceiling), Some(flag)) if self.ceilings.contains(&field) => {
-                Some(ceiling.min(flag))
-            }
-            (listed, flag) => listed.or(flag),
-        }
-    }
-
-    /// The number of the machine's local disks. None if the list gives no exact disk space: the command-line flags then describe the disks.
-    pub fn own_disks(&self) -> Option<u64> {
-        let is_listed = self.resources.contains_key(&Field::DiskSpace)
-            && !self.ceilings.contains(&Field::DiskSpace);
-        is_listed.then(|| self.disk_count.unwrap_or(1))
-    }
-
-    pub fn has_storage_price(&self) -> bool {
-        self.storage_price_per_month + self.storage_price_per_gb_month > 0.0
-    }
-
-    fn set(&mut self, field: Field, amount: Amount) {
-        match amount {
-            Amount::Exact(amount) => drop(self.resources.insert(field, amount)),
-            Amount::AtMost(amount) => {
-                self.resources.insert(field, amount);
-                self.ceilings.insert(field);
-            }
-            Amount::NoDisk => self.needs_volume = true,
-            Amount::SharedCore => self.has_shared_core = true,
-            Amount::Vague => self.needs_volume |= field == Field::DiskSpace,
-        }
-    }
-
-    /// Uses the bandwidth to network volumes as an upper bound on the disk rate, unless the list gives the machine disks of its own.
-    fn apply_volume_rate(&mut self) {
-        self.ceilings.remove(&Field::VolumeRate);
-        let has_disk = [Field::DiskSpace, Field::DiskRate]
-            .iter()
-            .any(|field| self.resources.contains_key(field));
-        if let Some(rate) = self
-            .resources
-            .remove(&Field::VolumeRate)
-            .filter(|_| !has_disk)
-        {
-            self.set(Field::DiskRate, Amount::AtMost(rate));
-        }
-    }
+/// What the flags say about the volumes, for the machines whose rows do not say it.
+#[derive(Clone, Copy, Debug)]
+pub struct VolumePrices {
+    pub storage: Option<PricePerGb>,
+    pub throughput: Option<ProvisionedPrice>,
+    pub iops: Option<ProvisionedPrice>,
+    pub included_bytes_per_s: Option<u64>,
+    pub included_iops: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -138,13 +74,59 @@ impl MachineList {
         Ok(())
     }
 
-    /// Sets the storage price per GB-month for the machines that have neither a disk size nor a storage price in the list.
-    pub fn fill_in_storage(&mut self, price: PricePerGb) -> Result<(), MachinesError> {
-        self.use_currency(price.currency)
-            .map_err(|message| MachinesError(format!("with --storage-price: {message}")))?;
-        for machine in &mut self.machines {
-            if !machine.resources.contains_key(&Field::DiskSpace) && !machine.has_storage_price() {
+    /// Sets the prices that the machines with a volume lack. Fails if a volume then has an included
+    /// amount but no price for more.
+    pub fn fill_in_volumes(&mut self, prices: VolumePrices) -> Result<(), MachinesError> {
+        for (flag, currency) in [
+            ("storage", prices.storage.and_then(|price| price.currency)),
+            (
+                "throughput",
+                prices.throughput.and_then(|price| price.currency),
+            ),
+            ("iops", prices.iops.and_then(|price| price.currency)),
+        ] {
+            self.use_currency(currency)
+                .map_err(|message| MachinesError(format!("with --{flag}-price: {message}")))?;
+        }
+        for machine in self
+            .machines
+            .iter_mut()
+            .filter(|machine| machine.has_volume())
+        {
+            if let Some(price) = prices.storage.filter(|_| !machine.has_storage_price()) {
                 machine.storage_price_per_gb_month = price.per_gb;
+            }
+            for (name, own, price, field, included) in [
+                (
+                    "throughput",
+                    &mut machine.throughput_price_per_mb_s_month,
+                    prices.throughput,
+                    Field::IncludedRate,
+                    prices.included_bytes_per_s,
+                ),
+                (
+                    "iops",
+                    &mut machine.iops_price_per_month,
+                    prices.iops,
+                    Field::IncludedIops,
+                    prices.included_iops,
+                ),
+            ] {
+                *own = own.or(price.map(|price| price.per_month));
+                if let Some(included) = included {
+                    machine.resources.entry(field).or_insert(included);
+                }
+                if own.is_none()
+                    && machine
+                        .resources
+                        .get(&field)
+                        .is_some_and(|amount| *amount > 0)
+                {
+                    return Err(MachinesError(format!(
+                        "lists {} with included {name}, but without a price for more; set --{name}-price",
+                        machine.name
+                    )));
+                }
             }
         }
         Ok(())
@@ -302,7 +284,7 @@ impl MachineList {
                     machine.name.clone_from(&cell.text);
                     Ok(())
                 }
-                (Field::Price | Field::StoragePrice | Field::CrossRackPrice, None) => {
+                (field, None) if Field::PRICES.contains(&field) => {
                     self.read_price(&mut machine, header, &cell.text, mark)
                 }
                 (field, None) => resource_cell::read(header, &cell.text, mark).map(|amount| {
@@ -350,7 +332,11 @@ impl MachineList {
         let mark = if has_thousands { mark.or_point() } else { mark };
         let value = mark.read(number.digits)?;
         // Reject unknown words, excessive prices and negative prices. Accounting formats write a negative amount in parentheses.
-        if !others.is_empty() || number.before.contains(['-', '−', '(']) || value > PRICE_MAX {
+        let provisioned = unit.provisioned(header.field, value, &others);
+        if !others.is_empty() && provisioned.is_none()
+            || number.before.contains(['-', '−', '('])
+            || value > PRICE_MAX
+        {
             return Err(not_a_price());
         }
         self.use_currency(unit.currency)?;
@@ -366,6 +352,8 @@ impl MachineList {
             (Field::CrossRackPrice, Some(per_gb), _) => {
                 machine.cross_rack_price_per_gb = Some(per_gb)
             }
+            (Field::ThroughputPrice, ..) => machine.throughput_price_per_mb_s_month = provisioned,
+            (Field::IopsPrice, None, _) => machine.iops_price_per_month = provisioned,
             (Field::Price, ..) => {
                 return Err(format!(
                     "'{text}' needs a period; name the column price_per_month or price_per_hour"

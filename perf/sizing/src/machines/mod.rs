@@ -5,6 +5,7 @@
 mod csv_sheet;
 mod field;
 mod list;
+mod machine;
 mod number;
 mod price;
 mod ranking;
@@ -15,6 +16,7 @@ mod tests;
 mod yaml_sheet;
 
 pub use self::field::Field;
-pub use self::list::{Machine, MachineList, MachinesError};
-pub use self::price::{PricePerGb, price_per_gb};
-pub use self::ranking::{Cost, Ranked, Ranking, Unsuitable};
+pub use self::list::{MachineList, MachinesError, VolumePrices};
+pub use self::machine::Machine;
+pub use self::price::{PricePerGb, ProvisionedPrice, iops_price, price_per_gb, throughput_price};
+pub use self::ranking::{Cost, Ranked, Ranking, Unsuitable, Volume};

@@ -2,8 +2,12 @@
 
 use corelog_perf_engine::input::quantity;
 
+use super::field::Field;
 use super::number::{self, DecimalMark};
 use crate::defaults::HOURS_PER_MONTH;
+
+/// The highest accepted price. A higher one must be a typing error, and could overflow a sum.
+pub const PRICE_MAX: f64 = 1e12;
 
 const CURRENCY_SIGNS: [(&str, &[&str]); 5] = [
     ("$", &["usd", "us", "dollar", "dollars"]),
@@ -57,7 +61,7 @@ impl PriceUnit {
                 unit.currency = Some(currency);
             } else if let Some(count) = periods_per_month(&word) {
                 unit.periods_per_month = Some(count);
-            } else if ["gb", "tb", "gib", "tib"].contains(&word.as_str()) {
+            } else if ["mb", "gb", "tb", "mib", "gib", "tib"].contains(&word.as_str()) {
                 unit.bytes = quantity::bytes_with_unit(&format!("1{word}"))
                     .ok()
                     .map(|size| size.0);
@@ -66,6 +70,21 @@ impl PriceUnit {
             }
         }
         (unit, others)
+    }
+
+    /// Converts a price of provisioned throughput or IOPS to that of a MB/s or an IOPS for a month.
+    /// None if the unit or its `other` words are not those of `field`.
+    pub fn provisioned(&self, field: Field, value: f64, others: &[String]) -> Option<f64> {
+        let (words, per_unit): (&[&str], _) = match (field, self.bytes) {
+            (Field::ThroughputPrice, bytes) => (
+                &["s", "sec", "second", "mbps"],
+                bytes.map_or(1.0, |bytes| 1e6 / bytes as f64),
+            ),
+            (Field::IopsPrice, None) => (&["iops"], 1.0),
+            _ => return None,
+        };
+        let is_known = others.iter().all(|word| words.contains(&word.as_str()));
+        is_known.then(|| value * per_unit * self.periods_per_month.unwrap_or(1.0))
     }
 
     /// Completes a cell's price unit: if it lacks a currency, period or data size, takes that from `header`, the unit in the column's header.
@@ -105,14 +124,27 @@ pub struct PricePerGb {
     pub currency: Option<&'static str>,
 }
 
+/// The monthly price of a provisioned MB/s, or of a provisioned IOPS.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct ProvisionedPrice {
+    pub per_month: f64,
+    pub currency: Option<&'static str>,
+}
+
+/// Splits a flag's price into its number, its unit and the unit's unknown words.
+fn split_flag(text: &str) -> Option<(f64, PriceUnit, Vec<String>)> {
+    let number = number::split(text).filter(|number| !number.before.contains('-'))?;
+    let (unit, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
+    let value = DecimalMark::of(std::iter::empty(), true)
+        .read(number.digits)
+        .ok()?;
+    (value <= PRICE_MAX).then_some((value, unit, others))
+}
+
 /// Parses a flag such as `0.02/GB`.
 pub fn price_per_gb(text: &str) -> Result<PricePerGb, String> {
     let parsed = || {
-        let number = number::split(text).filter(|number| !number.before.contains('-'))?;
-        let (unit, others) = PriceUnit::parse(&format!("{} {}", number.before, number.after));
-        let value = DecimalMark::of(std::iter::empty(), true)
-            .read(number.digits)
-            .ok()?;
+        let (value, unit, others) = split_flag(text)?;
         let is_monthly = unit.periods_per_month.is_none_or(|count| count == 1.0);
         (others.is_empty() && is_monthly).then_some(PricePerGb {
             per_gb: value * 1e9 / unit.bytes? as f64,
@@ -120,4 +152,24 @@ pub fn price_per_gb(text: &str) -> Result<PricePerGb, String> {
         })
     };
     parsed().ok_or_else(|| format!("'{text}' is not a price per GB; use a value such as 0.02/GB"))
+}
+
+pub fn throughput_price(text: &str) -> Result<ProvisionedPrice, String> {
+    provisioned_price(Field::ThroughputPrice, text).ok_or_else(|| {
+        format!("'{text}' is not a monthly price per MB/s; use a value such as 0.04")
+    })
+}
+
+pub fn iops_price(text: &str) -> Result<ProvisionedPrice, String> {
+    provisioned_price(Field::IopsPrice, text).ok_or_else(|| {
+        format!("'{text}' is not a monthly price per IOPS; use a value such as 0.005")
+    })
+}
+
+fn provisioned_price(field: Field, text: &str) -> Option<ProvisionedPrice> {
+    let (value, unit, others) = split_flag(text)?;
+    Some(ProvisionedPrice {
+        per_month: unit.provisioned(field, value, &others)?,
+        currency: unit.currency,
+    })
 }

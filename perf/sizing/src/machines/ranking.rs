@@ -5,10 +5,12 @@ use corelog_perf_engine::plural::counted;
 use serde::Serialize;
 
 use super::field::Field;
-use super::list::{Machine, MachineList};
+use super::list::MachineList;
+use super::machine::Machine;
 use crate::defaults::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
 use crate::estimate::Estimate;
 use crate::notation::{bytes, count};
+use crate::rebuild;
 use crate::resource::Resource;
 use crate::source::Source;
 use crate::tiering::Tiering;
@@ -37,10 +39,24 @@ pub struct Ranked {
     pub brokers: u64,
     pub limited_by: Resource,
     pub cost_per_month: Cost,
+    /// None if nothing of the storage is sized to the load.
+    pub volume: Option<Volume>,
     pub cross_rack_bytes_per_month: f64,
     /// The cross-rack cost that fetching from followers (KIP-392) saves, or would save if enabled. None if cross-rack traffic has no price.
     pub follower_reads_saving_per_month: Option<f64>,
     pub estimate: Estimate,
+}
+
+/// The storage to buy for each broker. An amount is None unless it is sized to the load.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Volume {
+    pub bytes: Option<u64>,
+    pub bytes_per_s: Option<u64>,
+    pub iops: Option<u64>,
+    /// The parts of the cluster's storage cost.
+    pub space_cost_per_month: f64,
+    pub throughput_cost_per_month: f64,
+    pub iops_cost_per_month: f64,
 }
 
 /// The monthly cost of the whole cluster.
@@ -90,6 +106,7 @@ impl Ranking {
             warnings: list.warnings.clone(),
         };
         let (mut incomplete, mut bursting, mut unpriced) = (Vec::new(), Vec::new(), Vec::new());
+        let mut capped = Vec::new();
         for machine in &list.machines {
             let name = machine.name.clone();
             let sized = if machine.has_shared_core {
@@ -101,9 +118,9 @@ impl Ranking {
                 let reason = if machine.has_shared_core {
                     "It has less than one core."
                 } else if machine.needs_volume {
-                    "It has no disk of its own: describe a volume with --disk-space, --disk-rate and --storage-price."
+                    "It has no disk of its own: set --storage-price, such as 0.08/GB, to size a volume for it."
                 } else {
-                    "Its disk size is unknown: fill in disk_space, or set --disk-space."
+                    "Its disk size is unknown: fill in disk_space, or set --storage-price to size a volume for it."
                 };
                 ranking.unsuitable.push(Unsuitable {
                     name,
@@ -115,6 +132,7 @@ impl Ranking {
             incomplete.extend(assumed(&estimate).map(|field| (field, name.clone())));
             if estimate.answer.brokers.is_some() {
                 bursting.extend(at_ceiling(machine, &estimate).map(|field| (field, name.clone())));
+                capped.extend(is_capped_by_flag(machine, &estimate).then(|| name.clone()));
                 unpriced.extend(
                     (machine.needs_volume && !machine.has_storage_price()).then(|| name.clone()),
                 );
@@ -146,6 +164,12 @@ impl Ranking {
                 field.replace('_', "-")
             )
         });
+        if !capped.is_empty() {
+            doubts.push(format!(
+                "--disk-space limits the volumes of {}, which can add brokers. Omit it unless no larger volume exists.",
+                named(&capped)
+            ));
+        }
         if !unpriced.is_empty() {
             doubts.push(format!(
                 "The volumes of {} have no price. Set --storage-price, such as 0.08/GB.",
@@ -177,8 +201,16 @@ impl Ranking {
                 let warning = "The bucket's default prices are in US dollars, unlike the list's. Set --bucket-price, --put-price and --get-price.";
                 self.warnings.push(warning.to_owned());
             }
-            self.warnings
-                .extend_from_slice(&cheapest.estimate.answer.warnings);
+            // A cheap volume is often slow to rebuild, so that warning goes before those of the
+            // list.
+            let of_rebuild = rebuild::warning(&cheapest.estimate);
+            let others = cheapest.estimate.answer.warnings.iter();
+            self.warnings.extend(
+                others
+                    .filter(|warning| Some(*warning) != of_rebuild.as_ref())
+                    .cloned(),
+            );
+            self.warnings.splice(0..0, of_rebuild);
         }
     }
 }
@@ -196,14 +228,25 @@ impl Ranked {
             of_leaders
         };
         let cross_rack_bytes = traffic.total_bytes_per_s(consumed) * SECONDS_PER_MONTH;
-        let disk_gb = estimate
-            .broker
-            .disk_bytes
-            .as_ref()
-            .map_or(0.0, |size| size.value as f64 / 1e9);
-        let machines = brokers as f64 * machine.price_per_month;
-        let storage = brokers as f64
-            * (machine.storage_price_per_month + disk_gb * machine.storage_price_per_gb_month);
+        let (offer, broker) = (machine.offer(), &estimate.broker);
+        let [space, throughput, iops] = offer
+            .storage_prices(broker)
+            .map(|price| brokers as f64 * price);
+        let volume = offer.has_tariff().then(|| Volume {
+            bytes: estimate.answer.solved.disk_bytes,
+            bytes_per_s: offer.throughput.map(|_| broker.disk_bytes_per_s.value),
+            iops: offer
+                .iops
+                .and(broker.disk_iops.as_ref())
+                .map(|iops| iops.value),
+            space_cost_per_month: space,
+            throughput_cost_per_month: throughput,
+            iops_cost_per_month: iops,
+        });
+        let (machines, storage) = (
+            brokers as f64 * offer.machine_price,
+            space + throughput + iops,
+        );
         let price_per_gb = machine
             .cross_rack_price_per_gb
             .or((cross_rack_bytes == 0.0).then_some(0.0));
@@ -223,6 +266,7 @@ impl Ranked {
                 bucket,
                 total: machines + storage + cross_rack.unwrap_or(0.0) + bucket.unwrap_or(0.0),
             },
+            volume,
             cross_rack_bytes_per_month: cross_rack_bytes,
             follower_reads_saving_per_month: price_per_gb
                 .map(|price| price * (of_leaders - of_followers) * SECONDS_PER_MONTH / 1e9),
@@ -253,17 +297,31 @@ fn named(machines: &[String]) -> String {
 
 /// The resources for which the estimate relies on an amount that the list gives only as an upper bound, such as `Up to 25 Gigabit`.
 fn at_ceiling(machine: &Machine, estimate: &Estimate) -> impl Iterator<Item = Field> {
-    let broker = &estimate.broker;
+    let broker = &estimate.limits;
+    // The largest size of a volume is no burst rate.
+    let fixed_bytes = broker
+        .disk_bytes
+        .as_ref()
+        .filter(|_| machine.offer().space.is_none());
     let planned = [
         (Field::Nic, Some(&broker.nic_bytes_per_s)),
         (Field::DiskRate, Some(&broker.disk_bytes_per_s)),
         (Field::DiskIops, broker.disk_iops.as_ref()),
-        (Field::DiskSpace, broker.disk_bytes.as_ref()),
+        (Field::DiskSpace, fixed_bytes),
     ];
     planned.into_iter().filter_map(|(field, amount)| {
         let is_listed = machine.resources.get(&field) == Some(&amount?.value);
         (is_listed && machine.ceilings.contains(&field)).then_some(field)
     })
+}
+
+/// Whether `--disk-space`, as the largest size of a volume, decides the broker count.
+fn is_capped_by_flag(machine: &Machine, estimate: &Estimate) -> bool {
+    let size_max = estimate.limits.disk_bytes.as_ref().map(|size| &size.value);
+    machine.offer().space.is_some()
+        && estimate.binding == Resource::DiskSpace
+        && estimate.chosen_brokers.value > estimate.demand.brokers_min()
+        && size_max != machine.resources.get(&Field::DiskSpace)
 }
 
 /// The resources whose amount is assumed, because neither the machine list nor a command-line flag gives it. In `estimate`, values
@@ -278,7 +336,12 @@ fn assumed(estimate: &Estimate) -> impl Iterator<Item = Field> {
     ];
     resources
         .into_iter()
-        .filter(|(_, resource)| estimate.broker.source_of(*resource) != Some(&Source::Flag))
+        .filter(|(_, resource)| {
+            estimate
+                .limits
+                .source_of(*resource)
+                .is_some_and(|source| *source != Source::Flag)
+        })
         .map(|(field, _)| field)
 }
 

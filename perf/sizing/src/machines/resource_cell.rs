@@ -96,6 +96,9 @@ pub fn read(header: &Header, text: &str, mark: DecimalMark) -> Result<Amount, St
     if field == Field::DiskSpace && value == 0.0 {
         return Ok(Amount::NoDisk);
     }
+    if matches!(field, Field::IncludedRate | Field::IncludedIops) && value == 0.0 {
+        return Ok(Amount::Exact(0));
+    }
     let amount = field
         .amount(value, &unit(header, number.after))
         .map_err(|error| error.to_string())?;

@@ -1,7 +1,8 @@
 //! Every way to save a list gives the same machines, and every error names its place.
 
 use super::field::Field;
-use super::list::{Machine, MachineList};
+use super::list::MachineList;
+use super::machine::Machine;
 
 fn expected() -> Machine {
     Machine {
@@ -76,7 +77,7 @@ fn yaml_may_be_a_list_or_a_mapping_by_name() {
 
 #[test]
 fn storage_and_traffic_prices_are_converted_to_gb() {
-    let text = "name,price/month,Storage ($/TB/month),Cross-AZ traffic ($/GB)\na,1,80,0.02";
+    let text = "name,price/month,Storage rate ($/TB/month),Cross-AZ traffic ($/GB)\na,1,80,0.02";
     let machine = &MachineList::parse("a.csv", text).unwrap().machines[0];
     assert_eq!(machine.storage_price_per_gb_month, 0.08);
     assert_eq!(machine.cross_rack_price_per_gb, Some(0.02));

@@ -30,6 +30,8 @@ pub fn demand(day_s: u64) -> Demand {
         framing_factor: Sourced::text(1.0),
         write_path: Sourced::new(WritePath::AckBuffer, Source::Default),
         lost_broker: Sourced::text(LostBroker::Heal),
+        lost_broker_count: Sourced::text(1),
+        rebuild_s_max: None,
         replication_factor: Sourced::text(REPLICATION_FACTOR),
         racks: Sourced::new(REPLICATION_FACTOR, Source::Default),
         retention_s: Sourced::text(RETENTION_DAYS * day_s),

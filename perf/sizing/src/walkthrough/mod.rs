@@ -117,8 +117,17 @@ impl Part {
             let warning = "The reports have no write rate, so the count uses the assumed one.";
             part.warnings.push(warning.to_owned());
         }
-        part.remarks = [&part.warnings[..], &estimate.remarks].concat();
-        part.warnings.extend_from_slice(&estimate.answer.warnings);
+        // The reference estimate has its own line for a rebuild, and takes no deadline.
+        let of_rebuild = crate::rebuild::warning(&estimate);
+        let others = |all: &[String]| {
+            Vec::from_iter(
+                all.iter()
+                    .filter(|text| Some(*text) != of_rebuild.as_ref())
+                    .cloned(),
+            )
+        };
+        part.remarks = [part.warnings.clone(), others(&estimate.remarks)].concat();
+        part.warnings.extend(others(&estimate.answer.warnings));
         part.estimate = Some(estimate);
         part
     }

@@ -13,6 +13,7 @@ use corelog_sizing::measured::Measured;
 use corelog_sizing::replication_cost::replica_share;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::{Source, Sourced};
+use corelog_sizing::volume::Offer;
 
 use super::disk_amount::DiskAmount;
 use super::error::SizeError;
@@ -22,7 +23,8 @@ use crate::input::quantity::{self, Bytes};
 #[derive(Args, Clone, Default)]
 #[command(next_help_heading = "Broker")]
 pub struct BrokerArgs {
-    /// Calculate the highest ingest and the longest retention of this many brokers; --ingest is then optional
+    /// Check this many brokers, and solve for what is missing of --ingest, --retention and
+    /// --disk-space
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000), allow_hyphen_values = true)]
     pub brokers: Option<u64>,
     /// Sequential write rate of a broker's disks together, or of each as in 12x250MB/s [default: 500MB/s]
@@ -37,7 +39,9 @@ pub struct BrokerArgs {
     /// The most that a broker stores as leader and follower together [default: what a saturated broker reached in the --from runs]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub broker_rate: Option<u64>,
-    /// Disk capacity per broker, such as 28TB, or 12x28TB for twelve log directories; required, because it often decides the result
+    /// Disk capacity per broker, such as 28TB, or 12x28TB for twelve log directories. With
+    /// --machines, the largest size of a priced volume [default: that of the --from runs if it is
+    /// enough, or what the load needs]
     #[arg(long, value_name = "SIZE", value_parser = DiskAmount::bytes, allow_hyphen_values = true)]
     pub disk_space: Option<DiskAmount>,
     /// Network bandwidth per broker in each direction, such as 1GB/s or 10Gbit/s [default: 1GB/s]
@@ -99,6 +103,9 @@ pub struct BrokerArgs {
     /// CPU time per replica and second [default: 0]
     #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
     pub c_partition: Option<u64>,
+    /// The prices of the machine type that `with_machine` added.
+    #[arg(skip)]
+    pub offer: Option<Offer>,
 }
 
 fn total(flag: Option<DiskAmount>) -> Option<u64> {
@@ -147,6 +154,8 @@ impl BrokerArgs {
             }),
             disk_iops: of_disks(Field::DiskIops, self.disk_iops),
             nic: machine.amount(Field::Nic, self.nic),
+            partitions_per_broker: machine.amount(Field::Partitions, self.partitions_per_broker),
+            offer: Some(machine.offer()),
             ..self.clone()
         }
     }
@@ -186,15 +195,26 @@ impl BrokerArgs {
         ))
     }
 
-    /// Fails if an input is missing that is too important for a default: the disk space, the cost of TLS, or a remote broker's hardware.
+    /// The disk space of a broker. A volume that is sized to the load ignores the measured one.
+    fn disk_bytes(&self, measured: &Measured) -> Option<Sourced<u64>> {
+        let of_reports = measured.disk_bytes.clone().filter(|_| !self.sizes_volume());
+        known(total(self.disk_space), &of_reports)
+    }
+
+    fn sizes_volume(&self) -> bool {
+        self.offer.is_some_and(|offer| offer.space.is_some())
+    }
+
+    /// Fails if an input is missing that is too important for a default: the cost of TLS, a remote
+    /// broker's hardware, or the disk of a listed machine that has no price to size it by.
     pub fn check(&self, measured: &Measured, demand: &Demand) -> Result<(), SizeError> {
-        let disk_bytes = known(total(self.disk_space), &measured.disk_bytes);
-        let needs_space = demand.has_fixed_retention();
-        let lacks_space = needs_space && disk_bytes.is_none();
+        let lacks_space = demand.has_fixed_retention()
+            && self.disk_bytes(measured).is_none()
+            && !self.sizes_volume();
         if measured.is_remote {
             self.check_remote(measured, lacks_space)?;
         }
-        if lacks_space {
+        if lacks_space && self.offer.is_some() {
             return Err(SizeError::Missing {
                 flag: "disk-space",
                 what: "the disk capacity of one broker, such as 20TB",
@@ -247,7 +267,7 @@ impl BrokerArgs {
             ),
             disk_read_bytes_per_s: known(total(self.disk_read_rate), &measured_reads),
             disk_iops: known(total(self.disk_iops), &None),
-            disk_bytes: known(total(self.disk_space), &measured.disk_bytes),
+            disk_bytes: self.disk_bytes(measured),
             stored_bytes_per_s_max: known(self.broker_rate, &measured.stored_bytes_per_s_max),
             saturated_millicores: measured
                 .saturated_millicores
@@ -285,6 +305,7 @@ impl BrokerArgs {
                 Source::Derived,
             ),
             cost: self.unit_costs(measured, demand),
+            offer: self.offer,
         }
     }
 
@@ -308,7 +329,8 @@ impl BrokerArgs {
             .filter(|flag| flag.1)
             .map(|flag| flag.0)
             .collect();
-        if flags.is_empty() {
+        // The disk space alone can be solved for.
+        if matches!(flags[..], [] | ["--disk-space"]) {
             return Ok(());
         }
         Err(SizeError::RemoteBroker {

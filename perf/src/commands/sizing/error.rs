@@ -60,6 +60,14 @@ pub enum SizeError {
         replication_factor: u64,
         brokers: u64,
     },
+    #[error(
+        "--{flag} needs a --replication-factor above {lost_count}: with {replication_factor}, a partition can lose all its replicas"
+    )]
+    NoReplicaLeft {
+        flag: String,
+        lost_count: u64,
+        replication_factor: u64,
+    },
     #[error(transparent)]
     Measured(#[from] MeasuredError),
     #[error(transparent)]

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args, Parser};
+use clap::{ArgGroup, Args, Parser, value_parser};
 use corelog_sizing::defaults::UTILISATION_MAX;
-use corelog_sizing::machines::{PricePerGb, price_per_gb};
+use corelog_sizing::machines::{
+    PricePerGb, ProvisionedPrice, VolumePrices, iops_price, price_per_gb, throughput_price,
+};
 
 use super::broker_flags::BrokerArgs;
 use super::load_flags::DemandArgs;
@@ -43,9 +45,12 @@ pub struct SizeArgs {
     /// The same as --max-utilization: the share that may be used, not the share that stays free
     #[arg(long, conflicts_with = "max_utilization", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true, help_heading = "Broker")]
     pub headroom: Option<Percent>,
-    /// Rank the machine types in this CSV or YAML file by monthly cost. Columns: name, price_per_month or price_per_hour, and optionally
-    /// cores, memory, disk_space, disk_rate, disk_iops, nic, storage_price_per_gb_month and cross_rack_price_per_gb. Units go in the
-    /// cells or in the headers, as in "memory (GiB)". Flags fill the file's gaps
+    /// Rank the machine types in this CSV or YAML file by monthly cost. Columns: name,
+    /// price_per_month or price_per_hour, and optionally cores, memory, disk_space, disk_rate,
+    /// disk_iops, nic, partitions_per_broker, storage_price_per_gb_month,
+    /// throughput_price_per_mb_s_month, included_throughput, iops_price_per_month, included_iops
+    /// and cross_rack_price_per_gb. Units go in the cells or in the headers, as in "memory (GiB)".
+    /// Flags fill the file's gaps
     #[arg(
         long,
         value_name = "FILE",
@@ -60,9 +65,24 @@ pub struct SizeArgs {
     /// Price consumers as reading from a replica in their own rack (replica.selector.class and client.rack), not from the leader
     #[arg(long, aliases = ["follower-reads", "fetch-from-followers"], requires = "machines", help_heading = "Cost")]
     pub read_from_followers: bool,
-    /// Monthly price of the volume that --disk-space gives a machine without a disk of its own, such as 0.08/GB
+    /// Monthly price of the volume of a machine without a disk of its own, such as 0.08/GB; the
+    /// volume is sized to the load
     #[arg(long, value_name = "PRICE", requires = "machines", value_parser = price_per_gb, allow_hyphen_values = true, help_heading = "Cost")]
     pub storage_price: Option<PricePerGb>,
+    /// Monthly price of a volume's provisioned MB/s, such as 0.04; the throughput is sized to the
+    /// load, up to the disk rate
+    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = throughput_price, allow_hyphen_values = true, help_heading = "Cost")]
+    pub throughput_price: Option<ProvisionedPrice>,
+    /// Throughput that a volume has without a charge, such as 125MB/s [default: none]
+    #[arg(long, value_name = "RATE", requires = "machines", value_parser = quantity::bytes_per_s, allow_hyphen_values = true, help_heading = "Cost")]
+    pub included_throughput: Option<u64>,
+    /// Monthly price of a volume's provisioned IOPS, such as 0.005; the IOPS are sized to the load,
+    /// up to the disk's limit
+    #[arg(long, value_name = "PRICE", requires = "machines", value_parser = iops_price, allow_hyphen_values = true, help_heading = "Cost")]
+    pub iops_price: Option<ProvisionedPrice>,
+    /// IOPS that a volume has without a charge, such as 3000 [default: 0]
+    #[arg(long, value_name = "COUNT", requires = "machines", value_parser = value_parser!(u64).range(0..=1_000_000_000), allow_hyphen_values = true, help_heading = "Cost")]
+    pub included_iops: Option<u64>,
     /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,
@@ -88,6 +108,16 @@ impl SizeArgs {
         self.max_utilization
             .or(self.headroom)
             .unwrap_or(UTILISATION_MAX)
+    }
+
+    pub fn volume_prices(&self) -> VolumePrices {
+        VolumePrices {
+            storage: self.storage_price,
+            throughput: self.throughput_price,
+            iops: self.iops_price,
+            included_bytes_per_s: self.included_throughput,
+            included_iops: self.included_iops,
+        }
     }
 
     pub fn headroom_warning(&self) -> Option<String> {

@@ -48,7 +48,9 @@ fn brokers(estimate: &Estimate) -> String {
 }
 
 fn of_estimate(estimate: &Estimate) -> Markup {
-    let heals = estimate.answer.lost_broker == LostBroker::Heal;
+    let lost_count = estimate.demand.lost_broker_count.value;
+    // The bar for several lost brokers includes their healing, and takes that bar's colour.
+    let heals = estimate.answer.lost_broker == LostBroker::Heal && lost_count == 1;
     let group = |used: &ConstraintReport| {
         // Show a bar for another failure scenario only if its utilization is higher than with one broker lost.
         let if_worse = |share: Option<f64>| share.filter(|_| share > used.utilisation_one_lost);
@@ -62,9 +64,17 @@ fn of_estimate(estimate: &Estimate) -> Markup {
             ),
         ];
         let bar = |(series, share): (Known, Option<f64>)| Some(Bar::share(series, share?));
+        let several_lost = if_worse(used.utilisation_brokers_lost).map(|share| {
+            let name = format!("{lost_count} brokers lost");
+            Bar::share(Series::named(Known::Healed, name), share)
+        });
         Group {
             label: used.resource.name().to_owned(),
-            bars: shares.into_iter().filter_map(bar).collect(),
+            bars: shares
+                .into_iter()
+                .filter_map(bar)
+                .chain(several_lost)
+                .collect(),
         }
     };
     let groups: Vec<Group> = resources(estimate).into_iter().map(group).collect();

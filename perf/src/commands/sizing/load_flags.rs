@@ -46,7 +46,7 @@ pub struct DemandArgs {
     /// Racks or availability zones that the brokers are spread over; 1 if they have no broker.rack [default: 3]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
     pub racks: Option<u64>,
-    /// Retention time [default: 7d]
+    /// Retention time [default: the longest that fits --brokers and --disk-space, or 7d]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub retention: Option<Duration>,
     /// Consumer groups that each read all records; a group that reads half of them counts as 0.5 [default: 1]
@@ -84,6 +84,14 @@ pub struct DemandArgs {
     /// self.healing.enable=true [default: wait]
     #[arg(long, value_name = "POLICY", value_parser = lost_broker())]
     pub lost_broker: Option<LostBroker>,
+    /// Brokers that may be lost at the same time; the plan also allows for the loss of a rack
+    /// instead [default: 1]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=63), allow_hyphen_values = true)]
+    pub lost_brokers: Option<u64>,
+    /// Deadline for a lost broker's replacement to catch up while the load continues, such as 12h
+    /// [default: none, with a warning above 1d]
+    #[arg(long, alias = "rebuild-deadline", value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
+    pub rebuild_within: Option<Duration>,
     /// Produce rate of the busiest topic [default: all of --ingest]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub topic_ingest: Option<u64>,
@@ -221,6 +229,8 @@ impl DemandArgs {
             framing_factor: Sourced::new(1.0, Source::Derived),
             write_path: chosen(self.write_path, &measured.write_path, WritePath::AckBuffer),
             lost_broker: Sourced::flag_or(self.lost_broker, LostBroker::Wait),
+            lost_broker_count: Sourced::flag_or(self.lost_brokers, 1),
+            rebuild_s_max: known(seconds("rebuild-within", self.rebuild_within)?, &None),
             replication_factor: chosen(
                 self.replication_factor,
                 &measured.replication_factor,
@@ -246,6 +256,7 @@ impl DemandArgs {
             commit_interval_ms: known(interval_ms, &measured.commit_interval_ms),
             topics: measured.topics.clone(),
         };
+        self.check_surviving_replica(demand.replication_factor.value)?;
         if self.keys == Some(Keys::Uniform) {
             demand.batch_bytes = Some(keyed_batch_bytes(&demand, brokers));
         }
@@ -261,6 +272,23 @@ impl DemandArgs {
         demand.framing_factor = known(self.framing_factor, &measured_framing)
             .unwrap_or_else(|| Sourced::new(demand.derived_framing_factor(), Source::Derived));
         Ok(demand)
+    }
+
+    /// A partition must keep a replica, to lead it and to rebuild the others from.
+    fn check_surviving_replica(&self, replication_factor: u64) -> Result<(), SizeError> {
+        let (flag, lost_count) = match (self.lost_brokers, self.rebuild_within) {
+            (Some(count), _) => (format!("lost-brokers {count}"), count),
+            (None, Some(_)) => ("rebuild-within".to_owned(), 1),
+            (None, None) => return Ok(()),
+        };
+        if lost_count >= replication_factor {
+            return Err(SizeError::NoReplicaLeft {
+                flag,
+                lost_count,
+                replication_factor,
+            });
+        }
+        Ok(())
     }
 
     fn batch_and_request(
@@ -296,7 +324,7 @@ impl DemandArgs {
             (None, _) => {
                 return Err(SizeError::Missing {
                     flag: "ingest",
-                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size; or give a capture with --load",
+                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size; or give a capture with --load, or --brokers to find the highest rate",
                 });
             }
             (Some(Ingest::MessagesPerS(_)), None) => {

@@ -16,7 +16,8 @@ use super::deciding_topics;
 use super::fullest_broker;
 use super::outcome::Sizing;
 use super::print::{
-    Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, utilisations,
+    Row, SYMBOLS, broker_rows, consequence_rows, count_rows, demand_rows, failure_names,
+    utilisations,
 };
 use super::ranking_text::{UNSUITABLE, breakdown, cost_heading, money};
 use super::summary::{self, Summary};
@@ -34,13 +35,7 @@ const COST_BARS_MAX: usize = 10;
 
 pub fn of(sizing: &Sizing) -> String {
     let heading = match sizing {
-        Sizing::Estimate(estimate) => {
-            let ingest = bytes_per_s(estimate.demand.ingest_bytes_per_s.value as f64);
-            match estimate.answer.brokers {
-                Some(brokers) => format!("{} for {ingest}", counted(count(brokers), "broker")),
-                None => format!("No plan for {ingest}"),
-            }
-        }
+        Sizing::Estimate(estimate) => super::headline::title(estimate),
         Sizing::Walkthrough(_) => "The reference estimate".to_owned(),
         Sizing::Machines(_) => "Machine types by cost".to_owned(),
         Sizing::Sides(sides) => {
@@ -227,7 +222,8 @@ fn constraints(estimate: &Estimate) -> Markup {
                 th {}
                 th class="number" { "total demand" } th class="number" { "capacity per broker" }
                 th class="number" { "brokers at 100 %" } th class="number" { "brokers at " (estimate.headroom_percent) }
-                th class="number" { "utilization" } th class="number" { "broker lost" } th class="number" { "rack lost" } th class="number" { "healed" }
+                th class="number" { "utilization" }
+                @for name in failure_names(estimate) { th class="number" { (name) } }
                 th { "formula" }
             }
             @for constraint in &estimate.constraints {

@@ -150,7 +150,13 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             &ms.source,
         )
     });
-    rows.into_iter().chain(commits).chain(tiering).collect()
+    let lost = &demand.lost_broker_count;
+    let lost = row("brokers lost at once", count(lost.value), &lost.source);
+    let deadline = demand.rebuild_s_max.iter();
+    let deadline =
+        deadline.map(|time| row("rebuild deadline", seconds(time.value as f64), &time.source));
+    let others = commits.chain(tiering).chain([lost]).chain(deadline);
+    rows.into_iter().chain(others).collect()
 }
 
 /// The rows that describe one broker's capacity.
@@ -290,10 +296,16 @@ pub fn count_rows(estimate: &Estimate) -> Vec<(String, u64)> {
             brokers.at_headroom_one_lost,
         ),
     ];
-    if estimate.survives_rack_loss() {
-        let needed = estimate.answer.brokers_needed;
-        rows.push((format!("at {headroom} with a rack lost"), needed));
-    }
+    let lost = match (
+        estimate.demand.lost_broker_count.value,
+        estimate.survives_rack_loss(),
+    ) {
+        (1, false) => None,
+        (1, true) => Some("a rack".to_owned()),
+        _ => estimate.planned_loss(),
+    };
+    let needed = estimate.answer.brokers_needed;
+    rows.extend(lost.map(|lost| (format!("at {headroom} with {lost} lost"), needed)));
     rows
 }
 
@@ -413,10 +425,8 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
         columns.table(&[Column::Name, Column::Number], counts)
     )?;
     writeln!(out, "Utilization of the fullest of {brokers}")?;
-    let head = ["all up", "broker lost", "rack lost", "healed"].map(str::to_owned);
-    write_constraints(out, estimate, &head, columns, |constraint| {
-        utilisations(constraint).to_vec()
-    })?;
+    let head = [vec!["all up".to_owned()], failure_names(estimate)].concat();
+    write_constraints(out, estimate, &head, columns, utilisations)?;
     writeln!(
         out,
         "Demand, and the brokers that an even spread would need"
@@ -458,15 +468,32 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     write_remarks(out, &estimate.remarks)
 }
 
-/// Formats one resource's utilization on the most loaded broker: with all brokers up, one broker lost, a rack lost, and after self-healing.
-pub fn utilisations(constraint: &ConstraintReport) -> [String; 4] {
-    [
+/// The names of the failures in [`utilisations`].
+pub fn failure_names(estimate: &Estimate) -> Vec<String> {
+    let mut names = ["broker lost", "rack lost", "healed"]
+        .map(str::to_owned)
+        .to_vec();
+    let lost_count = estimate.demand.lost_broker_count.value;
+    if lost_count > 1 {
+        names.insert(1, format!("{lost_count} lost"));
+    }
+    names
+}
+
+/// Formats one resource's utilization on the fullest broker: with all brokers up, and then after
+/// each failure.
+pub fn utilisations(constraint: &ConstraintReport) -> Vec<String> {
+    let mut all = vec![
         Some(constraint.utilisation),
         constraint.utilisation_one_lost,
+    ];
+    all.extend(constraint.utilisation_brokers_lost.map(Some));
+    all.extend([
         constraint.utilisation_rack_lost,
         constraint.utilisation_healed,
-    ]
-    .map(|used| used.map_or_else(|| "-".to_owned(), share))
+    ]);
+    let shown = |used: Option<f64>| used.map_or_else(|| "-".to_owned(), share);
+    all.into_iter().map(shown).collect()
 }
 
 /// A table with one row per resource.

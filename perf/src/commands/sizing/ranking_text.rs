@@ -1,7 +1,7 @@
 //! A ranking of machine types as text.
 
-use corelog_sizing::machines::{Ranked, Ranking};
-use corelog_sizing::notation::count;
+use corelog_sizing::machines::{Ranked, Ranking, Volume};
+use corelog_sizing::notation::{bytes, bytes_per_s, count};
 
 use crate::output::columns::{Column, Columns};
 use crate::output::plural::counted;
@@ -37,6 +37,15 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
         );
         parts.push(format!("{}\n{table}", cost_heading(ranking)));
     }
+    let volumes = ranking
+        .ranked
+        .iter()
+        .filter_map(|ranked| Some(vec![format!("  {}", ranked.name), volume(ranked.volume?)]));
+    let volumes: Vec<_> = volumes.collect();
+    if !volumes.is_empty() {
+        let table = columns.table(&[Column::Name, Column::Prose], volumes.into_iter());
+        parts.push(format!("Volume of each broker, sized to the load\n{table}"));
+    }
     let unsuitable = ranking
         .unsuitable
         .iter()
@@ -70,8 +79,11 @@ pub fn cost_heading(ranking: &Ranking) -> String {
 
 pub fn breakdown(ranking: &Ranking, ranked: &Ranked) -> String {
     let cost = ranked.cost_per_month;
+    let each = ranked.volume.map_or_else(String::new, |sized| {
+        format!(" with volumes of {}", volume(sized))
+    });
     format!(
-        "{}, limited by {}. Machines {}, storage {}, cross-rack traffic {}.",
+        "{}{each}, limited by {}. Machines {}, storage {}, cross-rack traffic {}.",
         counted(count(ranked.brokers), "broker"),
         ranked.limited_by.name(),
         money(ranking, cost.machines),
@@ -79,6 +91,16 @@ pub fn breakdown(ranking: &Ranking, ranked: &Ranked) -> String {
         cost.cross_rack
             .map_or_else(|| "not priced".to_owned(), |cost| money(ranking, cost))
     )
+}
+
+/// The amounts of a volume that are sized to the load.
+pub fn volume(volume: Volume) -> String {
+    let amounts = [
+        volume.bytes.map(|size| bytes(size as f64)),
+        volume.bytes_per_s.map(|rate| bytes_per_s(rate as f64)),
+        volume.iops.map(|iops| format!("{} IOPS", count(iops))),
+    ];
+    Vec::from_iter(amounts.into_iter().flatten()).join(", ")
 }
 
 pub fn money(ranking: &Ranking, amount: f64) -> String {

@@ -4,7 +4,7 @@ use corelog_sizing::capacity::{Capacity, Carried};
 use corelog_sizing::demand::LostBroker;
 use corelog_sizing::estimate::{Assumption, Estimate};
 use corelog_sizing::machines::Ranking;
-use corelog_sizing::notation::{bytes, bytes_per_s, count, number, seconds, share};
+use corelog_sizing::notation::{bytes, bytes_per_s, count, number, rounded_down_s, seconds, share};
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::Source;
 use corelog_sizing::walkthrough::Walkthrough;
@@ -12,8 +12,8 @@ use corelog_sizing::walkthrough::Walkthrough;
 use super::flags::REFERENCE_FLAGS;
 use super::fullest_broker::deciding_estimate;
 use super::outcome::{Sides, Sizing};
-use super::ranking_text::{heading, money};
-use super::{cores_rows, deciding_topics};
+use super::ranking_text::{heading, money, volume};
+use super::{cores_rows, deciding_topics, headline};
 use crate::output::columns::Columns;
 use crate::output::plural::counted;
 
@@ -69,6 +69,13 @@ impl Summary {
             );
             let cluster = Self::of_estimate(&cheapest.estimate);
             summary.details = [vec![cluster.headline], cluster.details].concat();
+            let provisioned = cheapest
+                .volume
+                .filter(|volume| volume.bytes_per_s.or(volume.iops).is_some());
+            summary.details.splice(
+                1..1,
+                provisioned.map(|sized| format!("Volume of each broker: {}.", volume(sized))),
+            );
             let saving = cheapest
                 .follower_reads_saving_per_month
                 .filter(|saving| *saving >= 1.0);
@@ -101,7 +108,9 @@ impl Summary {
         }
         if !estimate.demand.has_ingest() {
             details.push(format!("Load: {}.", replicas_and_readers(estimate)));
-        } else if estimate.capacity.is_none() || answer.remedies.is_empty() {
+        } else if estimate.capacity.is_some() && !answer.remedies.is_empty() {
+            details.push(limiting_resource(estimate));
+        } else {
             details.push(limiting_resource(estimate));
             details.push(format!("Load: {}.", load(estimate)));
             details.push(cores_rows::summary(estimate));
@@ -110,11 +119,16 @@ impl Summary {
         details.extend(tiered(estimate));
         details.push(reserve(estimate));
         if answer.remedies.is_empty() {
+            details.extend(
+                rebuild_time(estimate)
+                    .filter(|_| estimate.binding != Resource::RebuildTime)
+                    .map(|time| format!("Rebuild: {time}.")),
+            );
             details.extend(lost_broker(estimate));
             details.extend(lost_disk(estimate));
         }
         Self {
-            headline: headline(estimate),
+            headline: headline::of(estimate),
             details,
             warnings: answer.warnings.clone(),
         }
@@ -123,14 +137,13 @@ impl Summary {
     fn of_walkthrough(walkthrough: &Walkthrough) -> Self {
         let (text, headroom) = (&walkthrough.text, walkthrough.headroom_percent);
         let mut details = vec![format!(
-            "At the assumed {} per broker: {} at 100 %, and {} at {headroom} with one broker lost.",
+            "With the assumed {} per broker, {} can write the payload at 100 %, without any reserve.",
             bytes_per_s(text.disk_bytes_per_s.value as f64),
             counted(count(text.brokers.at_full), "broker"),
-            count(text.brokers.at_headroom_one_lost),
         )];
         details.push(format!(
-            "`size {REFERENCE_FLAGS}` says {}: it counts write overhead and three equal racks, and waits for a lost broker's \
-             replacement instead of adding a spare.",
+            "`size {REFERENCE_FLAGS}` says {}: it counts write overhead and three equal racks, and stays within {headroom} \
+             after the loss of a broker or a rack.",
             count(walkthrough.brokers_of_size)
         ));
         let measured = walkthrough.measured.as_ref();
@@ -143,10 +156,15 @@ impl Summary {
             )
         }));
         let brokers = measured.unwrap_or(&walkthrough.text).brokers.at_full;
+        let of_measured = measured.and_then(|part| part.estimate.as_ref());
+        let to_buy = of_measured.map_or(walkthrough.brokers_of_size, |estimate| {
+            estimate.answer.brokers_needed
+        });
         Self {
             headline: format!(
-                "{} can write 1 GB/s with replication factor 3.",
-                counted(count(brokers), "broker")
+                "{} are the lower bound for 1 GB/s with replication factor 3. With a reserve, you need {}.",
+                counted(count(brokers), "broker"),
+                count(to_buy)
             ),
             details,
             warnings: measured.map_or_else(Vec::new, |part| part.warnings.clone()),
@@ -201,39 +219,11 @@ pub fn reference_lines(walkthrough: &Walkthrough) -> Option<String> {
     Some(lines.join("\n"))
 }
 
-fn headline(estimate: &Estimate) -> String {
-    let (answer, chosen) = (&estimate.answer, &estimate.chosen_brokers);
-    let racks = match estimate.cross_rack.racks {
-        1 => String::new(),
-        racks => format!(" in {} racks", count(racks)),
-    };
-    let cluster = format!(
-        "{}{racks}, with {}",
-        counted(count(chosen.value), "broker"),
-        counted(count(estimate.demand.partitions.value), "partition")
-    );
-    match (&answer.problem, &estimate.capacity) {
-        (Some(problem), _) => problem.clone(),
-        (None, None) => format!("You need {cluster}."),
-        (None, Some(_)) if estimate.demand.has_ingest() => {
-            format!("{cluster}, can carry the load.")
-        }
-        (None, Some(capacity)) => format!(
-            "{cluster}, can carry {}.",
-            bytes_per_s(capacity.planned.ingest_bytes_per_s_max as f64)
-        ),
-    }
-}
-
 /// Describes what limits one cluster of a `versus` report, for the line with that cluster's headline.
 fn deciding(estimate: &Estimate) -> String {
     match &estimate.capacity {
         Some(capacity) => format!("Saturation: {}.", ingest(&capacity.at_full)),
-        None => format!(
-            "Limiting resource: {}. Without any reserve: {}.",
-            estimate.binding.name(),
-            count(estimate.brokers.at_full)
-        ),
+        None => format!("Limiting resource: {}.", estimate.binding.name()),
     }
 }
 
@@ -254,24 +244,55 @@ fn capacity_lines(estimate: &Estimate, capacity: &Capacity) -> Vec<String> {
         });
     let rate = bytes_per_s(estimate.demand.ingest_bytes_per_s.value as f64);
     let local = estimate.bucket.as_ref().map_or("", |_| "local ");
-    vec![
-        format!("Highest ingest{retained}: {}.", ingest(planned)),
-        format!(
+    let solved = estimate.answer.solved;
+    let mut lines = Vec::new();
+    // A solved retention or disk size is just enough for the given ingest, and so would limit it.
+    let is_fitted =
+        solved.disk_bytes.is_some() || estimate.demand.retention_s.source == Source::Derived;
+    if solved.ingest_bytes_per_s.is_some() || !is_fitted {
+        lines.push(format!("Highest ingest{retained}: {}.", ingest(planned)));
+        lines.push(format!(
             "Highest ingest without any reserve: {}.",
             ingest(&capacity.at_full)
+        ));
+    } else {
+        let highest = bytes_per_s(planned.throughput_bytes_per_s_max as f64);
+        lines.push(format!("Highest ingest, apart from disk space: {highest}."));
+    }
+    if solved.disk_bytes.is_none() {
+        lines.push(
+            match solved
+                .retention_s
+                .or(planned.retention_s_max.map(rounded_down_s))
+            {
+                Some(retention_s) => format!(
+                    "Longest {local}retention at {rate}: {}.",
+                    seconds(retention_s as f64)
+                ),
+                None => "Longest retention: unknown without --disk-space.".to_owned(),
+            },
+        );
+    }
+    lines
+}
+
+/// The time of a rebuild beside its deadline. None without a deadline.
+fn rebuild_time(estimate: &Estimate) -> Option<String> {
+    let deadline = seconds(estimate.demand.rebuild_s_max.as_ref()?.value as f64);
+    Some(match estimate.rebuild.seconds_beside_new_writes {
+        Some(time_s) => format!(
+            "{} under load, with a deadline of {deadline}",
+            seconds(time_s)
         ),
-        match planned.retention_s_max {
-            Some(retention_s) => format!(
-                "Longest {local}retention at {rate}: {}.",
-                seconds(retention_s as f64)
-            ),
-            None => "Longest retention: unknown without --disk-space.".to_owned(),
-        },
-    ]
+        None => format!("endless under load, with a deadline of {deadline}"),
+    })
 }
 
 fn limiting_resource(estimate: &Estimate) -> String {
     let binding = estimate.binding;
+    if let Some(time) = rebuild_time(estimate).filter(|_| binding == Resource::RebuildTime) {
+        return format!("Limiting resource: {}. It is {time}.", binding.name());
+    }
     let mut constraints = estimate.constraints.iter();
     let Some(constraint) = constraints.find(|constraint| constraint.resource == binding) else {
         return format!(
@@ -296,8 +317,7 @@ fn limiting_resource(estimate: &Estimate) -> String {
         |disks| binding.amount(constraint.broker_has / disks.count as f64),
     );
     let after_failure = constraint
-        .utilisation_rack_lost
-        .or(constraint.utilisation_one_lost)
+        .utilisation_after_failure()
         .map_or_else(String::new, |used| {
             format!(", and {} after a failure", share(used))
         });
@@ -350,20 +370,12 @@ fn replicas_and_readers(estimate: &Estimate) -> String {
 
 fn reserve(estimate: &Estimate) -> String {
     let used = f64::from(estimate.headroom_percent.hundredths) / 10_000.0;
-    let failure = match (estimate.survives_rack_loss(), estimate.chosen_brokers.value) {
-        (true, _) => ", also after the loss of a broker or a rack",
-        (false, 1) => "",
-        (false, _) => ", also after the loss of a broker",
-    };
-    let without = match estimate.capacity {
-        Some(_) => String::new(),
-        None => format!(
-            " Without any reserve: {}.",
-            counted(count(estimate.brokers.at_full), "broker")
-        ),
-    };
+    let loss = estimate.planned_loss();
+    let failure = loss.map_or_else(String::new, |loss| {
+        format!(", also after the loss of {loss}")
+    });
     format!(
-        "Reserve: at most {} of each resource is used and {} stays free{failure}.{without}",
+        "Reserve: at most {} of each resource is used and {} stays free{failure}.",
         share(used),
         share(1.0 - used)
     )

@@ -135,16 +135,16 @@ fn headroom_is_the_used_share_and_a_low_one_gets_a_warning() {
 
 #[test]
 fn the_answer_is_in_the_first_15_lines_of_the_text_and_leads_the_page_and_the_json() {
-    let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --c-lead 2s/GB --brokers 5";
+    let doubts = "--ingest 1GB/s --disk-space 350TB --racks 2 --headroom 40% --memory 8GB --batch-bytes 1KB --c-lead 2s/GB --brokers 5 --retention 7d";
     for (line, first) in [
         ("--ingest 1GB/s --disk-space 350TB", "You need 9 brokers"),
         (
-            "--ingest 1GB/s --disk-space 20TB --partitions 63",
+            "--ingest 1GB/s --disk-space 20TB --partitions 63 --retention 7d",
             "No cluster can carry this load",
         ),
         (
-            "--ingest 1GB/s --disk-space 20TB --partitions 63 --brokers 7 --racks 2",
-            "No cluster",
+            "--ingest 1GB/s --disk-space 20TB --partitions 63 --brokers 7 --racks 2 --retention 7d",
+            "--brokers 7 is too few",
         ),
         (doubts, "--brokers 5 is too few"),
         ("--brokers 6", "6 brokers in 3 racks"),

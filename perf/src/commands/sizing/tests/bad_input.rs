@@ -66,6 +66,7 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
         "--disk-iops",
         "--partitions",
         "--brokers",
+        "--lost-brokers",
         "--cores",
         "--partitions-per-broker",
         "--peak-factor",
@@ -90,7 +91,7 @@ fn a_headroom_above_100_percent_is_refused() {
 
 #[test]
 fn a_time_of_zero_is_refused_with_its_flag() {
-    for flag in ["--retention", "--cached"] {
+    for flag in ["--retention", "--cached", "--rebuild-within"] {
         let arguments: Vec<&str> = LOAD.into_iter().chain([flag, "0d"]).collect();
         assert!(refused(&arguments).contains(flag));
         assert!(refused_by_parser(&[flag, "7"]).1.contains(flag));
@@ -101,7 +102,6 @@ fn a_time_of_zero_is_refused_with_its_flag() {
 #[test]
 fn a_missing_value_is_named() {
     assert!(refused(&[]).starts_with("--ingest is required"));
-    assert!(refused(&["--ingest", "1GB/s"]).starts_with("--disk-space is required"));
     let messages = ["--ingest", "1Mmsg/s", "--disk-space", "20TB"];
     assert!(refused(&messages).starts_with("--message-size is required"));
 }
@@ -123,6 +123,14 @@ fn values_that_contradict_each_other_are_refused_with_both_flags() {
         (
             ["--replication-factor", "4", "--brokers", "3"],
             ["--replication-factor", "--brokers"],
+        ),
+        (
+            ["--lost-brokers", "3", "--racks", "3"],
+            ["--lost-brokers 3", "--replication-factor above 3"],
+        ),
+        (
+            ["--rebuild-within", "1d", "--replication-factor", "1"],
+            ["--rebuild-within", "--replication-factor"],
         ),
         (
             ["--topic-ingest", "2GB/s", "--readers", "1"],

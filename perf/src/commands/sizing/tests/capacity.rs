@@ -3,7 +3,7 @@
 use corelog_sizing::capacity::Capacity;
 use corelog_sizing::resource::Resource;
 
-use super::{plain_of, sized, words};
+use super::plain_of;
 
 fn capacity(line: &str) -> Capacity {
     plain_of(line).capacity.expect("--brokers is set")
@@ -72,10 +72,4 @@ fn without_ingest_and_retention_the_retention_is_that_of_the_highest_ingest() {
     assert_eq!(planned.ingest_bytes_per_s_max, 350_000_000);
     assert_eq!(planned.retention_s_max, Some((7_000_000 - 12_000) / 350));
     assert_eq!(estimate.answer.brokers, Some(3));
-}
-
-#[test]
-fn a_retention_needs_a_disk_size() {
-    let error = sized(&words("--brokers 3 --retention 1d")).unwrap_err();
-    assert!(error.to_string().starts_with("--disk-space is required"));
 }

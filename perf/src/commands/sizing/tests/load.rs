@@ -200,7 +200,7 @@ fn too_few_brokers_are_reported() {
 
 #[test]
 fn a_broker_whose_disk_is_saturated_by_new_writes_is_never_rebuilt() {
-    let rebuild = plain(&with(&["--brokers", "6"])).rebuild;
+    let rebuild = plain(&with(&["--brokers", "6", "--retention", "7d"])).rebuild;
     assert_eq!(
         (rebuild.broker_bytes, rebuild.seconds),
         (302.4e12, 604_800.0)
@@ -210,6 +210,8 @@ fn a_broker_whose_disk_is_saturated_by_new_writes_is_never_rebuilt() {
     let slow = plain(&with(&[
         "--nic",
         "400MB/s",
+        "--retention",
+        "7d",
         "--brokers",
         "8",
         "--racks",

@@ -42,7 +42,7 @@ fn the_answer_says_whether_the_plan_waits_or_heals() {
             ["waits for a replacement", "Healing fits too"],
         ),
         (
-            "--brokers 3",
+            "--brokers 3 --max-utilization 95%",
             ["waits for a replacement", "no broker is spare"],
         ),
         (
@@ -60,4 +60,59 @@ fn a_large_cluster_heals_within_its_rack_too() {
     let large = estimate_of("--ingest 1GB/s --disk-space 350TB --partitions 1200 --brokers 12");
     let replicas = constraint(&large, Resource::Partitions);
     assert_eq!(replicas.utilisation_healed, Some(400.0 / 4_000.0));
+}
+
+#[test]
+fn the_last_replica_leads_everything_after_two_lost_brokers() {
+    let load = "--ingest 100MB/s --retention 1h --readers 8 --racks 1 --partitions 120";
+    let three = estimate_of(&format!("{load} --brokers 3 --lost-brokers 2"));
+    let sent = constraint(&three, Resource::NetworkOut);
+    assert_eq!(
+        sent.utilisation_brokers_lost,
+        Some(sent.cluster_needs / sent.broker_has)
+    );
+    assert!(
+        three
+            .answer
+            .problem
+            .as_ref()
+            .unwrap()
+            .contains("after the loss of 2 brokers")
+    );
+    assert!(super::warns(
+        &three,
+        "min.insync.replicas of at most 1 and with 5 controller voters"
+    ));
+}
+
+#[test]
+fn each_further_lost_broker_needs_a_further_broker() {
+    let needed = |lost_count| {
+        let load = "--ingest 300MB/s --retention 1h --readers 8 --racks 1 --replication-factor 4";
+        estimate_of(&format!("{load} --lost-brokers {lost_count}"))
+            .answer
+            .brokers
+            .unwrap()
+    };
+    let counts = [1, 2, 3].map(needed);
+    assert!(counts[0] < counts[1] && counts[1] < counts[2], "{counts:?}");
+}
+
+#[test]
+fn the_rest_of_a_rack_heals_two_lost_brokers() {
+    let line = format!("{LOAD} --lost-broker heal --lost-brokers 2");
+    let nine = estimate_of(&format!("{line} --brokers 9"));
+    let space = constraint(&nine, Resource::DiskSpace);
+    let one_replica = space.cluster_needs / 3.0;
+    assert_eq!(
+        space.utilisation_brokers_lost,
+        Some(one_replica / space.broker_has)
+    );
+    assert_eq!(estimate_of(&line).answer.brokers, Some(12));
+    let sizing = sized(&words(&line)).unwrap();
+    for shown in [sizing.text(Columns::WIDE), sizing.html()] {
+        assert!(
+            shown.contains("after the loss of 2 brokers or a rack") && shown.contains("2 lost")
+        );
+    }
 }

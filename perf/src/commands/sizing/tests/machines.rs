@@ -8,7 +8,7 @@ use crate::output::columns::Columns;
 
 const LOAD: [&str; 4] = ["--ingest", "100MB/s", "--retention", "3d"];
 
-fn sized_list<Text: AsRef<[u8]>>(text: Text, flags: &[&str]) -> Sizing {
+pub fn sized_list<Text: AsRef<[u8]>>(text: Text, flags: &[&str]) -> Sizing {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
     sized(
@@ -22,7 +22,7 @@ fn sized_list<Text: AsRef<[u8]>>(text: Text, flags: &[&str]) -> Sizing {
     .unwrap()
 }
 
-fn ranking(text: &str, flags: &[&str]) -> Ranking {
+pub fn ranking(text: &str, flags: &[&str]) -> Ranking {
     match sized_list(text, flags) {
         Sizing::Machines(ranking) => *ranking,
         other => panic!("{other:?}"),
@@ -102,7 +102,10 @@ fn a_machine_that_cannot_carry_the_load_is_listed_with_the_reason() {
 
 #[test]
 fn the_example_is_complete_and_says_that_its_prices_are_examples() {
-    let sizing = sized_list(include_str!("../../../../machines.example.csv"), &[]);
+    let sizing = sized_list(
+        include_str!("../../../../machines.example.csv"),
+        &["--rebuild-within", "1d"],
+    );
     let text = sizing.text(Columns::OF_A_FILE);
     assert!(
         text.contains("Example prices") && !text.contains("Warning"),
@@ -163,7 +166,7 @@ fn reads_from_followers_save_the_traffic_of_the_consumers() {
 }
 
 #[test]
-fn a_volume_gets_its_size_and_price_from_the_flags_and_a_burst_rate_a_warning() {
+fn a_volume_gets_its_price_from_the_flags_and_a_burst_rate_a_warning() {
     let list = "name,storage,network,price_per_month\nm,EBS only,Up to 25 Gigabit,1\ni,2 x 15000 NVMe SSD,25 Gigabit,2";
     assert!(
         ranking(list, &[]).unsuitable[0]
@@ -192,10 +195,8 @@ fn a_volume_gets_its_size_and_price_from_the_flags_and_a_burst_rate_a_warning() 
         panic!("{priced:?}");
     };
     assert_eq!(local.cost_per_month.storage, 0.0);
-    assert_eq!(
-        volume.cost_per_month.storage,
-        volume.brokers as f64 * 2_000.0
-    );
+    let size_gb = volume.volume.unwrap().bytes.unwrap() as f64 / 1e9;
+    assert!((volume.cost_per_month.storage - volume.brokers as f64 * size_gb * 0.1).abs() < 0.01);
 }
 
 #[test]

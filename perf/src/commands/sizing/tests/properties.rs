@@ -28,7 +28,7 @@ const CHOICES: [(&str, &[&str]); 14] = [
 ];
 
 /// Random flags, each with an ingest in KB/s. `CORELOG_SEED` chooses other ones.
-fn loads() -> impl Iterator<Item = (String, u64)> {
+pub fn loads() -> impl Iterator<Item = (String, u64)> {
     let seed = std::env::var("CORELOG_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = SmallRng::seed_from_u64(seed);
     (0..CASES).map(move |_| {

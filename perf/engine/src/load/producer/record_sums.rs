@@ -106,9 +106,10 @@ impl RecordSums {
 
     /// The contribution of a filler whose CRC, XOR that of the template's filler, is `change`.
     pub fn of_filler(&self, change: u32) -> Shares {
-        let [a, b, c, d] = change.to_le_bytes().map(usize::from);
+        let [a, b, c, d] = change.to_le_bytes();
         let of = &self.of_filler_byte;
-        Shares::new(change, of[0][a] ^ of[1][b] ^ of[2][c] ^ of[3][d])
+        let low = of[0][a as usize] ^ of[1][b as usize];
+        Shares::new(change, low ^ of[2][c as usize] ^ of[3][d as usize])
     }
 
     pub fn of_key(&self, key: &[u8; KEY_BYTES]) -> Shares {
@@ -204,9 +205,9 @@ impl<'a> Nearby<'a> {
             self.high = value >> LOW_BITS;
             self.high_shares = self.field.of(self.high << LOW_BITS);
         }
-        let [a, b, c, ..] = value.to_le_bytes().map(usize::from);
+        let [a, b, c, ..] = value.to_le_bytes();
         let low = &self.field.of_byte;
-        self.high_shares ^ low[0][a] ^ low[1][b] ^ low[2][c]
+        self.high_shares ^ low[0][a as usize] ^ low[1][b as usize] ^ low[2][c as usize]
     }
 }
 

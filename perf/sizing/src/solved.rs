@@ -184,10 +184,9 @@ impl Solution {
 
     fn size_disk(&mut self, offer: Offer, spread: Rc<Spread>, target: Target) {
         self.broker = offer.fitted(&self.planner(), &spread, target);
-        self.solved.disk_bytes = offer
-            .space
-            .and(self.broker.disk_bytes.as_ref())
-            .map(|size| size.value);
+        let size = offer.space.and(self.broker.disk_bytes.as_ref());
+        // A size that saturated does not hold the load.
+        self.solved.disk_bytes = size.map(|size| size.value).filter(|size| *size < u64::MAX);
         self.spread = Some(spread);
     }
 

@@ -99,6 +99,12 @@ fn the_plan_keeps_the_default_retention_if_it_fits() {
 }
 
 #[test]
+fn a_disk_size_beyond_64_bits_is_not_an_answer() {
+    let answer = estimate_of("--brokers 3 --ingest 100GB/s --retention 100y").answer;
+    assert!(answer.solved.disk_bytes.is_none() && answer.problem.is_some());
+}
+
+#[test]
 fn a_disk_that_the_active_segments_fill_has_no_retention() {
     let answer =
         estimate_of("--brokers 3 --ingest 10MB/s --partitions 100 --disk-space 10GB").answer;

@@ -78,6 +78,12 @@ pub enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
+    /// Write the text and the page of a report of `scripts/reproduce --one-broker`, for that script
+    #[command(hide = true)]
+    RenderOneBroker {
+        /// Directory of the report
+        directory: PathBuf,
+    },
 }
 
 #[derive(Args)]

@@ -26,7 +26,7 @@ use crate::commands::local::{self, LocalArgs, LocalError};
 use crate::commands::reproduce::{self, ReproduceArgs};
 use crate::commands::rerun::{self, RerunArgs};
 use crate::commands::run::{self, Finished};
-use crate::commands::series::{self, Series, VersusArgs};
+use crate::commands::series::{self, Series, SeriesError, Subcommand, VersusArgs};
 use crate::commands::sizing::{self, SizeArgs};
 use crate::commands::unit_costs::{self, UnitCostsArgs};
 use crate::commands::worker::Worker;
@@ -86,6 +86,13 @@ fn execute(command: Command, argv: Vec<String>) -> ExitCode {
         Command::Worker(arguments) => worker(&arguments),
         Command::Completions { shell } => completions(shell),
         Command::ManPages { directory } => man_pages(&directory),
+        Command::RenderOneBroker { directory } => match reproduce::one_broker::render(&directory) {
+            Ok(text) => {
+                print!("{text}");
+                ExitCode::SUCCESS
+            }
+            Err(error) => fail(EXIT_FAILED, &error),
+        },
     }
 }
 
@@ -127,11 +134,8 @@ fn run(arguments: &RunArgs) -> ExitCode {
         Ok(interrupt) => interrupt,
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    if arguments.runs != 1 {
-        return match Series::of_runs(arguments) {
-            Ok(series) => run_series(&series, &interrupt),
-            Err(error) => fail(EXIT_USAGE, &error),
-        };
+    if arguments.runs != 1 || !arguments.sweep.is_empty() {
+        return run_series(Series::of_runs(Subcommand::Run, arguments), &interrupt);
     }
     let finished = match run::run_and_write(arguments, &interrupt) {
         Ok(finished) => finished,
@@ -154,6 +158,7 @@ fn exit_code(report: &report::Report) -> ExitCode {
     match report.audit.outcome {
         AuditOutcome::Failed => ExitCode::from(EXIT_NOT_GOOD),
         _ if report.failure.is_some() => ExitCode::from(EXIT_FAILED),
+        _ if !report.failed_conditions.is_empty() => ExitCode::from(EXIT_NOT_GOOD),
         _ => ExitCode::SUCCESS,
     }
 }
@@ -168,6 +173,12 @@ fn local(mut arguments: LocalArgs, argv: Vec<String>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     arguments.run.argv = argv;
+    if !arguments.run.sweep.is_empty() {
+        return run_series(
+            Series::of_runs(Subcommand::Local, &arguments.run),
+            &interrupt,
+        );
+    }
     let failed = |error: LocalError| {
         fail(
             if error.is_usage() {
@@ -201,7 +212,9 @@ fn print_run_and_sizing(finished: &Finished) -> Result<ExitCode, LocalError> {
     let is_good = report.complete && exit_code(report) == ExitCode::SUCCESS;
     let Some(directory) = finished.directory.as_ref().filter(|_| is_good) else {
         let exit = print_run(finished);
-        eprintln!("corelog-perf: no estimate, because the run failed or was interrupted");
+        eprintln!(
+            "corelog-perf: no estimate, because the run failed, failed a check or was interrupted"
+        );
         return Ok(exit);
     };
     let summary = local::size_and_summarize(report, directory).inspect_err(|_| {
@@ -216,13 +229,14 @@ fn versus(arguments: VersusArgs) -> ExitCode {
         Ok(interrupt) => interrupt,
         Err(error) => return fail(EXIT_FAILED, &error),
     };
-    match Series::versus(arguments) {
-        Ok(series) => run_series(&series, &interrupt),
-        Err(error) => fail(EXIT_USAGE, &error),
-    }
+    run_series(Series::versus(arguments), &interrupt)
 }
 
-fn run_series(series: &Series, interrupt: &Interrupt) -> ExitCode {
+fn run_series(series: Result<Series, SeriesError>, interrupt: &Interrupt) -> ExitCode {
+    let series = match series {
+        Ok(series) => series,
+        Err(error) => return fail(EXIT_USAGE, &error),
+    };
     match series.make_ready() {
         Ok(()) => {}
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
@@ -239,7 +253,8 @@ fn run_series(series: &Series, interrupt: &Interrupt) -> ExitCode {
     );
     match report.failure_count() {
         _ if report.audit_failed() => ExitCode::from(EXIT_NOT_GOOD),
-        0 => ExitCode::SUCCESS,
+        0 if report.failed_conditions.is_empty() => ExitCode::SUCCESS,
+        0 => ExitCode::from(EXIT_NOT_GOOD),
         _ => ExitCode::from(EXIT_FAILED),
     }
 }
@@ -412,6 +427,7 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
             return match Cli::try_parse_from(&argv).map(|cli| cli.command) {
                 Ok(
                     command @ (Command::Run(_)
+                    | Command::Local(_)
                     | Command::Versus(_)
                     | Command::UnitCosts(_)
                     | Command::Commits(_)

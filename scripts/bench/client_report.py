@@ -49,7 +49,7 @@ class Comparison:
                 continue
             if any(len(values) < SPREAD_RUNS_MIN or not statistics.median(values) for values in sides):
                 verdicts[metric] = "spread_unknown"
-            elif abs(ratio - 1) <= max((max(values) - min(values)) / statistics.median(values) for values in sides):
+            elif not differ(*sorted(sides, key=statistics.median)):
                 verdicts[metric] = "within_spread"
             else:
                 verdicts[metric] = "better" if (ratio > 1) == (metric in MORE_IS_BETTER) else "worse"
@@ -75,6 +75,14 @@ class Comparison:
         notes = [f"{side}: {warm_up.text()}" for side, warm_up in self.warm_ups.items()]
         notes += [*(f"WARNING {warning}" for warning in self.warnings()), *(f"FAILED {failure}" for failure in self.failures)]
         return "\n".join(["", f"{self.case.name} at {self.rate}", self.case.describe(), results.table(rows), *notes])
+
+
+def differ(lower: Sequence[float], higher: Sequence[float]) -> bool:
+    """The rule of perf/src/results/compare/verdict.rs."""
+    excess = statistics.median(higher) / statistics.median(lower) - 1
+    spread = max((max(values) - min(values)) / statistics.median(values) for values in (lower, higher))
+    gap = min(higher) / max(lower)
+    return gap >= 2 or (gap > 1 and excess > spread)
 
 
 def write(folder: pathlib.Path, comparisons: Sequence[Comparison], notes: Sequence[str], provenance: object, is_complete: bool) -> None:

@@ -13,7 +13,8 @@ from .client_run import Metrics
 
 ROUND_S = 2
 ROUNDS_MIN, WINDOW_ROUNDS = 8, 12
-TREND_SCORE_MAX, CHANGE_MAX, STALLED_SHARE = 1.645, 0.05, 0.25
+TREND_SCORE_MAX, CHANGE_MAX = 1.645, 0.05
+DROP_DEVIATIONS, DROP_SHARE_MIN, DROP_SHARE_MAX = 3, 0.2, 0.5
 
 
 @dataclasses.dataclass
@@ -41,13 +42,17 @@ class WarmUp:
 def is_steady(rounds: Sequence[Metrics]) -> bool:
     latest = rounds[-max(WINDOW_ROUNDS, len(rounds) // 2) :]
     rates = [each["throughput"] for each in latest]
-    if len(rounds) < ROUNDS_MIN or not is_level(rates):
+    if len(rounds) < ROUNDS_MIN or not is_level(rates) or has_dropped(rates):
         return False
-    if len(rounds) > ROUNDS_MIN and rates[-1] < STALLED_SHARE * statistics.median(rates):
-        return is_steady(rounds[:-1])
     costs = [each["broker-cpu"] for each in latest if each["throughput"]]
     # A very light load can cost less than one clock tick in a round.
     return not all(costs) or is_level([1 / cost for cost in costs])
+
+
+def has_dropped(rates: Sequence[float]) -> bool:
+    middle = statistics.median(rates)
+    share = DROP_DEVIATIONS * statistics.median(abs(rate - middle) for rate in rates) / middle
+    return rates[-1] < middle * (1 - min(max(share, DROP_SHARE_MIN), DROP_SHARE_MAX))
 
 
 def is_level(values: Sequence[float]) -> bool:

@@ -12,7 +12,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
         "bootstrap interrupt units quantity replay_from spelling text_file settings_file",
     ),
     ("output", "plural columns page progress"),
-    ("probe", "clock histogram cpu broker_metrics"),
+    ("probe", "clock histogram cpu broker_metrics send_queues"),
     (
         "kafka",
         "checksum lz4_frame compression compressor client null_broker",
@@ -23,14 +23,14 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ),
     (
         "setup",
-        "offer workload driver run_flags command_config plan",
+        "offer fail_on workload driver run_flags command_config plan",
     ),
     ("baseline", ""),
     ("capture", ""),
     ("results", "outage ramp report collection search compare"),
     (
         "commands",
-        "capture worker run rerun commits unit_costs sizing series local reproduce tests",
+        "capture worker run rerun commits unit_costs sizing local sweep series reproduce tests",
     ),
     ("cli", ""),
 ];

@@ -56,6 +56,7 @@ def test_a_report_names_the_runs_that_did_not_keep_up():
         ("throughput", [20, 21, 22], "better"),
         ("broker-cpu", [20, 21, 22], "worse"),
         ("broker-cpu", [1, 12, 30], "within_spread"),
+        ("broker-cpu", [0.1, 0.2, 0.9], "better"),
         ("broker-cpu", [1, 1], "spread_unknown"),
     ],
 )
@@ -92,8 +93,8 @@ def test_a_warm_up_lasts_as_long_as_the_broker_improves(rate_of, cost_of):
     assert 20 < len(warm_up.rounds) < 40
 
 
-def test_a_stalled_round_does_not_end_a_warm_up():
-    rates = [50, 60, 70, 80, 90, 100, 95, 92, 5]
+@pytest.mark.parametrize("rates", [[50, 60, 70, 80, 90, 100, 95, 92, 5], [200] * 7 + [18]])
+def test_a_stalled_round_does_not_end_a_warm_up(rates):
     assert not warmed_up(rates.__getitem__, lambda _: 4, max_s=len(rates) * ROUND_S).is_steady
 
 

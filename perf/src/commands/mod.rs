@@ -8,6 +8,7 @@ pub mod rerun;
 pub mod run;
 pub mod series;
 pub mod sizing;
+pub mod sweep;
 #[cfg(test)]
 mod tests;
 pub mod unit_costs;

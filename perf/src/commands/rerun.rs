@@ -60,7 +60,12 @@ const CLUSTER_FLAGS: [&str; 4] = [
 ];
 
 /// The flags that name a program to execute. A rerun drops them, because a stored report must not be able to choose a program.
-const PROGRAMS: [&str; 3] = ["--switch", "--kill-command", "--restart-command"];
+const PROGRAMS: [&str; 4] = [
+    "--switch",
+    "--kill-command",
+    "--restart-command",
+    "--binary",
+];
 
 /// The short form of `--bootstrap`. Its value is attached or in the next argument.
 pub const SHORT_BOOTSTRAP: &str = "-b";

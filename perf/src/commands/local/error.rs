@@ -1,6 +1,7 @@
 //! The errors of `corelog-perf local`.
 
 use std::io;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,10 @@ pub enum LocalError {
         "--{0} works only with 'corelog-perf run'; 'local' starts its own brokers and writes one report directory"
     )]
     OnlyForRun(&'static str),
+    #[error("'local' takes --runs only with --sweep")]
+    RunsWithoutSweep,
+    #[error("--dir {}: no such directory", .0.display())]
+    NoDirectory(PathBuf),
     #[error(
         "'local' makes its own certificate, so --tls is its only security setting; remove the others from the flags and the driver"
     )]
@@ -53,6 +58,8 @@ impl LocalError {
     pub fn is_usage(&self) -> bool {
         match self {
             Self::OnlyForRun(_)
+            | Self::RunsWithoutSweep
+            | Self::NoDirectory(_)
             | Self::OnlyTls
             | Self::ReservedConfig(_)
             | Self::TooFewBrokers { .. } => true,

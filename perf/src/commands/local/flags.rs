@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, value_parser};
+use clap::{Arg, Args, Parser, value_parser};
 
 use super::error::LocalError;
 use crate::commands::run::RunError;
@@ -59,7 +59,8 @@ pub struct LocalArgs {
 /// Adapts a flag that `local` inherits from `run` for `--help`: hides the flag if `local` rejects it, or changes its text if `local` differs.
 fn adapt_run_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
-        "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" | "saturate" => flag.hide(true),
+        "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "json" | "saturate" => flag.hide(true),
+        "runs" => flag.help("Runs for each point of a --sweep. Every run has new brokers"),
         "command_config" => flag.env(None).help("Kafka client properties file with producer and consumer properties, such as linger.ms"),
         "tls_ca" | "tls_cert" | "tls_key" => flag.hide(true).env(None),
         id if id.starts_with("sasl_") => flag.hide(true),
@@ -75,7 +76,22 @@ fn adapt_run_flag(flag: Arg) -> Arg {
     }
 }
 
+/// Parses `corelog-perf local ...` without depending on the other subcommands.
+#[derive(Parser)]
+#[command(name = "corelog-perf")]
+enum LocalCommand {
+    Local(Box<LocalArgs>),
+}
+
 impl LocalArgs {
+    /// Parses a whole `corelog-perf local ...` command line, and applies the defaults.
+    pub fn from_argv(argv: Vec<String>) -> Result<Self, clap::Error> {
+        let LocalCommand::Local(mut arguments) = LocalCommand::try_parse_from(&argv)?;
+        arguments.run.argv = argv;
+        arguments.apply_defaults();
+        Ok(*arguments)
+    }
+
     /// Enables replication for several brokers, unless flags or a driver file set the replication factor.
     pub(super) fn apply_defaults(&mut self) {
         self.run.saturate = true;
@@ -88,18 +104,23 @@ impl LocalArgs {
     }
 
     /// Refuses an invalid command line before any broker starts.
-    pub(super) fn check(&self) -> Result<(), LocalError> {
+    pub fn check(&self) -> Result<(), LocalError> {
         let run = &self.run;
         let only_for_run = [
             ("bootstrap", run.bootstrap.is_some()),
             ("broker-pid", !run.broker_pid.is_empty()),
             ("broker-metrics", !run.broker_metrics.is_empty()),
             ("workers", !run.workers.is_empty()),
-            ("runs", run.runs != 1),
             ("json", run.json.is_some()),
         ];
         if let Some((flag, _)) = only_for_run.into_iter().find(|(_, is_set)| *is_set) {
             return Err(LocalError::OnlyForRun(flag));
+        }
+        if run.runs != 1 {
+            return Err(LocalError::RunsWithoutSweep);
+        }
+        if let Some(missing) = self.dir.iter().find(|parent| !parent.is_dir()) {
+            return Err(LocalError::NoDirectory(missing.clone()));
         }
         let is_allowed = |word: &String| word == "--tls" || word.starts_with("--command-config=");
         if !run.security.words().iter().all(is_allowed) {
@@ -129,21 +150,13 @@ impl LocalArgs {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::cli::{Cli, Command};
     use crate::load::producer::frame::Acks;
 
     fn parse(flags: &str) -> LocalArgs {
         let words = ["corelog-perf", SUBCOMMAND].into_iter();
-        let Command::Local(mut arguments) =
-            Cli::parse_from(words.chain(flags.split_whitespace())).command
-        else {
-            panic!("{flags}")
-        };
-        arguments.apply_defaults();
-        *arguments
+        let words = words.chain(flags.split_whitespace());
+        LocalArgs::from_argv(words.map(str::to_owned).collect()).expect(flags)
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) 
     let fastest = fastest(report.steps.iter());
     let rows = [
         ("Throughput", fastest.map(throughput)),
+        ("Verdict", fastest.map(verdict)),
         ("Limited by", report.limit.as_ref().map(Limit::to_string)),
         ("Latency", latency(&report.steps)),
         ("Broker CPU", fastest.and_then(cpu)),
@@ -47,7 +48,7 @@ pub fn text(report: &Report, brokers: &str, directory: &Path, columns: Columns) 
 }
 
 fn fastest<'a>(steps: impl Iterator<Item = &'a StepReport>) -> Option<&'a StepReport> {
-    steps.max_by(|one, other| one.acked_mb_per_s.total_cmp(&other.acked_mb_per_s))
+    steps.max_by(|one, other| one.lasting_mb_per_s().total_cmp(&other.lasting_mb_per_s()))
 }
 
 fn throughput(step: &StepReport) -> String {
@@ -62,19 +63,27 @@ fn throughput(step: &StepReport) -> String {
     )
 }
 
+/// The full report has the reasons after the first, which would not fit on the screen.
+fn verdict(step: &StepReport) -> String {
+    let mut verdict = step.sustainability.clone();
+    verdict.reasons.truncate(1);
+    verdict.to_string()
+}
+
 /// Describes the latency at the highest fixed rate that both the load generator and the broker kept up with. If the run had no such load
 /// step, the text says why the latency is unreliable.
 fn latency(steps: &[StepReport]) -> Option<String> {
     let measured = || steps.iter().filter(|step| step.publish_latency.is_some());
     let at_fixed_rate = || measured().filter(|step| step.load == Loop::Open);
-    let step =
-        fastest(at_fixed_rate().filter(|step| step.generator.valid && step.unsent_records == 0))
-            .or_else(|| fastest(at_fixed_rate()))
-            .or_else(|| fastest(measured()))?;
+    let step = fastest(
+        at_fixed_rate().filter(|step| step.generator.valid && step.sustainability.sustainable),
+    )
+    .or_else(|| fastest(at_fixed_rate()))
+    .or_else(|| fastest(measured()))?;
     let caveat = if step.load == Loop::Closed {
         "\nincludes queueing at the maximum rate; use a fixed --rate"
-    } else if step.unsent_records > 0 {
-        "\nlower bounds, because the broker did not keep up"
+    } else if !step.sustainability.sustainable {
+        "\nlower bounds, because the rate is not sustainable"
     } else if !step.generator.valid {
         "\nNOT VALID: the load generator lagged; only latency is affected"
     } else {
@@ -139,8 +148,8 @@ fn warning(report: &Report) -> Option<String> {
         (has_errors, "requests failed"),
         (any(|step| !step.outages.is_empty()), "acks stalled"),
         (
-            any(|step| step.unsent_records > 0),
-            "an offered rate was too high",
+            any(|step| !step.sustainability.sustainable),
+            "a rate was too high",
         ),
         (
             !report.provenance.tool.is_optimised(),
@@ -173,7 +182,7 @@ mod tests {
         let mut report = sample::report().0;
         let mut step = report.steps.swap_remove(1);
         step.errors.insert("NOT_ENOUGH_REPLICAS".to_owned(), 1);
-        step.unsent_records = 1;
+        step.sustainability.sustainable = false;
         step.end_to_end_latency = step.publish_latency;
         step.cpu.broker_cpu_s_per_gb = Some(1.0);
         report.steps = vec![step; 50];
@@ -206,6 +215,18 @@ mod tests {
         );
         report.steps[1].generator.valid = false;
         assert!(summary(&report).contains("NOT VALID"));
+    }
+
+    #[test]
+    fn the_throughput_comes_with_its_verdict_and_the_rate_that_lasts() {
+        let mut report = sample::report().0;
+        let verdict = &mut report.steps[0].sustainability;
+        (verdict.sustainable, verdict.sustainable_mb_per_s) = (false, Some(30.0));
+        let text = summary(&report);
+        assert!(
+            text.contains("not sustainable") && text.contains("30.0 MB/s can last"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -1,19 +1,18 @@
-//! A case is a named set of `corelog-perf run` flags that a series runs several times. A YAML file can define a set of cases.
+//! A case is a named set of `corelog-perf run` or `local` flags that a series runs several times.
 
-use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
-use serde::Deserialize;
-
 use super::SeriesError;
+use crate::commands::local::{self, LocalArgs};
 use crate::commands::rerun::{SHORT_BOOTSTRAP, without};
+use crate::commands::sweep::{self, Point};
 use crate::input::quantity::Rate;
 use crate::setup::plan::{LoadPlan, PlanError};
-use crate::setup::run_flags::{ClientFileUse, RunArgs};
+use crate::setup::run_flags::{ArgvError, ClientFileUse, RunArgs};
 
 /// Flags that the series sets itself for each run, so a case (a named set of `run` flags) must not have them.
-const OWN_FLAGS: [&str; 6] = [
+const OWN_FLAGS: [&str; 7] = [
+    sweep::FLAG,
     "--bootstrap",
     "--out",
     "--json",
@@ -23,7 +22,8 @@ const OWN_FLAGS: [&str; 6] = [
 ];
 
 /// Flags that a warm-up round drops or sets itself.
-const NOT_OF_A_WARM_UP: [&str; 17] = [
+const NOT_OF_A_WARM_UP: [&str; 18] = [
+    "--fail-on",
     "--scale",
     "--bootstrap",
     "--topic",
@@ -43,24 +43,62 @@ const NOT_OF_A_WARM_UP: [&str; 17] = [
     "--broker-metrics",
 ];
 
-/// A case whose flags have been validated.
-#[derive(Clone, Debug)]
-pub struct Case {
-    name: String,
-    what: String,
-    /// The arguments after `corelog-perf run`.
-    flags: Vec<String>,
-    /// Extra flags for cluster B of a `versus` comparison, such as a topic config that cluster A does not have.
-    flags_of_b: Vec<String>,
-    /// The flags of the case file that the command line replaced, with their values.
-    overridden: Vec<String>,
-    /// The name of an earlier case whose warm-up also serves this case.
-    warmed_by: Option<String>,
+/// The subcommand that a case's flags belong to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subcommand {
+    Run,
+    /// Every run starts its own brokers.
+    Local,
 }
 
-impl Case {
-    /// Creates a case for several clusters, so its flags must not name a cluster.
-    pub fn for_clusters(name: &str, what: &str, flags: Vec<String>) -> Result<Self, SeriesError> {
+impl Subcommand {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Run => "run",
+            Self::Local => local::SUBCOMMAND,
+        }
+    }
+}
+
+/// A case as the user wrote it. Its flags may be valid only together with the values of a sweep.
+#[derive(Clone, Debug)]
+pub struct Draft {
+    pub subcommand: Subcommand,
+    /// Empty if a sweep's points alone name the cases.
+    pub name: String,
+    pub what: String,
+    /// The arguments after the subcommand.
+    pub flags: Vec<String>,
+    /// Extra flags for cluster B of `versus`, such as a topic config that cluster A does not have.
+    pub flags_of_b: Vec<String>,
+    /// The flags of the case file that the command line replaced, with their values.
+    pub overridden: Vec<String>,
+    /// The name of an earlier case whose warm-up also serves this case.
+    pub warmed_by: Option<String>,
+}
+
+impl Draft {
+    pub fn new(subcommand: Subcommand, name: &str, flags: Vec<String>) -> Self {
+        Self {
+            subcommand,
+            name: name.to_owned(),
+            what: String::new(),
+            flags,
+            flags_of_b: Vec::new(),
+            overridden: Vec::new(),
+            warmed_by: None,
+        }
+    }
+
+    /// Removes the flags that `more` also has, and notes them as overridden.
+    pub fn drop_overridden(&mut self, more: &[String]) {
+        let (kept, overridden) = split_overridden(std::mem::take(&mut self.flags), more);
+        self.flags = kept;
+        self.overridden.extend(overridden);
+    }
+
+    /// A case for several clusters must not name a cluster.
+    pub fn check_for_clusters(&self) -> Result<(), SeriesError> {
         let flag_of = |argument: &String| {
             let flag = match argument.split('=').next().unwrap_or_default() {
                 short if short.starts_with(SHORT_BOOTSTRAP) => "--bootstrap",
@@ -68,71 +106,93 @@ impl Case {
             };
             OWN_FLAGS.into_iter().find(|own| *own == flag)
         };
-        match flags.iter().find_map(flag_of) {
+        match self.flags.iter().chain(&self.flags_of_b).find_map(flag_of) {
             Some(flag) => Err(SeriesError::OwnFlag {
-                case: name.to_owned(),
+                case: self.name.clone(),
                 flag,
             }),
-            None => Self::new(name, what, flags),
+            None => Ok(()),
         }
     }
+}
 
-    pub fn new(name: &str, what: &str, flags: Vec<String>) -> Result<Self, SeriesError> {
-        let name = name.to_owned();
+/// A case whose flags have been validated.
+#[derive(Clone, Debug)]
+pub struct Case {
+    name: String,
+    /// Its flags include those of `point`.
+    draft: Draft,
+    point: Point,
+}
+
+impl Case {
+    pub fn new(name: String, mut draft: Draft, point: Point) -> Result<Self, SeriesError> {
         if !is_directory_name(&name) {
             return Err(SeriesError::Name { name });
         }
-        let case = Self {
-            name,
-            what: what.to_owned(),
-            flags,
-            flags_of_b: Vec::new(),
-            overridden: Vec::new(),
-            warmed_by: None,
-        };
-        case.arguments(&[])?
-            .plan()
-            .map_err(|source| SeriesError::Plan {
-                case: case.name.clone(),
-                source,
-            })?;
+        draft.drop_overridden(&point.replaced_flags());
+        draft.flags.extend(point.words());
+        let case = Self { name, draft, point };
+        case.check()?;
+        if !case.draft.flags_of_b.is_empty() {
+            case.of_b().check()?;
+        }
         Ok(case)
     }
 
-    pub fn with_flags_of_b(self, more: Vec<String>) -> Result<Self, SeriesError> {
-        let mut case = self;
-        case.flags_of_b.extend(more);
-        Self::for_clusters(&case.name, &case.what, case.of_b().flags)?;
-        Ok(case)
+    fn check(&self) -> Result<(), SeriesError> {
+        let case = self.name.clone();
+        match self.subcommand() {
+            Subcommand::Run => {
+                let plan = self.arguments(&[])?.plan();
+                plan.map(drop)
+                    .map_err(|source| SeriesError::Plan { case, source })
+            }
+            Subcommand::Local => {
+                let checked = self.local_arguments(&[])?.check();
+                checked.map_err(|source| SeriesError::Local { case, source })
+            }
+        }
     }
 
     /// Returns this case with cluster B's extra flags appended.
     pub fn of_b(&self) -> Self {
-        Self {
-            flags: [&self.flags[..], &self.flags_of_b].concat(),
-            flags_of_b: Vec::new(),
-            ..self.clone()
-        }
+        let mut case = self.clone();
+        case.draft.flags.append(&mut case.draft.flags_of_b);
+        case
     }
 
     pub fn name(&self) -> &str {
         &self.name
     }
 
+    /// The name without the values of a sweep.
+    pub fn workload(&self) -> &str {
+        &self.draft.name
+    }
+
+    pub fn point(&self) -> &Point {
+        &self.point
+    }
+
+    pub fn subcommand(&self) -> Subcommand {
+        self.draft.subcommand
+    }
+
     pub fn what(&self) -> &str {
-        &self.what
+        &self.draft.what
     }
 
     pub fn flags(&self) -> &[String] {
-        &self.flags
+        &self.draft.flags
     }
 
     pub fn overridden(&self) -> &[String] {
-        &self.overridden
+        &self.draft.overridden
     }
 
     pub fn is_warmed_by(&self, earlier: &Self) -> bool {
-        self.warmed_by.as_ref() == Some(&earlier.name)
+        self.draft.warmed_by.as_ref() == Some(&earlier.draft.name) && self.point == earlier.point
     }
 
     pub fn plan(&self) -> Result<LoadPlan, PlanError> {
@@ -147,18 +207,14 @@ impl Case {
         topic: &str,
         duration: Duration,
     ) -> Result<RunArgs, PlanError> {
-        let plan = self.plan()?;
-        let rates = plan.offer.rates();
-        let rate = match rates.last().filter(|_| !rates.contains(&Rate::Max)) {
-            Some(Rate::Bytes(per_s)) => format!("{per_s}B/s"),
-            Some(Rate::Records(per_s)) => format!("{per_s}msg/s"),
-            Some(Rate::Max | Rate::PercentOfMax(_)) | None => "max".to_owned(),
+        let rate = match warm_up_rate(&self.plan()?) {
+            Rate::Bytes(per_s) => format!("{per_s}B/s"),
+            Rate::Records(per_s) => format!("{per_s}msg/s"),
+            Rate::Max | Rate::PercentOfMax(_) => "max".to_owned(),
         };
         let duration_ms = duration.as_millis().max(1);
-        let round = Self {
-            flags: without(self.flags.clone(), &NOT_OF_A_WARM_UP),
-            ..self.clone()
-        };
+        let mut round = self.clone();
+        round.draft.flags = without(round.draft.flags, &NOT_OF_A_WARM_UP);
         let mut arguments = round.known_arguments(&[
             format!("--bootstrap={bootstrap}"),
             format!("--topic={topic}"),
@@ -184,17 +240,36 @@ impl Case {
 
     /// Parses the case's flags, followed by `more`.
     pub fn arguments(&self, more: &[String]) -> Result<RunArgs, SeriesError> {
-        let argv = ["corelog-perf".to_owned(), "run".to_owned()]
-            .into_iter()
-            .chain(self.flags.iter().cloned())
-            .chain(more.iter().cloned())
-            .collect();
-        let mut run = RunArgs::from_argv(argv).map_err(|source| SeriesError::Arguments {
-            case: self.name.clone(),
-            source,
-        })?;
+        if self.subcommand() == Subcommand::Local {
+            return Ok(self.local_arguments(more)?.run);
+        }
+        let mut run = RunArgs::from_argv(self.argv(more)).map_err(|error| self.refused(error))?;
         run.embedding.client_file_use = ClientFileUse::Everything;
         Ok(run)
+    }
+
+    /// Like `arguments`, with the flags for the brokers of `local`.
+    pub fn local_arguments(&self, more: &[String]) -> Result<LocalArgs, SeriesError> {
+        LocalArgs::from_argv(self.argv(more)).map_err(|error| self.refused(error.into()))
+    }
+
+    fn argv(&self, more: &[String]) -> Vec<String> {
+        let start = ["corelog-perf", self.subcommand().name()].map(str::to_owned);
+        [&start, self.flags(), more].concat()
+    }
+
+    fn refused(&self, source: ArgvError) -> SeriesError {
+        let case = self.name.clone();
+        SeriesError::Arguments { case, source }
+    }
+}
+
+/// The rate of a case's warm-up: `max` for a search or if any step uses it, or else the last rate.
+pub fn warm_up_rate(plan: &LoadPlan) -> Rate {
+    let rates = plan.offer.rates();
+    match rates.last() {
+        Some(last) if !rates.contains(&Rate::Max) => *last,
+        _ => Rate::Max,
     }
 }
 
@@ -203,95 +278,8 @@ pub fn is_directory_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(plain)
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SetFile {
-    cases: Vec<SetCase>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SetCase {
-    name: String,
-    #[serde(default)]
-    what: String,
-    /// The flags, written and quoted as on a command line.
-    run: String,
-    /// More flags for cluster B.
-    #[serde(default)]
-    run_b: String,
-    warmed_by: Option<String>,
-}
-
-/// Reads the cases that `wanted` names from a YAML file, in file order. An empty `wanted` selects all cases.
-/// Each case also gets the flags in `more`, which replace its own flags of the same name. `defaults` apply only where neither has the flag.
-pub fn read_set(
-    path: &Path,
-    wanted: &[String],
-    more: &[String],
-    defaults: &[(String, String)],
-) -> Result<Vec<Case>, SeriesError> {
-    let text = crate::input::text_file::read(path).map_err(|source| SeriesError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
-    let set: SetFile = serde_norway::from_str(&text).map_err(|source| SeriesError::Set {
-        path: path.to_owned(),
-        source,
-    })?;
-    let mut names = BTreeSet::new();
-    if let Some(twice) = set.cases.iter().find(|case| !names.insert(&case.name)) {
-        return Err(SeriesError::SameName {
-            name: twice.name.clone(),
-        });
-    }
-    let referenced = set.cases.iter().filter_map(|case| case.warmed_by.as_ref());
-    if let Some(unknown) = wanted
-        .iter()
-        .chain(referenced)
-        .find(|name| !names.contains(name))
-    {
-        let known: Vec<_> = set.cases.iter().map(|case| case.name.as_str()).collect();
-        return Err(SeriesError::UnknownCase {
-            name: unknown.clone(),
-            known: known.join(", "),
-        });
-    }
-    if set.cases.is_empty() {
-        return Err(SeriesError::NoCases {
-            path: path.to_owned(),
-        });
-    }
-    set.cases
-        .into_iter()
-        .filter(|case| wanted.is_empty() || wanted.contains(&case.name))
-        .map(|case| {
-            let split = |run: &String| {
-                shlex::split(run).ok_or_else(|| SeriesError::Quotes {
-                    case: case.name.clone(),
-                    run: run.clone(),
-                })
-            };
-            let (mut flags, overridden) = split_overridden(split(&case.run)?, more);
-            flags.extend(more.iter().cloned());
-            let of_b = split(&case.run_b)?;
-            for (name, value) in defaults {
-                let flag = format!("--{name}");
-                if !has_flag(&flags, &flag) && !has_flag(&of_b, &flag) {
-                    flags.push(format!("{flag}={value}"));
-                }
-            }
-            Ok(Case {
-                overridden,
-                warmed_by: case.warmed_by,
-                ..Case::for_clusters(&case.name, &case.what, flags)?.with_flags_of_b(of_b)?
-            })
-        })
-        .collect()
-}
-
 /// Whether `words` contains `flag`. Only the flag names are compared, not any value after `=`.
-fn has_flag(words: &[String], flag: &str) -> bool {
+pub fn has_flag(words: &[String], flag: &str) -> bool {
     words
         .iter()
         .any(|word| word.split('=').next() == flag.split('=').next())
@@ -313,135 +301,4 @@ fn split_overridden(words: Vec<String>, more: &[String]) -> (Vec<String>, Vec<St
 pub fn override_note(overridden: &[String]) -> Option<String> {
     let flags = overridden.join(" ");
     (!flags.is_empty()).then(|| format!("The command line overrides the case file's {flags}."))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn set(text: &str, wanted: &[&str], more: &[&str]) -> Result<Vec<Case>, SeriesError> {
-        set_with_defaults(text, wanted, more, &[])
-    }
-
-    fn set_with_defaults(
-        text: &str,
-        wanted: &[&str],
-        more: &[&str],
-        defaults: &[(String, String)],
-    ) -> Result<Vec<Case>, SeriesError> {
-        let directory = tempfile::tempdir().expect("a directory");
-        let path = directory.path().join("set.yaml");
-        std::fs::write(&path, text).expect("it is written");
-        let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect::<Vec<_>>();
-        read_set(&path, &owned(wanted), &owned(more), defaults)
-    }
-
-    const TWO: &str = "cases:\n\
-        - {name: one, what: the first, run: '1-topic-1-partition-1kb --rate max --duration 5s'}\n\
-        - {name: two, run: '1-topic-16-partitions-1kb --rate \"10MB/s\"'}\n";
-
-    #[test]
-    fn flags_given_for_all_cases_replace_their_own_of_the_same_name() {
-        let cases = set(TWO, &["one"], &["--duration", "1s", "--producers=2"]).expect("a set");
-        assert_eq!(cases.len(), 1);
-        let expected = "1-topic-1-partition-1kb --rate max --duration 1s --producers=2";
-        assert_eq!(cases[0].flags().join(" "), expected);
-        assert_eq!(cases[0].what(), "the first");
-    }
-
-    #[test]
-    fn only_cluster_b_gets_the_flags_of_run_b() {
-        let with = |flags: &str| TWO.replace("what: the first", &format!("run_b: {flags}"));
-        let cases = set(&with("--topic-config a=b"), &["one"], &[]).expect("a set");
-        let configs = |case: &Case| case.plan().expect("a plan").topic_settings;
-        assert!(configs(&cases[0]).is_empty());
-        assert_eq!(configs(&cases[0].of_b()).len(), 1);
-        assert!(set(&with("--no-such-flag"), &[], &[]).is_err());
-    }
-
-    #[test]
-    fn a_warm_up_round_runs_the_load_of_the_case_on_its_own_topic() {
-        for (offer, rate) in [
-            ("--rate search --hold p99:10ms --try-duration 1s", Rate::Max),
-            ("--rate max,20%", Rate::Max),
-            ("--rate 10MB/s,50MB/s", Rate::Bytes(50_000_000)),
-            ("--rate 700msg/s --backlog 1GB", Rate::Records(700)),
-        ] {
-            let flags = format!("1-topic-16-partitions-1kb {offer} --duration 9s --topic mine");
-            let flags = flags.split_whitespace().map(str::to_owned).collect();
-            let case = Case::for_clusters("case", "", flags).expect("a case");
-            let round = case
-                .warm_up_round("a:1", "warm", Duration::from_secs(2))
-                .expect("a run");
-            let plan = round.plan().expect("it can be run");
-            assert_eq!(plan.offer.rates(), [rate]);
-            assert_eq!((plan.bootstrap.as_str(), plan.partitions), ("a:1", 16));
-            assert_eq!(plan.duration, Duration::from_secs(2));
-            assert_eq!(round.topic.as_deref(), Some("warm"));
-            assert!(plan.backlog.is_none());
-        }
-    }
-
-    #[test]
-    fn a_set_with_anything_unknown_in_it_is_refused_before_anything_runs() {
-        for (wrong, why) in [
-            (TWO.replace("run:", "rum:"), "rum"),
-            (TWO.replace("what:", "warmed_by:"), "unknown case"),
-            (TWO.replace("name: two", "name: one"), "twice"),
-            (TWO.replace("name: two", "name: ../two"), "directory"),
-            (TWO.replace("--rate max", "--rate fast"), "fast"),
-            (TWO.replace("--rate max", "--out x"), "--out"),
-            (TWO.replace("--rate max", "-b x:1"), "--bootstrap"),
-            (
-                TWO.replace("16-partitions", "17-partitions"),
-                "17-partitions",
-            ),
-            (TWO.replace("\"10MB/s\"", "\"10MB/s"), "quote"),
-            ("cases: []".to_owned(), "no cases"),
-            ("[]".to_owned(), "not a valid set"),
-        ] {
-            let refused = set(&wrong, &[], &[]).expect_err(&wrong).to_string();
-            assert!(refused.contains(why), "{refused}");
-        }
-        let refused = set(TWO, &["three"], &[]).expect_err("unknown").to_string();
-        assert!(refused.contains("one, two"), "{refused}");
-    }
-
-    #[test]
-    fn a_default_yields_to_the_case_file_and_to_the_command_line() {
-        let durations = |more| {
-            let defaults = [("duration".to_owned(), "7s".to_owned())];
-            let cases = set_with_defaults(TWO, &[], more, &defaults).expect("a set");
-            [0, 1].map(|case| cases[case].plan().expect("a plan").duration.as_secs())
-        };
-        assert_eq!(durations(&[]), [5, 7]);
-        assert_eq!(durations(&["--duration=1s"]), [1, 1]);
-    }
-
-    #[test]
-    fn every_overridden_flag_is_listed_and_its_neighbours_stay() {
-        let text = TWO.replace("--rate max", "--keep-topic --rate max");
-        let cases = set(&text, &[], &["--keep-topic", "--duration=1s"]).expect("a set");
-        assert_eq!(cases[0].overridden(), ["--keep-topic", "--duration", "5s"]);
-        assert!(cases[1].overridden().is_empty());
-    }
-
-    #[test]
-    fn every_headline_case_is_valid_and_has_a_consumer() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/bench");
-        for file in [
-            "headline.yaml",
-            "headline-replicated.yaml",
-            "headline-cloud.yaml",
-        ] {
-            for case in read_set(&folder.join(file), &[], &[], &[]).expect(file) {
-                let plan = case.plan().expect("a plan");
-                assert!(
-                    plan.consumers > 0 && plan.subscriptions > 0,
-                    "{}",
-                    case.name
-                );
-            }
-        }
-    }
 }

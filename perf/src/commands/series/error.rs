@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::commands::local::LocalError;
+use crate::commands::sweep::SweepError;
 use crate::results::report::OccupiedError;
 use crate::setup::plan::PlanError;
 use crate::setup::run_flags::ArgvError;
@@ -34,12 +36,34 @@ pub enum SeriesError {
     Arguments { case: String, source: ArgvError },
     #[error("case '{case}': {source}")]
     Plan { case: String, source: PlanError },
+    #[error("case '{case}': {source}")]
+    Local { case: String, source: LocalError },
+    #[error(transparent)]
+    Sweep(#[from] SweepError),
     #[error("case '{case}' must not set {flag}: versus sets it for each run")]
     OwnFlag { case: String, flag: &'static str },
     #[error(transparent)]
     Occupied(#[from] OccupiedError),
+    #[error("--json {}: name a file in an existing directory", path.display())]
+    Json { path: PathBuf },
     #[error("both clusters are named '{name}'")]
     SameContender { name: String },
     #[error("--runs must be from 1 to {max}, not {got}")]
     Runs { got: u32, max: u32 },
+}
+
+impl SeriesError {
+    /// The message without the name of the case, and without the usage text that clap appends.
+    pub(super) fn reason(&self) -> String {
+        match self {
+            Self::Arguments { source, .. } => {
+                let text = source.to_string();
+                let first = text.split("\n\n").next().unwrap_or_default();
+                Vec::from_iter(first.trim_start_matches("error:").split_whitespace()).join(" ")
+            }
+            Self::Plan { source, .. } => source.to_string(),
+            Self::Local { source, .. } => source.to_string(),
+            other => other.to_string(),
+        }
+    }
 }

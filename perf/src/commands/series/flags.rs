@@ -32,6 +32,10 @@ pub struct VersusArgs {
     /// Run only these cases of the set, separated by commas
     #[arg(long, value_delimiter = ',', requires = "set")]
     pub cases: Vec<String>,
+    /// Compare the clusters at each value of a flag of 'run', such as batch-bytes=16KiB,1MB, and report one table and one chart. A
+    /// second --sweep runs every combination
+    #[arg(long, value_name = "NAME=A,B,C", value_parser = name_and_value)]
+    pub sweep: Vec<(String, String)>,
     /// Runs per case and cluster, in the order A, B, A, B ...
     #[arg(long, default_value_t = 3)]
     pub runs: u32,

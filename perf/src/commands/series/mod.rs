@@ -1,4 +1,5 @@
 //! A series of runs: one load on one cluster (`run --runs N`), or several loads on two clusters in alternating runs (`versus`).
+//! With `--sweep`, which `local` also takes, each point is a case.
 //!
 //! This module decides the order of warm-ups and runs, where each report goes, and the summary of all of them. It runs on the main thread.
 //! A failed run is reported and the series continues. Ctrl-C stops the current run early and ends the series.
@@ -7,7 +8,10 @@ mod case;
 mod error;
 mod flags;
 mod page;
+mod points;
+mod preparation;
 mod report;
+mod set_file;
 mod steadiness;
 #[cfg(test)]
 mod tests;
@@ -15,6 +19,7 @@ mod text;
 mod turns;
 mod warm_up;
 
+pub use case::Subcommand;
 pub use error::SeriesError;
 pub use flags::VersusArgs;
 pub use report::SeriesReport;

@@ -28,23 +28,24 @@ const OVERVIEW: [Metric; 8] = [
 ];
 
 pub fn html(report: &SeriesReport) -> String {
-    let heading = match &report.cases[..] {
-        [only] => only.name.clone(),
-        cases => {
+    let (heading, sentence, chart) = match (&report.sweep, &report.cases[..]) {
+        (Some(table), _) => (table.title(), table.answer(), table.html_chart()),
+        (None, [only]) => (
+            only.name.clone(),
+            only.comparison.answer(),
+            only.comparison.chart(),
+        ),
+        (None, cases) => {
             let contenders = cases.iter().take(1).flat_map(|case| &case.contenders);
-            let names: Vec<&str> = contenders.map(|it| it.name.as_str()).collect();
-            format!("{}: {} cases", names.join(" and "), cases.len())
+            let names: Vec<&str> = contenders.map(|side| side.name.as_str()).collect();
+            let heading = format!("{}: {} cases", names.join(" and "), cases.len());
+            (heading, answer_of_all(cases), throughput_chart(cases))
         }
     };
-    let (sentence, chart) = match &report.cases[..] {
-        [only] => (only.comparison.answer(), only.comparison.chart()),
-        cases => (answer_of_all(cases), throughput_chart(cases)),
-    };
-    let has_cases = report.cases.len() > 1;
     let runs = report
         .cases
         .iter()
-        .map(|case| format!("# {}\ncorelog-perf run {}", case.name, case.run.join(" ")));
+        .map(|case| format!("# {}\n{}", case.name, case.command_line()));
     let body = html! {
         (answer(&sentence))
         @if !report.complete { p class="bad" { "Partial: the series was interrupted." } }
@@ -58,15 +59,37 @@ pub fn html(report: &SeriesReport) -> String {
             (counted(report.runs, "run")) " per case and cluster; " (counted(report.machine.cores, "core")) ", kernel "
             (report.machine.kernel) "."
         }
-        @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case, has_cases)) }
+        @if let Some(table) = &report.sweep {
+            h2 { "All points" }
+            (table.html_table())
+            @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case, html! {})) }
+        } @else {
+            (all_cases(report))
+        }
+        (command_lines([report.argv.join(" ")].into_iter().chain(runs)))
+    };
+    page(&heading, &body)
+}
+
+fn all_cases(report: &SeriesReport) -> Markup {
+    let has_cases = report.cases.len() > 1;
+    let charts = |case: &CaseReport| {
+        html! {
+            @if has_cases {
+                p { b { (case.comparison.answer()) } }
+                (case.comparison.chart())
+            }
+            (other_charts(&case.comparison))
+        }
+    };
+    html! {
+        @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case, charts(case))) }
         @if has_cases { (overview(report)) }
         @for case in &report.cases {
             h2 { "All results of " (case.name) }
             (ratio_tables(&case.comparison))
         }
-        (command_lines([report.argv.join(" ")].into_iter().chain(runs)))
-    };
-    page(&heading, &body)
+    }
 }
 
 fn answer_of_all(cases: &[CaseReport]) -> String {
@@ -172,15 +195,11 @@ fn median(cell: &Option<Cell>) -> String {
 }
 
 /// Renders one case, with links to the reports of its runs. `scripts/pack-results` replaces these links when it archives the runs.
-fn case_section(index: usize, case: &CaseReport, has_own_answer: bool) -> Markup {
+fn case_section(index: usize, case: &CaseReport, charts: Markup) -> Markup {
     html! {
         h2 id=(anchor(index)) { (case.name) }
         @if !case.what.is_empty() { p { (case.what) } }
-        @if has_own_answer {
-            p { b { (case.comparison.answer()) } }
-            (case.comparison.chart())
-        }
-        (other_charts(&case.comparison))
+        (charts)
         @if let Some(note) = override_note(&case.overridden) { p { (note) } }
         @for contender in &case.contenders {
             p class="soft" {

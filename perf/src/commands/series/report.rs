@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::case::Subcommand;
 use super::warm_up::WarmUpReport;
+use crate::commands::sweep::SweepTable;
 use crate::results::compare::Comparison;
 use crate::results::report::provenance::{Machine, Tool};
 
@@ -27,6 +29,11 @@ pub struct SeriesReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     pub cases: Vec<CaseReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sweep: Option<SweepTable>,
+    /// Each way in which a run met a condition of its `--fail-on`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_conditions: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -34,7 +41,9 @@ pub struct CaseReport {
     pub name: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub what: String,
-    /// The arguments after `corelog-perf run`.
+    #[serde(skip)]
+    pub subcommand: Subcommand,
+    /// The arguments after the subcommand.
     pub run: Vec<String>,
     /// The flags of the case file that the command line replaced, with their values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -58,25 +67,43 @@ pub struct ContenderReport {
     pub reports: Vec<PathBuf>,
 }
 
+impl CaseReport {
+    pub fn command_line(&self) -> String {
+        format!(
+            "corelog-perf {} {}",
+            self.subcommand.name(),
+            self.run.join(" ")
+        )
+    }
+}
+
 impl SeriesReport {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.unsteady_warning()
-            .into_iter()
-            .chain(self.consumer_warning())
+        // A sweep's table already names the points that were not sustainable.
+        let unsustainable = self
+            .unsustainable_warning()
+            .filter(|_| self.sweep.is_none());
+        let conditions = self.failed_conditions.iter();
+        let conditions =
+            Vec::from_iter(conditions.map(|text| format!("FAILED --fail-on: {text}.")));
+        let warnings = [self.unsteady_warning(), unsustainable];
+        warnings.into_iter().flatten().chain(conditions)
     }
 
-    fn consumer_warning(&self) -> Option<String> {
+    fn unsustainable_warning(&self) -> Option<String> {
         let mut behind = Vec::new();
         for case in &self.cases {
             for side in &case.comparison.sides {
-                if side.checks.iter().any(|step| step.consumers_fell_behind()) {
+                if side.checks.iter().any(|step| step.fell_behind()) {
                     behind.push(format!("{} in {}", side.name, case.name));
                 }
             }
         }
         let sides = behind.join(", ");
         (!behind.is_empty()).then(|| {
-            format!("CONSUMERS FELL BEHIND, so the throughput overstates the whole load: {sides}.")
+            format!(
+                "NOT SUSTAINABLE, so the acknowledged rate does not count as throughput: {sides}."
+            )
         })
     }
 

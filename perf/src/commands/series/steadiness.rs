@@ -18,8 +18,13 @@ const TREND_SCORE_MAX: f64 = 1.645;
 /// If the fitted trend changes by at most this share of the median over the judged warm-up rounds, it is too small to count as a trend.
 const CHANGE_MAX: f64 = 0.05;
 
-/// A round below this share of the median rate has stalled.
-const STALLED_SHARE: f64 = 0.25;
+/// The last round has dropped if it is further below the median than this many times the rounds'
+/// median deviation. `DROP_SHARES` bounds that distance, as a share of the median.
+const DROP_DEVIATIONS: f64 = 3.0;
+const DROP_SHARES: (f64, f64) = (0.2, 0.5);
+
+/// A result that is this factor above or below the level of the warm-up shows another state.
+const RESULT_FACTOR_MAX: f64 = 1.5;
 
 /// One measured interval of a warm-up.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -37,22 +42,31 @@ pub enum Steadiness {
     ThroughputChanging,
     /// Throughput is steady, but the CPU time per GB is not. At a fixed rate, only this shows that a broker is still warming up.
     CpuChanging,
+    /// The rounds were level, but the measured runs of the same load had another throughput.
+    ResultDiffers,
+}
+
+/// The rounds that steadiness is judged on.
+fn latest(rounds: &[Round]) -> &[Round] {
+    let window = WINDOW_ROUNDS.max(rounds.len() / 2);
+    &rounds[rounds.len().saturating_sub(window)..]
+}
+
+/// Whether runs of the warm-up's load confirm its level. Both lists must not be empty.
+pub fn confirms(rounds: &[Round], results_mb_per_s: &[f64]) -> bool {
+    let rates = latest(rounds).iter().map(|round| round.acked_mb_per_s);
+    let (level, result) = (median(rates.collect()), median(results_mb_per_s.to_vec()));
+    level.max(result) <= RESULT_FACTOR_MAX * level.min(result)
 }
 
 pub fn steadiness(rounds: &[Round]) -> Steadiness {
     if rounds.len() < ROUNDS_MIN {
         return Steadiness::TooFewRounds;
     }
-    let window = WINDOW_ROUNDS.max(rounds.len() / 2);
-    let latest = &rounds[rounds.len().saturating_sub(window)..];
+    let latest = latest(rounds);
     let rates: Vec<f64> = latest.iter().map(|round| round.acked_mb_per_s).collect();
-    if !is_level(&rates) {
+    if !is_level(&rates) || has_dropped(&rates) {
         return Steadiness::ThroughputChanging;
-    }
-    // A stalled round can cancel the score of a rise, so it keeps the previous verdict.
-    let (last, earlier) = rounds.split_last().expect("several rounds are judged");
-    if earlier.len() >= ROUNDS_MIN && last.acked_mb_per_s < STALLED_SHARE * median(rates) {
-        return steadiness(earlier);
     }
     // Invert CPU-s/GB, because `is_level` expects higher values to be better.
     let gb_per_cpu_s: Option<Vec<f64>> = latest
@@ -78,6 +92,17 @@ fn is_level(values: &[f64]) -> bool {
     let best = earlier.iter().copied().fold(0.0, f64::max);
     let has_jumped = *last > best + tolerance.max(best - middle);
     middle > 0.0 && !has_trend && !has_jumped
+}
+
+/// Whether the last rate is far below the others. The slope ignores it as an outlier, but the first
+/// run would start in a stall, or at the beginning of a lasting drop.
+fn has_dropped(rates: &[f64]) -> bool {
+    let middle = median(rates.to_vec());
+    let deviation = median(rates.iter().map(|rate| (rate - middle).abs()).collect());
+    let share = (DROP_DEVIATIONS * deviation / middle).clamp(DROP_SHARES.0, DROP_SHARES.1);
+    rates
+        .last()
+        .is_some_and(|last| *last < middle * (1.0 - share))
 }
 
 /// The Mann-Kendall score: rising pairs minus falling pairs, in standard deviations of a random order.
@@ -160,8 +185,8 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_stall_in_one_round_is_not_a_trend() {
-        for stalled in 0..ROUNDS_MIN {
+    fn a_disk_stall_in_an_earlier_round_is_not_a_trend() {
+        for stalled in 0..ROUNDS_MIN - 1 {
             let mut rates = [200.0; ROUNDS_MIN];
             rates[stalled] = 20.0;
             assert_eq!(steadiness(&at_rates(rates)), Steadiness::Steady);
@@ -241,6 +266,19 @@ mod tests {
             "55 207 142 130 56 244 48 138 80 70",
         ] {
             assert_eq!(steadiness(&recorded(rates)), Steadiness::Steady, "{rates}");
+        }
+    }
+
+    #[test]
+    fn a_warm_up_that_ends_far_below_its_level_is_not_steady() {
+        for rates in [
+            "275 229 272 182 211 314 317 332 214 253 344 18",
+            "275 229 272 182 211 314 317 332 214 253 344 110",
+            "200 200 200 200 200 200 200 20",
+            "200 201 199 200 202 198 200 201 199 200 140 141",
+        ] {
+            let verdict = steadiness(&recorded(rates));
+            assert_eq!(verdict, Steadiness::ThroughputChanging, "{rates}");
         }
     }
 

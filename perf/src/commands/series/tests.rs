@@ -9,7 +9,7 @@ use std::thread;
 
 use clap::Parser;
 
-use super::{Series, SeriesReport};
+use super::{Series, SeriesReport, Subcommand};
 use crate::cli::{Cli, Command};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::null_broker::NullBroker;
@@ -184,7 +184,7 @@ fn a_run_repeated_keeps_its_flags_and_gets_directories_of_its_own() {
         let argv = format!("corelog-perf run {QUICK} --runs 2 --bootstrap {address} --out {out}");
         let argv = argv.split_whitespace().map(str::to_owned).collect();
         let arguments = RunArgs::from_argv(argv).expect("a run");
-        let series = Series::of_runs(&arguments).expect("a series");
+        let series = Series::of_runs(Subcommand::Run, &arguments).expect("a series");
         series.run(&never().0).expect("it is written")
     });
     assert_eq!(reports_of(&report), [["run-1", "run-2"]]);
@@ -198,4 +198,138 @@ fn a_run_repeated_keeps_its_flags_and_gets_directories_of_its_own() {
         !first.contains("--runs"),
         "a run's own command line is that of one run"
     );
+}
+
+fn sweep(subcommand: Subcommand, flags: &str) -> Result<Series, String> {
+    let argv = format!("corelog-perf {} {flags}", subcommand.name());
+    let argv: Vec<String> = argv.split_whitespace().map(str::to_owned).collect();
+    let run = match Cli::try_parse_from(&argv).expect("clap accepts it").command {
+        Command::Run(run) => *run,
+        Command::Local(local) => local.run,
+        _ => unreachable!("it is run or local"),
+    };
+    Series::of_runs(subcommand, &RunArgs { argv, ..run }).map_err(|error| error.to_string())
+}
+
+fn outcomes(report: &SeriesReport) -> Vec<String> {
+    let json = serde_json::to_value(report).expect("it serializes");
+    let rows = json["sweep"]["rows"].as_array().expect("a table").iter();
+    rows.map(|row| row["outcome"].as_str().expect("a name").to_owned())
+        .collect()
+}
+
+#[test]
+fn every_point_of_a_sweep_is_checked_before_the_first_runs() {
+    use Subcommand::{Local, Run};
+    for (subcommand, flags, reason) in [
+        (Run, "--sweep acks=1,2", "--sweep acks=2: invalid value '2'"),
+        (
+            Run,
+            "--sweep acks=all,1 --sweep idempotence=false,true",
+            "acks=1, idempotence=true: idempotence needs",
+        ),
+        (
+            Run,
+            "--sweep payload-file=Cargo.toml,missing --message-size 100",
+            "payload-file=missing",
+        ),
+        (Run, "--sweep partitions=1,2 --topic t", "remove --topic"),
+        (
+            Run,
+            "--sweep command-property=linger.ms=1,2 --linger-ms 3",
+            "a flag overrides it",
+        ),
+        (
+            Run,
+            "--sweep acks=1,all --json missing/a.json",
+            "existing directory",
+        ),
+        (Run, "--sweep brokers=1,3", "no such flag"),
+        (
+            Local,
+            "--sweep brokers=3,1 --replication-factor 3",
+            "brokers=1: replication factor 3",
+        ),
+        (Local, "--sweep dir=.,missing", "no such directory"),
+        (Local, "--sweep set=log.dirs=a,b", "sets this config itself"),
+        (Local, "--sweep acks=1,all -b a:1", "--bootstrap works only"),
+    ] {
+        let refused = sweep(subcommand, flags).err().expect(flags);
+        assert!(refused.contains(reason), "{flags}: {refused}");
+    }
+}
+
+#[test]
+fn flags_need_to_be_valid_only_together_with_the_swept_values() {
+    assert!(
+        sweep(
+            Subcommand::Run,
+            "--compression-ratio 3 --sweep compression=lz4,zstd"
+        )
+        .is_ok()
+    );
+}
+
+#[test]
+fn values_that_differ_only_in_punctuation_get_directories_of_their_own() {
+    let series = sweep(Subcommand::Run, "--sweep topic=a_b,a-b").expect("a series");
+    let names = Vec::from_iter(series.cases.iter().map(|case| case.name()));
+    assert_eq!(names, ["topic-a-b", "topic-a-b_2"]);
+}
+
+#[test]
+fn a_sweep_keeps_the_cases_and_the_other_configs_of_a_set() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(
+        &file,
+        "cases: [{name: one, run: --acks 0 --topic-config a=1}]",
+    )
+    .expect("it is written");
+    let set = file.path().display().to_string();
+    let flags =
+        format!("--a a=a:1 --b b=b:1 --set {set} --sweep acks=1,all -- --sweep topic-config=b=1,2");
+    let series = versus(&Vec::from_iter(flags.split(' ')));
+    let last = series.cases.last().expect("four cases");
+    assert_eq!(last.name(), "one_acks-all_b-2");
+    assert_eq!(
+        last.flags().join(" "),
+        "--topic-config a=1 --acks=all --topic-config=b=2"
+    );
+    assert_eq!(last.overridden(), ["--acks", "0"]);
+}
+
+#[test]
+fn a_failed_point_keeps_the_results_of_the_others() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let (payload, out) = (folder.path().join("payload"), folder.path().join("out"));
+    fs::write(&payload, [b'x'; 4096]).expect("it is written");
+    let report = with_broker(|address| {
+        let (file, out) = (payload.display(), out.display());
+        let flags =
+            format!("{QUICK} -b {address} --out {out} --sweep payload-file={file},Cargo.toml");
+        let series = sweep(Subcommand::Run, &flags).expect("a series");
+        fs::remove_file(&payload).expect("it exists");
+        series.run(&never().0).expect("it is written")
+    });
+    assert_eq!(outcomes(&report), ["failed", "measured"]);
+    let page = fs::read_to_string(out.join("report.html")).expect("a page");
+    crate::output::page::assert_layout(&page, "Each point");
+    assert_eq!(
+        (
+            page.matches("<figure>").count(),
+            page.matches("<table").count()
+        ),
+        (1, 1)
+    );
+}
+
+#[test]
+fn an_interrupted_sweep_lists_the_points_that_did_not_run() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let flags = format!("--out {} --sweep acks=1,all", folder.path().display());
+    let (interrupt, asked) = Interrupt::for_tests();
+    asked.store(true, Relaxed);
+    let series = sweep(Subcommand::Run, &flags).expect("a series");
+    let report = series.run(&interrupt).expect("it is written");
+    assert_eq!(outcomes(&report), ["not_run", "not_run"]);
 }

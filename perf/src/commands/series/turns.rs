@@ -7,37 +7,31 @@ use std::process::{Command, Stdio};
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::VersusArgs;
-use super::case::{Case, is_directory_name, override_note, read_set};
+use super::case::{Case, Subcommand, is_directory_name, override_note, warm_up_rate};
 use super::report::{CaseReport, ContenderReport, SERIES_SCHEMA, SERIES_SCHEMA_VERSION};
 use super::warm_up::{WarmUpLimits, WarmUpReport, warm_up};
 use super::{SeriesError, SeriesReport, write_directory};
-use crate::commands::rerun::without;
+use crate::commands::local::{self, LocalError};
 use crate::commands::run::{self, RunError};
+use crate::commands::sweep::{Outcome, PointResult, Sweep, SweepTable};
 use crate::input::bootstrap::with_ports;
 use crate::input::interrupt::Interrupt;
-use crate::kafka::client::cluster::Cluster;
-use crate::kafka::client::connection::SecurityScope;
 use crate::results::compare::{Comparison, LaggedLatencies, Side};
-use crate::results::report::provenance::{Machine, Tool, unix_ms_now};
+use crate::results::report::provenance::{Machine, Tool, unix_ms_now, without_secret};
 use crate::results::report::{
-    AuditOutcome, Loop, Report, StepReport, WriteError, check_free, default_directory, number,
+    AuditOutcome, Loop, Report, StepReport, WriteError, number, write_json,
 };
-use crate::setup::run_flags::RunArgs;
-
-/// The highest accepted `--runs`, to catch a typo.
-const RUNS_MAX: u32 = 1_000;
 
 /// One of the clusters that a series measures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contender {
-    name: String,
+    pub(super) name: String,
     /// The cluster's bootstrap servers. If None, the address in the case's flags or driver file is used.
-    bootstrap: Option<String>,
+    pub(super) bootstrap: Option<String>,
 }
 
 impl Contender {
-    fn bootstrap_for(&self, case: &Case) -> Result<String, RunError> {
+    pub(super) fn bootstrap_for(&self, case: &Case) -> Result<String, RunError> {
         match &self.bootstrap {
             Some(bootstrap) => Ok(bootstrap.clone()),
             None => Ok(case.plan()?.bootstrap),
@@ -63,146 +57,37 @@ impl FromStr for Contender {
 }
 
 pub struct Series {
-    argv: Vec<String>,
-    cases: Vec<Case>,
-    contenders: Vec<Contender>,
+    pub(super) argv: Vec<String>,
+    pub(super) cases: Vec<Case>,
+    pub(super) contenders: Vec<Contender>,
     /// Runs per case and cluster.
-    runs: u32,
+    pub(super) runs: u32,
     /// The limits of each warm-up. None for `run --runs`, which has no separate warm-up.
-    warm_up: Option<WarmUpLimits>,
+    pub(super) warm_up: Option<WarmUpLimits>,
     /// Extra warm-up time for the first cluster in the first case (`--warm-first-a`), for a JVM that has just started.
-    warm_first_a: Duration,
-    lagged_latencies: LaggedLatencies,
-    notes: Vec<String>,
+    pub(super) warm_first_a: Duration,
+    pub(super) lagged_latencies: LaggedLatencies,
+    pub(super) notes: Vec<String>,
     /// The `--switch` command. It runs before each warm-up and run, with the cluster's name as its argument, and must succeed.
-    switch: Option<PathBuf>,
+    pub(super) switch: Option<PathBuf>,
+    pub(super) sweep: Sweep,
+    /// The file of `--json`, which gets a copy of the summary.
+    pub(super) json: Option<PathBuf>,
     pub directory: PathBuf,
 }
 
 /// Why a run or a warm-up failed.
-enum Failure {
+pub(super) enum Failure {
     Switch(PathBuf, io::Error),
     SwitchEnded(PathBuf, std::process::ExitStatus),
     Series(SeriesError),
     Run(run::RunError),
+    Local(LocalError),
     Ended(String),
     Audit,
 }
 
-/// Why the series cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum NotReady {
-    #[error("{0}")]
-    Switch(String),
-    #[error(transparent)]
-    Run(#[from] RunError),
-}
-
-impl NotReady {
-    /// Whether this is a usage error, caused by the command-line arguments.
-    pub fn is_usage(&self) -> bool {
-        matches!(self, Self::Run(error) if error.is_usage())
-    }
-}
-
 impl Series {
-    /// Builds the series for `run --runs N`.
-    pub fn of_runs(arguments: &RunArgs) -> Result<Self, SeriesError> {
-        // Skip the program name and the subcommand.
-        let flags = arguments.argv.iter().skip(2).cloned().collect();
-        let flags = without(flags, &["--runs", "--out", "--json", "--bootstrap"]);
-        let name = Path::new(&arguments.workload)
-            .file_stem()
-            .unwrap_or_default()
-            .to_string_lossy();
-        let series = Self {
-            argv: arguments.argv.clone(),
-            cases: vec![Case::new(&name, "", flags)?],
-            contenders: vec![Contender {
-                name: "run".to_owned(),
-                bootstrap: arguments.bootstrap.clone(),
-            }],
-            runs: arguments.runs,
-            switch: None,
-            warm_up: None,
-            warm_first_a: Duration::ZERO,
-            lagged_latencies: LaggedLatencies::Exclude,
-            notes: Vec::new(),
-            directory: arguments
-                .out
-                .clone()
-                .unwrap_or_else(|| default_directory(&name)),
-        };
-        series.checked()
-    }
-
-    pub fn versus(mut arguments: VersusArgs) -> Result<Self, SeriesError> {
-        let config_flag = |path: &PathBuf| format!("--command-config={}", path.display());
-        arguments
-            .run
-            .extend(arguments.command_config.iter().map(config_flag));
-        let of_b: Vec<String> = arguments.b_command_config.iter().map(config_flag).collect();
-        let cases = match &arguments.set {
-            Some(set) => read_set(set, &arguments.cases, &arguments.run, &arguments.defaults)?,
-            None => vec![Case::for_clusters("versus", "", arguments.run)?],
-        };
-        let series = Self {
-            argv: arguments.argv,
-            cases: cases
-                .into_iter()
-                .map(|case| case.with_flags_of_b(of_b.clone()))
-                .collect::<Result<_, _>>()?,
-            contenders: vec![arguments.a, arguments.b],
-            runs: arguments.runs,
-            warm_up: Some(WarmUpLimits {
-                min: arguments.warm,
-                max: arguments.warm_max,
-                round: arguments.warm_round,
-                topic_bytes: arguments.warm_bytes.0,
-            }),
-            warm_first_a: arguments.warm_first_a,
-            lagged_latencies: if arguments.keep_lagged {
-                LaggedLatencies::Keep
-            } else {
-                LaggedLatencies::Exclude
-            },
-            notes: arguments.notes,
-            switch: arguments.switch,
-            directory: arguments.out.unwrap_or_else(|| default_directory("versus")),
-        };
-        series.checked()
-    }
-
-    fn checked(self) -> Result<Self, SeriesError> {
-        if !(1..=RUNS_MAX).contains(&self.runs) {
-            return Err(SeriesError::Runs {
-                got: self.runs,
-                max: RUNS_MAX,
-            });
-        }
-        check_free(&self.directory)?;
-        match &self.contenders[..] {
-            [one, other] if one.name == other.name => Err(SeriesError::SameContender {
-                name: one.name.clone(),
-            }),
-            _ => Ok(self),
-        }
-    }
-
-    /// Checks that every cluster answers, so that a wrong address fails before anything is measured.
-    pub fn make_ready(&self) -> Result<(), NotReady> {
-        let Some(case) = self.cases.first() else {
-            return Ok(());
-        };
-        for (contender, case) in self.contenders.iter().zip(&[case.clone(), case.of_b()]) {
-            let _security = SecurityScope::enter(case.plan().map_err(RunError::from)?.security);
-            self.switch_to(contender)
-                .map_err(|failure| NotReady::Switch(failure.to_string()))?;
-            Cluster::connect(&contender.bootstrap_for(case)?).map_err(RunError::from)?;
-        }
-        Ok(())
-    }
-
     fn warm(
         &self,
         case: &Case,
@@ -223,7 +108,7 @@ impl Series {
         Ok(report)
     }
 
-    fn switch_to(&self, contender: &Contender) -> Result<(), Failure> {
+    pub(super) fn switch_to(&self, contender: &Contender) -> Result<(), Failure> {
         let Some(switch) = &self.switch else {
             return Ok(());
         };
@@ -245,26 +130,73 @@ impl Series {
             schema_version: SERIES_SCHEMA_VERSION,
             complete: false,
             started_unix_ms: unix_ms_now(),
-            argv: self.argv.clone(),
+            argv: without_secrets(&self.argv),
             tool: Tool::this(),
             machine: Machine::this(),
             runs: self.runs,
             notes: self.notes.clone(),
             cases: Vec::new(),
+            sweep: None,
+            failed_conditions: Vec::new(),
         };
         for (number, case) in self.cases.iter().enumerate() {
             if interrupt.is_asked() {
                 break;
             }
-            report.cases.push(self.case(number, case, interrupt));
-            write_directory(&report, &self.directory)?;
+            let measured = self.case(number, case, &mut report.failed_conditions, interrupt);
+            report.cases.push(measured);
+            self.write(&mut report, interrupt)?;
         }
         report.complete = !interrupt.is_asked();
-        write_directory(&report, &self.directory)?;
+        let has_conditions =
+            |case: &Case| case.arguments(&[]).is_ok_and(|run| !run.fail_on.is_empty());
+        if !report.complete && self.cases.iter().any(has_conditions) {
+            report
+                .failed_conditions
+                .push("the series did not finish".to_owned());
+        }
+        self.write(&mut report, interrupt)?;
         Ok(report)
     }
 
-    fn case(&self, number: usize, case: &Case, interrupt: &Interrupt) -> CaseReport {
+    fn write(&self, report: &mut SeriesReport, interrupt: &Interrupt) -> Result<(), WriteError> {
+        report.sweep = (!self.sweep.is_empty()).then(|| self.sweep_table(&report.cases, interrupt));
+        write_directory(report, &self.directory)?;
+        self.json
+            .iter()
+            .try_for_each(|path| write_json(report, path))
+    }
+
+    /// `started` are the reports of the cases so far.
+    fn sweep_table(&self, started: &[CaseReport], interrupt: &Interrupt) -> SweepTable {
+        let points = self
+            .cases
+            .iter()
+            .enumerate()
+            .map(|(number, case)| PointResult {
+                case: case.name(),
+                workload: case.workload(),
+                point: case.point(),
+                comparison: started.get(number).map(|report| &report.comparison),
+                without_runs: if number >= started.len() {
+                    Outcome::NotRun
+                } else if number + 1 == started.len() && interrupt.is_asked() {
+                    Outcome::Interrupted
+                } else {
+                    Outcome::Failed
+                },
+            });
+        let clusters = Vec::from_iter(self.contenders.iter().map(|side| side.name.as_str()));
+        SweepTable::of(&self.sweep, &clusters, &Vec::from_iter(points))
+    }
+
+    fn case(
+        &self,
+        number: usize,
+        case: &Case,
+        failed_conditions: &mut Vec<String>,
+        interrupt: &Interrupt,
+    ) -> CaseReport {
         if let Some(note) = override_note(case.overridden()) {
             eprintln!("{}: {note}", case.name());
         }
@@ -294,9 +226,12 @@ impl Series {
             warm_ups.push(warmed);
         }
         let mut audit_failed = false;
+        // A backlog pauses the consumers, which a warm-up does not, so their rates may differ.
+        let plan = case.plan().ok().filter(|plan| plan.backlog.is_none());
+        let warmed_rate = plan.as_ref().map(warm_up_rate);
+        let mut results_mb_per_s = vec![Vec::new(); self.contenders.len()];
         for run in 1..=self.runs {
-            for ((contender, case), reports) in self.contenders.iter().zip(&cases).zip(&mut reports)
-            {
+            for (side, (contender, case)) in self.contenders.iter().zip(&cases).enumerate() {
                 if interrupt.is_asked() {
                     break;
                 }
@@ -310,9 +245,14 @@ impl Series {
                 );
                 let path = self.path_of(case).join(&name);
                 match self.run_once(case, contender, &self.directory.join(&path), interrupt) {
-                    Ok(result) => {
-                        eprintln!("{name}: {result}");
-                        reports.push((run, path));
+                    Ok(report) => {
+                        eprintln!("{name}: {}", in_short(&report));
+                        let named = |text| format!("{}: {text}", path.display());
+                        failed_conditions.extend(report.failed_conditions.iter().map(named));
+                        reports[side].push((run, path));
+                        let mut steps = report.steps.iter();
+                        let warmed = steps.find(|step| Some(step.rate) == warmed_rate);
+                        results_mb_per_s[side].extend(warmed.map(|step| step.acked_mb_per_s));
                     }
                     Err(failure) => {
                         audit_failed |= matches!(failure, Failure::Audit);
@@ -321,6 +261,9 @@ impl Series {
                     }
                 }
             }
+        }
+        for (warm_up, results) in warm_ups.iter_mut().flatten().zip(&results_mb_per_s) {
+            warm_up.check_against(results);
         }
         let sides: Vec<Side> = self
             .contenders
@@ -336,7 +279,8 @@ impl Series {
         CaseReport {
             name: case.name().to_owned(),
             what: case.what().to_owned(),
-            run: case.flags().to_vec(),
+            subcommand: case.subcommand(),
+            run: without_secrets(case.flags()),
             overridden: case.overridden().to_vec(),
             failures,
             audit_failed,
@@ -369,29 +313,58 @@ impl Series {
         contender: &Contender,
         directory: &Path,
         interrupt: &Interrupt,
-    ) -> Result<String, Failure> {
+    ) -> Result<Report, Failure> {
         self.switch_to(contender)?;
         let mut flags = vec!["--out".to_owned(), directory.display().to_string()];
         if let Some(bootstrap) = &contender.bootstrap {
             flags.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
         }
-        let arguments = case.arguments(&flags).map_err(Failure::Series)?;
-        let finished = run::run_and_write(&arguments, interrupt).map_err(Failure::Run)?;
+        let (finished, problems) = match case.subcommand() {
+            Subcommand::Run => {
+                let arguments = case.arguments(&flags).map_err(Failure::Series)?;
+                let finished = run::run_and_write(&arguments, interrupt).map_err(Failure::Run)?;
+                (finished, Vec::new())
+            }
+            Subcommand::Local => {
+                let arguments = case.local_arguments(&flags).map_err(Failure::Series)?;
+                let run = local::run(arguments, interrupt).map_err(Failure::Local)?;
+                for problem in &run.problems {
+                    eprintln!("corelog-perf: {problem}");
+                }
+                (run.finished.map_err(Failure::Local)?, run.problems)
+            }
+        };
         match finished.report.failure {
             _ if finished.report.audit.outcome == AuditOutcome::Failed => Err(Failure::Audit),
             Some(reason) => Err(Failure::Ended(reason)),
             None if !finished.report.complete => Err(Failure::Ended("interrupted".into())),
-            None => Ok(in_short(&finished.report)),
+            None if !problems.is_empty() => Err(Failure::Ended(problems.join("; "))),
+            None => Ok(finished.report),
         }
     }
+}
+
+fn without_secrets(words: &[String]) -> Vec<String> {
+    words.iter().map(|word| without_secret(word)).collect()
 }
 
 /// A one-line summary of a run.
 fn in_short(report: &Report) -> String {
     let step = |step: &StepReport| {
         let p99 = step.publish_latency.filter(|_| step.load == Loop::Open);
-        let p99 = p99.map_or_else(String::new, |it| format!(", p99 {} ms", number(it.p99_ms)));
-        format!("{}: {} MB/s{p99}", step.rate, number(step.acked_mb_per_s))
+        let p99 = p99.map_or_else(String::new, |all| {
+            format!(", p99 {} ms", number(all.p99_ms))
+        });
+        let verdict = if step.sustainability.sustainable {
+            ""
+        } else {
+            ", not sustainable"
+        };
+        format!(
+            "{}: {} MB/s{p99}{verdict}",
+            step.rate,
+            number(step.acked_mb_per_s)
+        )
     };
     let steps = report.steps.iter().map(step);
     let reads = report
@@ -412,6 +385,7 @@ impl fmt::Display for Failure {
             }
             Self::Series(error) => error.fmt(f),
             Self::Run(error) => error.fmt(f),
+            Self::Local(error) => error.fmt(f),
             Self::Ended(reason) => f.write_str(reason),
             Self::Audit => {
                 f.write_str("audit failed: records were lost, duplicated, reordered or changed")

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::case::Case;
-use super::steadiness::{ROUNDS_MIN, Round, Steadiness, steadiness};
+use super::steadiness::{ROUNDS_MIN, Round, Steadiness, confirms, steadiness};
 use crate::commands::run::{self, RunError};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
@@ -90,6 +90,16 @@ impl WarmUpReport {
         }
     }
 
+    /// Withdraws the verdict `Steady` if the measured runs of the same load contradict it.
+    pub fn check_against(&mut self, results_mb_per_s: &[f64]) {
+        if self.outcome == Outcome::Judged(Steadiness::Steady)
+            && !results_mb_per_s.is_empty()
+            && !confirms(&self.rounds, results_mb_per_s)
+        {
+            self.outcome = Outcome::Judged(Steadiness::ResultDiffers);
+        }
+    }
+
     /// Whether a warm-up was attempted and did not reach a steady state.
     pub fn is_unsteady(&self) -> bool {
         !matches!(
@@ -112,6 +122,9 @@ impl fmt::Display for WarmUpReport {
             ),
             Outcome::Judged(Steadiness::ThroughputChanging) => {
                 "NOT STEADY: throughput was still changing at --warm-max".to_owned()
+            }
+            Outcome::Judged(Steadiness::ResultDiffers) => {
+                "NOT STEADY: the measured throughput is far from that of the warm-up".to_owned()
             }
             Outcome::Judged(Steadiness::CpuChanging) => {
                 "NOT STEADY: broker CPU per GB was still changing at --warm-max".to_owned()
@@ -345,6 +358,20 @@ mod tests {
         );
         let json = serde_json::to_value(&report).expect("it serializes");
         assert_eq!(json["outcome"], "throughput_changing");
+    }
+
+    #[test]
+    fn a_level_warm_up_is_not_steady_if_the_runs_have_another_throughput() {
+        for (results, is_unsteady) in [
+            (&[239.0, 240.0, 19.0][..], true),
+            (&[5.0], true),
+            (&[17.0, 21.0, 239.0], false),
+            (&[], false),
+        ] {
+            let (mut report, _) = warm([18.0; 50], limits(3, 180));
+            report.check_against(results);
+            assert_eq!(report.is_unsteady(), is_unsteady, "{results:?}");
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use maud::Markup;
 
 use super::comparison::{Comparison, Row};
-use super::headline::headline;
+use super::headline::{headline, not_sustained};
 use super::metric::Metric;
 use super::table::letter;
 use crate::output::page::bars::{Bar, Group, Scale, bars};
@@ -82,7 +82,8 @@ impl Comparison {
             if medians.is_empty() {
                 return format!("{} has no valid run.", only.name);
             }
-            return format!("Medians: {}.", medians.join(", "));
+            let caveat = not_sustained(&[("", self)], 0, "the cluster").unwrap_or_default();
+            return format!("Medians: {}.{caveat}", medians.join(", "));
         }
         let sentence = |side: usize| {
             let (name, first) = (&series[side].name, &series[0].name);
@@ -106,12 +107,8 @@ impl Comparison {
     pub fn group(&self, label: String, row: &Row) -> Group {
         let cells = self.series().into_iter().zip(&row.cells);
         let bars = cells.filter_map(|(series, cell)| {
-            let median = cell.as_ref()?.median;
-            Some(Bar::new(
-                series,
-                median,
-                format!("{} {}", number(median), row.unit),
-            ))
+            let cell = cell.as_ref()?;
+            Some(Bar::new(series, cell.median, cell.shown(row.metric)))
         });
         Group {
             label,
@@ -138,7 +135,7 @@ impl Comparison {
         has_curve.then(|| {
             latency_against_throughput(
                 &format!("{metric} latency against throughput"),
-                "acknowledged MB/s",
+                "MB/s",
                 &lines,
             )
         })

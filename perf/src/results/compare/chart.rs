@@ -4,7 +4,8 @@
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::comparison::{Comparison, Difference, Verdict};
+use super::comparison::{Comparison, Difference};
+use super::verdict::Verdict;
 use crate::output::page::charts::GRID;
 
 /// The chart's width: narrow enough to be read on a phone.
@@ -99,7 +100,7 @@ fn draw<'a>(svg: &'a mut String, bars: &[Bar]) -> Result<(), DrawError<'a>> {
             colour(difference.verdict).filled(),
         ))?;
         root.draw_text(&bar.name, &to_the_left, (NAME_WIDTH - 8, middle))?;
-        let value = format!("{:.2}", difference.ratio);
+        let value = difference.shown_ratio();
         root.draw_text(
             &value,
             &to_the_right,
@@ -127,6 +128,6 @@ fn colour(verdict: Verdict) -> RGBColor {
     match verdict {
         Verdict::Better => BETTER,
         Verdict::Worse => WORSE,
-        Verdict::WithinSpread | Verdict::SpreadUnknown => GRID,
+        Verdict::WithinSpread | Verdict::SpreadUnknown | Verdict::NotSustainable => GRID,
     }
 }

@@ -8,15 +8,18 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::shortfall::{Shortfall, verdict_of};
 use crate::output::plural::counted;
-use crate::results::report::LimitKind;
+use crate::results::report::{LimitKind, ReasonKind};
 
-/// Consumers keep up if they read this share of the bytes acknowledged in the measured window. The margin covers records in flight at its ends.
+/// In a report without a sustainability verdict, consumers kept up if they read this share of the
+/// acknowledged bytes. The margin covers records in flight at the ends of the measured window.
 const CONSUMED_SHARE_MIN: f64 = 0.95;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
+    Sustainable,
     ConsumersKeptUp,
     /// The cache was already evicting: before the measured window began, the average broker had received more than its cache holds.
     CacheReused,
@@ -39,17 +42,40 @@ pub struct StepChecks {
     pub tallies: BTreeMap<Check, Tally>,
     /// How many runs were limited by each kind of bottleneck. Runs that simply reached the offered rate are not counted.
     pub limits: BTreeMap<LimitKind, usize>,
+    /// One entry for each run in which the step was not sustainable.
+    #[serde(rename = "not_sustainable", skip_serializing_if = "Vec::is_empty")]
+    pub shortfalls: Vec<Shortfall>,
 }
 
 impl StepChecks {
-    pub fn consumers_fell_behind(&self) -> bool {
+    /// Whether the acknowledged rate of a run overstates what the cluster can carry.
+    pub fn fell_behind(&self) -> bool {
         let tally = self.tallies.get(&Check::ConsumersKeptUp);
-        tally.is_some_and(|tally| tally.passed < tally.runs)
+        !self.shortfalls.is_empty() || tally.is_some_and(|tally| tally.passed < tally.runs)
+    }
+
+    /// None if the reports are older than that verdict.
+    pub fn is_sustainable(&self) -> Option<bool> {
+        let tally = self.tallies.get(&Check::Sustainable)?;
+        Some(tally.passed == tally.runs)
+    }
+
+    /// In how many runs the step was not sustainable, and why in the first of them.
+    pub fn why_not_sustainable(&self) -> Option<String> {
+        let first = self.shortfalls.first()?;
+        let runs = self.tallies.get(&Check::Sustainable)?.runs;
+        Some(match self.shortfalls.len() {
+            count if count == runs => format!("NOT SUSTAINABLE: {first}"),
+            count => format!("NOT SUSTAINABLE in {count} of {runs} runs: {first}"),
+        })
     }
 
     pub fn in_words(&self) -> String {
         let words = self.tallies.iter().map(|(check, tally)| {
             let (passed, failed) = match check {
+                Check::Sustainable => {
+                    return self.why_not_sustainable().unwrap_or("sustainable".into());
+                }
                 Check::ConsumersKeptUp => ("consumers kept up", "CONSUMERS FELL BEHIND"),
                 Check::CacheReused => ("cache memory reused", "cache not full"),
                 Check::SegmentsRolled => ("segments rolled", "no segment rolled"),
@@ -84,13 +110,18 @@ pub fn of_steps(report: &Value) -> Vec<BTreeMap<Check, bool>> {
     let mut steps = Vec::new();
     for step in items(&report["steps"]) {
         let mut checks = BTreeMap::new();
+        let verdict = verdict_of(step);
+        if let Some(verdict) = &verdict {
+            checks.insert(Check::Sustainable, verdict.sustainable);
+        }
         // Skip this check for a step with a backlog, which pauses the consumers on purpose.
         if let Some(count) = subscriptions.filter(|_| step["backlog"].is_null()) {
             let needed = CONSUMED_SHARE_MIN * count * number(&step["acked_mb_per_s"]);
-            checks.insert(
-                Check::ConsumersKeptUp,
-                number(&step["consumed_mb_per_s"]) >= needed,
-            );
+            let kept_up = match &verdict {
+                Some(verdict) => verdict.reason(ReasonKind::ConsumersBehind).is_none(),
+                None => number(&step["consumed_mb_per_s"]) >= needed,
+            };
+            checks.insert(Check::ConsumersKeptUp, kept_up);
         }
         let opened_bytes = earlier_bytes + logged_bytes(step, warmup_s);
         let closed_bytes = earlier_bytes + logged_bytes(step, warmup_s + number(&step["seconds"]));

@@ -4,10 +4,11 @@ use serde::Serialize;
 
 use super::checks::StepChecks;
 use super::metric::{FailOn, Metric};
-use super::sample::{PairRatios, Sample};
+use super::sample::{Caveats, PairRatios, Sample};
 use super::side::{Key, Side, Unlike};
+use super::verdict::Verdict;
 use crate::results::collection::CollectionError;
-use crate::results::report::StoredError;
+use crate::results::report::{StoredError, number};
 
 #[derive(Debug, thiserror::Error)]
 pub enum CompareError {
@@ -54,6 +55,8 @@ pub struct Cell {
     pub max: f64,
     /// One value per run.
     pub values: Vec<f64>,
+    #[serde(flatten)]
+    pub caveats: Caveats,
     /// The difference from the first side. None for the first side itself, and if the first side lacks the metric.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub against_first: Option<Difference>,
@@ -68,17 +71,6 @@ pub struct Difference {
     pub verdict: Verdict,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pairs: Option<PairRatios>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Verdict {
-    /// The difference is noise: it does not exceed the spread between repeated runs of the same side.
-    WithinSpread,
-    Better,
-    Worse,
-    /// A side has fewer than three runs, so its spread is unknown.
-    SpreadUnknown,
 }
 
 /// A metric that got worse by more than `--fail-on` allows.
@@ -207,11 +199,19 @@ impl Comparison {
                 return not_measured("no run measured it".to_owned());
             }
             let missing = rows.find_map(|row| {
-                let side = row.cells.iter().position(Option::is_none)?;
-                Some(format!(
-                    "{} has no value for '{}'",
-                    self.sides[side].name, row.phase
-                ))
+                let mut cells = self.sides.iter().zip(&row.cells);
+                cells.find_map(|(side, cell)| {
+                    let lacked = match cell {
+                        None => "value",
+                        Some(cell)
+                            if metric == Metric::Throughput && cell.caveats.is_optimistic =>
+                        {
+                            "sustainable rate"
+                        }
+                        Some(_) => return None,
+                    };
+                    Some(format!("{} has no {lacked} for '{}'", side.name, row.phase))
+                })
             });
             missing.map_or(Ok(()), not_measured)
         })
@@ -237,321 +237,54 @@ impl Comparison {
 }
 
 impl Cell {
+    /// The median with its unit, for a chart.
+    pub fn shown(&self, metric: Metric) -> String {
+        let mut text = format!("{} {}", number(self.median), metric.unit());
+        if self.caveats.is_optimistic {
+            text += ", not sustainable";
+        }
+        text
+    }
+
     fn new(metric: Metric, sample: &Sample, of_first: Option<&Sample>) -> Self {
         let median = sample.median();
-        let against_first = of_first.map(|first| {
-            let worse_by = metric.worse_by(first.median(), median);
-            let spread = first.spread().zip(sample.spread());
-            Difference {
-                ratio: median / first.median(),
-                pairs: sample.pair_ratios(first),
-                worse_by,
-                verdict: match spread.map(|(one, other)| one.max(other)) {
-                    None => Verdict::SpreadUnknown,
-                    Some(spread) if worse_by.abs() <= spread => Verdict::WithinSpread,
-                    Some(_) if worse_by > 0.0 => Verdict::Worse,
-                    Some(_) => Verdict::Better,
-                },
-            }
+        let against_first = of_first.map(|first| Difference {
+            ratio: median / first.median(),
+            pairs: sample.pair_ratios(first),
+            worse_by: metric.worse_by(first.median(), median),
+            verdict: Verdict::of(metric, first, sample),
         });
         Self {
             median,
             min: sample.min(),
             max: sample.max(),
             values: sample.values().to_vec(),
+            caveats: sample.caveats(),
             against_first,
         }
     }
 }
 
 impl Difference {
+    pub fn shown_ratio(&self) -> String {
+        shown_ratio(self.ratio)
+    }
+
     /// Formats the verdict. If the two clusters ran alternately, it adds the lowest and highest ratio between their back-to-back runs.
     pub fn in_words(&self) -> String {
         let verdict = self.verdict.in_words();
         match self.pairs {
-            Some(pairs) => format!("{verdict}, pairs {:.2}-{:.2}", pairs.min, pairs.max),
+            Some(pairs) => {
+                let [min, max] = [pairs.min, pairs.max].map(shown_ratio);
+                format!("{verdict}, pairs {min}-{max}")
+            }
             None => verdict.to_owned(),
         }
     }
 }
 
-impl Verdict {
-    pub fn in_words(self) -> &'static str {
-        match self {
-            Self::WithinSpread => "within the spread",
-            Self::Better => "better",
-            Self::Worse => "WORSE",
-            Self::SpreadUnknown => "? (needs 3 runs)",
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-    use std::path::Path;
-
-    use serde_json::json;
-
-    use super::super::{LaggedLatencies, parse_fail_on};
-    use super::*;
-    use crate::results::report::sample;
-
-    /// Stores a report whose second step has a p99 publish latency of `p99_ms`.
-    fn store(directory: &Path, name: &str, p99_ms: f64) -> String {
-        let (report, _) = sample::report();
-        let mut value = serde_json::to_value(&report).expect("a report is JSON");
-        value["steps"][1]["publish_latency"]["p99_ms"] = p99_ms.into();
-        let path = directory.join(name);
-        fs::write(&path, value.to_string()).expect("it is written");
-        path.display().to_string()
-    }
-
-    /// The p99 ratio and verdict of the second side.
-    fn p99(comparison: &Comparison) -> (f64, Verdict) {
-        let is_p99 = |it: &&Row| it.metric == Metric::P99 && it.phase == "produce, 10.0 MB/s";
-        let row = comparison.rows.iter().find(is_p99).expect("a p99");
-        let cell = row.cells[1].as_ref().expect("the second side has it");
-        let difference = cell.against_first.expect("the first side has it");
-        (cell.median, difference.verdict)
-    }
-
-    #[test]
-    fn a_difference_counts_only_beyond_the_spread_of_the_runs() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let run = |name: &str, p99_ms| store(directory.path(), name, p99_ms);
-        let three = |name: &str, p99_ms: [f64; 3]| {
-            let runs = [0, 1, 2].map(|number| run(&format!("{name}{number}"), p99_ms[number]));
-            runs.join(",")
-        };
-        let base = three("a", [10.0, 12.0, 11.0]);
-        let same = three("b", [11.0, 13.0, 12.0]);
-        let worse = three("c", [20.0, 21.0, 20.5]);
-        let compared =
-            Comparison::select(&[base.clone(), same], Default::default(), false).unwrap();
-        assert_eq!(p99(&compared), (12.0, Verdict::WithinSpread));
-        let compared =
-            Comparison::select(&[worse.clone(), base.clone()], Default::default(), false).unwrap();
-        assert_eq!(p99(&compared), (11.0, Verdict::Better));
-        let compared = Comparison::select(&[base, worse], Default::default(), false).unwrap();
-        assert_eq!(p99(&compared), (20.5, Verdict::Worse));
-    }
-
-    #[test]
-    fn the_page_opens_with_the_headline_and_one_chart() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let sides = ["a", "b"].map(|name| store(directory.path(), name, 10.0));
-        let mut compared = Comparison::select(&sides, Default::default(), false).unwrap();
-        (compared.sides[0].name, compared.sides[1].name) = ("kafka".into(), "corelog".into());
-        assert_eq!(
-            compared.answer(),
-            "Compared with kafka, corelog has no significant gain. Significance needs three runs of each side."
-        );
-        let limits: Vec<String> = compared.sides[0]
-            .checks
-            .iter()
-            .map(StepChecks::in_words)
-            .collect();
-        assert_eq!(limits, ["produce, max: limited by an unknown cause"]);
-        let page = super::super::page;
-        crate::output::page::assert_layout(&page(&compared), "p99 latency against throughput");
-        compared.rows.retain(|row| row.phase == "produce, max");
-        crate::output::page::assert_layout(&page(&compared), "Medians");
-    }
-
-    #[test]
-    fn the_text_of_two_sides_fits_a_terminal_of_80_columns() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let run = |name: &str, p99_ms| store(directory.path(), name, p99_ms);
-        let side = |name: &str, p99_ms: [f64; 3]| {
-            [0, 1, 2].map(|number| run(&format!("{name}{number}"), p99_ms[number]))
-        };
-        let sides = [
-            side("a", [10.0, 12.5, 11.0]),
-            side("b", [123.0, 0.456, 100.0]),
-        ];
-        let mut compared =
-            Comparison::select(&sides.map(|side| side.join(",")), Default::default(), false)
-                .unwrap();
-        for (number, side) in compared.sides.iter_mut().enumerate() {
-            side.name = format!("side{number}");
-        }
-        let text = super::super::text(&compared, crate::output::columns::Columns::OF_A_FILE);
-        for line in text.lines() {
-            assert!(line.chars().count() <= 80, "{line}\n{text}");
-        }
-        assert!(text.contains("produce, 10.0 MB/s\n"), "{text}");
-    }
-
-    #[test]
-    fn two_runs_of_a_side_give_no_spread() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let run = |name, p99_ms| store(directory.path(), name, p99_ms);
-        let base = format!("{},{}", run("a0", 10.0), run("a1", 10.1));
-        let other = format!("{},{}", run("b0", 20.0), run("b1", 20.1));
-        let compared = Comparison::select(&[base, other], Default::default(), false).unwrap();
-        assert_eq!(p99(&compared).1, Verdict::SpreadUnknown);
-        assert!(
-            !super::super::text(&compared, crate::output::columns::Columns::WIDE).contains("WORSE")
-        );
-        assert!(!super::super::page::page(&compared).contains("class=\"bad\""));
-    }
-
-    #[test]
-    fn runs_of_one_side_that_are_unlike_each_other_are_refused_unless_asked_for() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let run = |name| store(directory.path(), name, 10.0);
-        let (base, same) = (run("a"), run("b"));
-        for (pointer, other, what) in [
-            ("/workload/durability/acks", json!(-1), "durability: acks"),
-            ("/workload/producerRates/0", json!("500 MB/s"), "rates"),
-            (
-                "/workload/producerConfig/linger.ms",
-                json!("50"),
-                "producer config: linger.ms",
-            ),
-            ("/workload/topics", json!(2), "topics"),
-        ] {
-            let unlike = run("unlike");
-            let text = fs::read_to_string(&unlike).unwrap();
-            let mut value: serde_json::Value = serde_json::from_str(&text).unwrap();
-            *value.pointer_mut(pointer).expect("it is there") = other;
-            fs::write(&unlike, value.to_string()).unwrap();
-            for sides in [
-                [format!("{base},{unlike}"), same.clone()],
-                [same.clone(), format!("{base},{unlike}")],
-            ] {
-                let refused = Comparison::select(&sides, Default::default(), false)
-                    .expect_err(what)
-                    .to_string();
-                let names_both = [&base, &unlike].iter().all(|path| refused.contains(*path));
-                assert!(refused.contains(what) && names_both, "{refused}");
-                let shown = Comparison::select(&sides, Default::default(), true).expect("shown");
-                assert!(
-                    shown.differing[0].starts_with(what),
-                    "{:?}",
-                    shown.differing
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn a_bound_on_an_unmeasured_metric_is_an_error() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let run = |name| store(directory.path(), name, 10.0);
-        let (base, other) = (run("a"), run("b"));
-        let check = |metric: &str| {
-            let compared =
-                Comparison::select(&[base.clone(), other.clone()], Default::default(), false)
-                    .unwrap();
-            let bound = [parse_fail_on(&format!("{metric}:10%")).unwrap()];
-            compared.check_bounds(&bound).map_err(|it| it.to_string())
-        };
-        assert_eq!(check("p99"), Ok(()));
-        let refused = check("fetch").expect_err("no run reads");
-        assert!(
-            refused.contains("--fail-on fetch") && refused.contains("no run"),
-            "{refused}"
-        );
-        let text = fs::read_to_string(&other).unwrap();
-        let mut value: serde_json::Value = serde_json::from_str(&text).unwrap();
-        value["steps"][1]["publish_latency"] = serde_json::Value::Null;
-        fs::write(&other, value.to_string()).unwrap();
-        let refused = check("p99").expect_err("one run has no latency");
-        assert!(
-            refused.contains(&other) && refused.contains("10.0 MB/s"),
-            "{refused}"
-        );
-    }
-
-    #[test]
-    fn a_bound_fails_only_if_its_metric_got_worse_by_more() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let reports = [
-            store(directory.path(), "a", 10.0),
-            store(directory.path(), "b", 11.5),
-        ];
-        let compared = Comparison::select(&reports, Default::default(), false).unwrap();
-        assert_eq!(p99(&compared), (11.5, Verdict::SpreadUnknown));
-        let failures = |bound| {
-            let bound = [parse_fail_on(bound).unwrap()];
-            compared.failures(&bound).count()
-        };
-        assert_eq!(
-            (failures("p99:10%"), failures("p99:20%"), failures("p50:0%")),
-            (1, 0, 0)
-        );
-    }
-
-    #[test]
-    fn other_durability_is_refused_unless_asked_for() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let reports = [
-            store(directory.path(), "a", 10.0),
-            store(directory.path(), "b", 10.0),
-        ];
-        let text = fs::read_to_string(&reports[1]).unwrap();
-        fs::write(&reports[1], text.replace("\"acks\":1", "\"acks\":-1")).unwrap();
-        let refused = Comparison::select(&reports, Default::default(), false).expect_err("refused");
-        assert!(refused.to_string().contains("durability"), "{refused}");
-        assert!(Comparison::select(&reports, Default::default(), true).is_ok());
-    }
-
-    #[test]
-    fn a_run_that_is_not_valid_and_another_schema_are_refused() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let good = store(directory.path(), "a", 10.0);
-        let text = fs::read_to_string(&good).unwrap();
-        let bad = directory.path().join("b").display().to_string();
-        for (from, to, why) in [
-            ("\"valid\":true", "\"valid\":false", "not valid"),
-            ("\"complete\":true", "\"complete\":false", "not valid"),
-            ("\"schema_version\":", "\"schema_version\":9", "schema"),
-            ("{", "", "JSON"),
-        ] {
-            fs::write(&bad, text.replacen(from, to, 1)).unwrap();
-            let refused =
-                Comparison::select(&[good.clone(), bad.clone()], Default::default(), true);
-            let refused = refused.expect_err("refused").to_string();
-            assert!(refused.contains(why), "{refused}");
-        }
-    }
-
-    #[test]
-    fn runs_made_together_exclude_and_report_invalid_results() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let paths = ["a", "b", "c", "d"].map(|name| store(directory.path(), name, 10.0));
-        let change = |path: &String, from: &str, to: &str| {
-            let text = fs::read_to_string(path).unwrap();
-            fs::write(path, text.replacen(from, to, 1)).unwrap();
-        };
-        change(&paths[1], "\"complete\":true", "\"complete\":false");
-        let mut late: serde_json::Value =
-            serde_json::from_str(&fs::read_to_string(&paths[2]).unwrap()).unwrap();
-        late["steps"][1]["generator"]["valid"] = false.into();
-        fs::write(&paths[2], late.to_string()).unwrap();
-        let kept = Side::of_runs("both", (1..).zip(&paths), LaggedLatencies::Keep);
-        assert_eq!((kept.left_out.len(), kept.lagged.len()), (1, 1));
-        assert!(
-            kept.samples
-                .values()
-                .all(|sample| sample.values().len() == 3)
-        );
-        let side = Side::of_runs("both", (1..).zip(&paths), LaggedLatencies::Exclude);
-        assert_eq!((side.run_count, side.left_out.len()), (3, 2));
-        let compared = Comparison::of(&[side]);
-        let runs_of = |metric| {
-            let row = compared
-                .rows
-                .iter()
-                .find(|row| row.metric == metric && row.phase == "produce, 10.0 MB/s");
-            row.and_then(|row| row.cells[0].as_ref())
-                .map(|cell| cell.values.len())
-        };
-        assert_eq!(
-            (runs_of(Metric::P99), runs_of(Metric::Throughput)),
-            (Some(2), Some(3))
-        );
-    }
+/// Two decimals, and more for a small ratio, which would otherwise show as zero.
+pub(super) fn shown_ratio(ratio: f64) -> String {
+    let decimals = (1.0 - ratio.log10().floor()).clamp(2.0, 9.0) as usize;
+    format!("{ratio:.decimals$}")
 }

@@ -1,8 +1,9 @@
 //! The opening sentences of a comparison: the gains that exceed the spread between runs, and every
 //! loss.
 
-use super::comparison::{Comparison, Difference, Row, Verdict};
+use super::comparison::{Comparison, Difference, Row, shown_ratio};
 use super::metric::Metric;
+use super::verdict::Verdict;
 use crate::output::plural::counted;
 
 /// The main metrics. A loss in one of them is named even if it is within the spread.
@@ -23,13 +24,40 @@ struct Finding<'a> {
 
 impl Finding<'_> {
     fn place(&self) -> String {
-        let phase = self
-            .row
-            .phase
-            .replace("produce, ", "at ")
-            .replace("fetch, ", "reading ");
-        format!("{} {phase}", self.case).trim_start().to_owned()
+        place(self.case, &self.row.phase)
     }
+
+    fn is_visible(&self) -> bool {
+        self.difference.ratio.ln().abs() >= DIFFERENCE_MIN
+    }
+}
+
+fn place(case: &str, phase: &str) -> String {
+    let phase = phase
+        .replace("produce, ", "at ")
+        .replace("fetch, ", "reading ");
+    format!("{case} {phase}").trim_start().to_owned()
+}
+
+/// A sentence that names the steps that `side` could not sustain, and says why for the first.
+pub(super) fn not_sustained(
+    cases: &[(&str, &Comparison)],
+    side: usize,
+    name: &str,
+) -> Option<String> {
+    let mut steps = Vec::new();
+    for (case, comparison) in cases {
+        for checks in &comparison.sides.get(side)?.checks {
+            let shortfall = checks.shortfalls.first();
+            steps.extend(shortfall.map(|shortfall| (place(case, &checks.phase), shortfall)));
+        }
+    }
+    let ((first, shortfall), others) = steps.split_first()?;
+    let mut text = format!(" Not sustainable for {name}, {first}: {shortfall}");
+    for (place, _) in others {
+        text += &format!("; also {place}");
+    }
+    Some(text + ".")
 }
 
 /// Compares `side` with the first side in all steps of all named cases. `names` are those of the
@@ -52,9 +80,7 @@ pub fn headline(
     let findings: Vec<Finding<'_>> = findings.collect();
     findings.first()?;
     let having = |metric: Metric, holds: fn(Difference) -> bool| -> Vec<&Finding<'_>> {
-        let visible = findings
-            .iter()
-            .filter(|found| found.difference.worse_by.abs() >= DIFFERENCE_MIN);
+        let visible = findings.iter().filter(|found| found.is_visible());
         visible
             .filter(|found| found.row.metric == metric && holds(found.difference))
             .collect()
@@ -112,16 +138,25 @@ pub fn headline(
         ("Worse", [losses(is_worse), others.collect()].concat()),
         (
             "Worse, but not significantly",
-            losses(|difference| difference.worse_by > 0.0 && difference.verdict != Verdict::Worse),
+            losses(|difference| {
+                let is_open = matches!(
+                    difference.verdict,
+                    Verdict::WithinSpread | Verdict::SpreadUnknown
+                );
+                difference.worse_by > 0.0 && is_open
+            }),
         ),
     ] {
         if !phrases.is_empty() {
             text += &format!(" {opening}: {}.", phrases.join(", "));
         }
     }
-    if findings
-        .iter()
-        .all(|found| found.difference.verdict == Verdict::SpreadUnknown)
+    text.extend(not_sustained(cases, 0, first));
+    text.extend(not_sustained(cases, side, name));
+    let verdicts = || findings.iter().map(|found| found.difference.verdict);
+    if verdicts().any(|verdict| verdict == Verdict::SpreadUnknown)
+        && verdicts()
+            .all(|verdict| matches!(verdict, Verdict::SpreadUnknown | Verdict::NotSustainable))
     {
         text += " Significance needs three runs of each side.";
     }
@@ -134,7 +169,7 @@ fn range(findings: &[&Finding<'_>]) -> String {
         ratios.clone().fold(f64::MAX, f64::min),
         ratios.fold(0.0, f64::max),
     ]
-    .map(|ratio| format!("{ratio:.2}"))
+    .map(shown_ratio)
     .to_vec();
     ends.dedup();
     ends.join(" to ")
@@ -158,6 +193,7 @@ mod tests {
                 min: ratio,
                 max: ratio,
                 values: vec![ratio],
+                caveats: Default::default(),
                 against_first,
             };
             Row {

@@ -12,10 +12,14 @@ mod metric;
 mod page;
 mod sample;
 mod selection;
+mod shortfall;
 mod side;
 mod table;
+#[cfg(test)]
+mod tests;
+mod verdict;
 
-pub use comparison::{Cell, Comparison};
+pub use comparison::{Cell, Comparison, Row};
 pub use headline::headline;
 pub use metric::{FailOn, Metric, parse_fail_on};
 pub use page::{metric_cell, other_charts, page, ratio_cell, ratio_tables, sides};

@@ -3,10 +3,11 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::chart::ratios;
-use super::comparison::{Cell, Comparison, Row, Verdict};
+use super::comparison::{Cell, Comparison, Row};
 use super::metric::Metric;
 use super::sample::SPREAD_RUNS_MIN;
 use super::table::letter;
+use super::verdict::Verdict;
 use crate::output::page;
 use crate::results::report::number;
 
@@ -46,7 +47,7 @@ pub fn sides(comparison: &Comparison) -> Markup {
             }
             @if !side.io_backends.is_empty() { p class="soft" { "I/O backend: " (side.io_backends.join(", ")) } }
             @for checks in &side.checks {
-                p class=(if checks.consumers_fell_behind() { "bad" } else { "soft" }) { (checks.in_words()) }
+                p class=(if checks.fell_behind() { "bad" } else { "soft" }) { (checks.in_words()) }
             }
             @for lagged in &side.lagged { p class="soft" { "Upper bound: " (lagged) } }
             @for left_out in &side.left_out { p class="bad" { "Excluded: " (left_out) } }
@@ -103,7 +104,7 @@ pub fn ratio_cell(cell: Option<&Cell>) -> Markup {
     html! {
         td {
             @if let Some(difference) = cell.and_then(|cell| cell.against_first) {
-                b { (format!("{:.2}", difference.ratio)) } " "
+                b { (difference.shown_ratio()) } " "
                 small class=[(difference.verdict == Verdict::Worse).then_some("bad")] { (difference.in_words()) }
             }
         }

@@ -1,6 +1,7 @@
 //! The values of one metric over the runs of one side (cluster or set of runs) of a comparison.
 
 use std::collections::BTreeMap;
+use std::ops::Not;
 
 use serde::Serialize;
 
@@ -13,6 +14,18 @@ pub struct Sample {
     values: Vec<f64>,
     /// The same values by pair number, where pair N is the Nth run of each side. Empty unless the sides ran alternately.
     by_pair: BTreeMap<u32, f64>,
+    caveats: Caveats,
+}
+
+/// Why the value of at least one run is only a bound.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Caveats {
+    /// The load was not sustainable, so a longer run would give a worse value.
+    #[serde(rename = "optimistic", skip_serializing_if = "Not::not")]
+    pub is_optimistic: bool,
+    /// The latency includes the lag of the load generator.
+    #[serde(rename = "lagged", skip_serializing_if = "Not::not")]
+    pub is_lagged: bool,
 }
 
 /// Statistics of the ratios between back-to-back runs of two sides. Such a ratio cancels noise, because a slow period of the machine affects both.
@@ -28,6 +41,15 @@ impl Sample {
     pub fn push(&mut self, value: f64, pair: Option<u32>) {
         self.values.push(value);
         self.by_pair.extend(pair.map(|pair| (pair, value)));
+    }
+
+    pub fn add_caveats(&mut self, caveats: Caveats) {
+        self.caveats.is_optimistic |= caveats.is_optimistic;
+        self.caveats.is_lagged |= caveats.is_lagged;
+    }
+
+    pub fn caveats(&self) -> Caveats {
+        self.caveats
     }
 
     /// The ratios of these runs to their adjacent runs in `base`. None with fewer than two complete pairs, because one ratio has no spread.

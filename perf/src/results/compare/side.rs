@@ -8,7 +8,8 @@ use serde_json::{Map, Value};
 
 use super::checks::{self, Check, StepChecks, Tally};
 use super::metric::Metric;
-use super::sample::Sample;
+use super::sample::{Caveats, Sample};
+use super::shortfall::Shortfall;
 use crate::input::quantity::Bytes;
 use crate::results::collection::{COMMITS, UNIT_COSTS};
 use crate::results::report::{Limit, LimitKind, StoredError, StoredReport};
@@ -56,6 +57,8 @@ pub struct Side {
     tallies: BTreeMap<usize, BTreeMap<Check, Tally>>,
     /// By load step index: how many runs were limited by each kind of bottleneck. Runs that simply reached the offered rate are not counted.
     limits: BTreeMap<usize, BTreeMap<LimitKind, usize>>,
+    /// By load step index.
+    shortfalls: BTreeMap<usize, Vec<Shortfall>>,
     /// The pair number of the run that is being added, if the sides ran alternately. Pair N is the Nth run of each side.
     pair: Option<u32>,
     /// The test conditions (hardware, workload, configs) in which this side's runs differ from each other.
@@ -138,6 +141,7 @@ impl Side {
             lagged_latencies: LaggedLatencies::Exclude,
             tallies: BTreeMap::new(),
             limits: BTreeMap::new(),
+            shortfalls: BTreeMap::new(),
             pair: None,
             unlike: Vec::new(),
             conditions: BTreeMap::new(),
@@ -223,7 +227,9 @@ impl Side {
         }
         let subscriptions = checks::subscriptions(report.at(""));
         for (number, step) in stored.steps.iter().enumerate() {
-            self.add_step(number, step);
+            let shortfall = Shortfall::of(&report.at("/steps")[number]);
+            self.add_step(number, step, shortfall.as_ref());
+            self.shortfalls.entry(number).or_default().extend(shortfall);
             let consumed = subscriptions.map(|count| step.consumed_mb_per_s / count);
             self.add(&Phase::Step(number), Metric::Consumed, consumed);
         }
@@ -268,14 +274,30 @@ impl Side {
             phase: self.name_of(&Phase::Step(*step)),
             tallies: tallies.clone(),
             limits: self.limits.get(step).cloned().unwrap_or_default(),
+            shortfalls: self.shortfalls.get(step).cloned().unwrap_or_default(),
         });
         steps.collect()
     }
 
-    fn add_step(&mut self, number: usize, step: &StoredStep) {
+    fn add_step(&mut self, number: usize, step: &StoredStep, shortfall: Option<&Shortfall>) {
         let phase = Phase::Step(number);
-        self.add(&phase, Metric::Throughput, Some(step.acked_mb_per_s));
-        self.add(&phase, Metric::BrokerCpu, step.cpu.broker_cpu_s_per_gb);
+        let lasting = shortfall.and_then(Shortfall::lasting_mb_per_s);
+        let caveats = Caveats {
+            is_optimistic: shortfall.is_some() && lasting.is_none(),
+            is_lagged: false,
+        };
+        let rate = lasting.unwrap_or(step.acked_mb_per_s);
+        self.add_with(caveats, &phase, Metric::Throughput, Some(rate));
+        let caveats = Caveats {
+            is_optimistic: shortfall.is_some_and(Shortfall::understates_costs),
+            is_lagged: false,
+        };
+        self.add_with(
+            caveats,
+            &phase,
+            Metric::BrokerCpu,
+            step.cpu.broker_cpu_s_per_gb,
+        );
         self.add(&phase, Metric::ClientCpu, step.cpu.client_cpu_s_per_gb);
         self.add(&phase, Metric::WriteFactor, step.write_factor);
         if let Some(transactions) = &step.transactions {
@@ -309,21 +331,34 @@ impl Side {
             }
             self.lagged.push(note);
         }
-        self.add(&phase, Metric::P50, Some(latency.p50_ms));
-        self.add(&phase, Metric::P90, Some(latency.p90_ms));
-        self.add(&phase, Metric::P99, Some(latency.p99_ms));
-        self.add(&phase, Metric::P999, Some(latency.p999_ms));
-        self.add(&phase, Metric::Max, Some(latency.max_ms));
+        let caveats = Caveats {
+            is_optimistic: shortfall.is_some(),
+            is_lagged: !step.generator.valid,
+        };
         let end_to_end = step.end_to_end_latency.as_ref();
-        self.add(&phase, Metric::EndToEndP50, end_to_end.map(|it| it.p50_ms));
-        self.add(&phase, Metric::EndToEndP99, end_to_end.map(|it| it.p99_ms));
+        for (metric, value) in [
+            (Metric::P50, Some(latency.p50_ms)),
+            (Metric::P90, Some(latency.p90_ms)),
+            (Metric::P99, Some(latency.p99_ms)),
+            (Metric::P999, Some(latency.p999_ms)),
+            (Metric::Max, Some(latency.max_ms)),
+            (Metric::EndToEndP50, end_to_end.map(|all| all.p50_ms)),
+            (Metric::EndToEndP99, end_to_end.map(|all| all.p99_ms)),
+        ] {
+            self.add_with(caveats, &phase, metric, value);
+        }
     }
 
     fn add(&mut self, phase: &Phase, metric: Metric, value: Option<f64>) {
+        self.add_with(Caveats::default(), phase, metric, value);
+    }
+
+    fn add_with(&mut self, caveats: Caveats, phase: &Phase, metric: Metric, value: Option<f64>) {
         // Zero means not measured, and cannot be the base of a ratio.
         if let Some(value) = value.filter(|value| *value > 0.0) {
-            let key = (phase.clone(), metric);
-            self.samples.entry(key).or_default().push(value, self.pair);
+            let sample = self.samples.entry((phase.clone(), metric)).or_default();
+            sample.push(value, self.pair);
+            sample.add_caveats(caveats);
         }
     }
 

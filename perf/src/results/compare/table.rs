@@ -85,7 +85,7 @@ fn value(cell: &Option<Cell>) -> String {
 fn against_first(cell: &Option<Cell>) -> [String; 2] {
     match cell.as_ref().and_then(|cell| cell.against_first) {
         None => Default::default(),
-        Some(difference) => [format!("{:.2}", difference.ratio), difference.in_words()],
+        Some(difference) => [difference.shown_ratio(), difference.in_words()],
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use super::offer::{Hold, LatencyBound};
 use crate::input::quantity;
+use crate::setup::offer::{Hold, LatencyBound};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum FailOn {

@@ -1,4 +1,5 @@
-//! Reads the report of `scripts/reproduce --one-broker`, which `scripts/bench/broker_share.py` writes.
+//! Reads the report of `scripts/reproduce --one-broker`, which `scripts/bench/broker_share.py`
+//! writes.
 //!
 //! Broker 1 has the real disk. It leads the topic `led`, and follows two topics of its peers. Each
 //! topic has a run of its own, and all three runs count the CPU and the writes of all three.
@@ -75,7 +76,8 @@ impl OneBroker {
         }
     }
 
-    /// The directory of the report in which `path` is one of several concurrent runs, or all of them.
+    /// The directory of the report in which `path` is one of several concurrent runs, or all of
+    /// them.
     pub fn around(path: &Path) -> Option<&Path> {
         let is_phase = |path: &&Path| SHARED_PHASES.iter().any(|name| path.ends_with(name));
         let directory = path.ancestors().take(2).find(is_phase)?.parent()?;

@@ -116,9 +116,10 @@ impl PayloadPool {
         })
     }
 
-    /// Returns between 1 and `count_max` fillers. A filler is the part of a record's value after the stamp (its 32-byte audit header). A batch
-    /// with more records than there are fillers reuses them. A file gives only its first filler, which the
-    /// producer replaces when it sends a batch.
+    /// Returns between 1 and `count_max` fillers. A filler is the part of a record's value after
+    /// the stamp (its 32-byte audit header). A batch with more records than there are fillers
+    /// reuses them. A file gives only its first filler, which the producer replaces when it sends a
+    /// batch.
     pub fn fillers(&self, message_bytes: usize, count_max: usize, seed: u64) -> Vec<Vec<u8>> {
         let filler_bytes = message_bytes - STAMP_BYTES;
         match self {

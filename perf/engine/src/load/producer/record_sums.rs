@@ -80,7 +80,8 @@ impl RecordSums {
                 after_key.of(share_of(&key))
             })
         };
-        // Another filler changes the record's CRC twice: by its own bytes, and by the stamp's checksum.
+        // Another filler changes the record's CRC twice: by its own bytes, and by the stamp's
+        // checksum.
         let after_filler = Shift::new(HEADER_COUNT_BYTES);
         let of_filler_byte = |place: usize| {
             std::array::from_fn(|value| {
@@ -137,8 +138,8 @@ impl BatchShares<'_> {
         self.sequence.of(sequence) ^ self.intended.of(intended_unix_ns as u64)
     }
 
-    /// The `change` for `RecordSums::of_filler` of a `value` that was sent before. It is the part of
-    /// the stamp's checksum that the template, the sequence and the time do not explain.
+    /// The `change` for `RecordSums::of_filler` of a `value` that was sent before. It is the part
+    /// of the stamp's checksum that the template, the sequence and the time do not explain.
     pub fn filler_change(&mut self, value: &[u8], of_template: Shares) -> u32 {
         let field = |at: usize| *value[at..].first_chunk().expect("a value has a stamp");
         let sequence = u64::from_le_bytes(field(SEQUENCE_AT));

@@ -91,7 +91,8 @@ impl LoadOrder {
                 ..self.clone()
             })
             .collect();
-        // Each process starts in another part of a payload file. Only the first ones have producers.
+        // Each process starts in another part of a payload file. Only the first ones have
+        // producers.
         let sending_count = thread_group_count.min(self.producers.len());
         for (thread_group, order) in orders.iter_mut().take(sending_count).enumerate() {
             for file in order.payload_files() {

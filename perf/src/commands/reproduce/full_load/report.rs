@@ -29,7 +29,8 @@ pub struct FullLoadRun {
     pub seconds: f64,
     pub acked_bytes_per_s: f64,
     pub consumed_bytes_per_s: f64,
-    /// The fraction of the offered rate that was acknowledged and consumed, and can last. At most 1.
+    /// The fraction of the offered rate that was acknowledged and consumed, and can last. At most
+    /// 1.
     pub share: f64,
     /// None in older reports.
     pub sustainability: Option<Sustainability>,
@@ -67,7 +68,8 @@ pub struct BrokerUse {
 pub struct BrokerCounts {
     pub at_full: u64,
     pub at_headroom_one_lost: u64,
-    /// What `size` recommends in three racks. The other counts are for one rack. None in older reports.
+    /// What `size` recommends in three racks. The other counts are for one rack. None in older
+    /// reports.
     pub to_buy: Option<u64>,
 }
 

@@ -34,7 +34,8 @@ struct Rendering {
     /// The steady phase's run of each topic. Empty if the runs are missing.
     steady_runs: Vec<(String, StoredReport)>,
     hardware: Hardware,
-    /// The brokers for 1 GB/s, as a sentence. None if the report gives no plan, as after a failed audit.
+    /// The brokers for 1 GB/s, as a sentence. None if the report gives no plan, as after a failed
+    /// audit.
     advice: Option<String>,
     /// What makes that count uncertain.
     warnings: Vec<String>,

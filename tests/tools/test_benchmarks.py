@@ -30,10 +30,11 @@ OPTIONS = {
     "tiering": f"{BINARY} --baseline target/release/corelog --store file --rounds 1 --seconds 2 --rate 5 --segment-mb 2 --read-mb 40"
     " --replace-mb 100 --fill-rate 50 --segments 200",
     "validation": "--no-build --cases lz4 --runs 1",
+    "verdicts": f"{BINARIES} --product corelog --only burst --only replication --seconds 10",
 }
-NEED_ROOT = {"aged", "disks", "sizing"}
+NEED_ROOT = {"aged", "disks", "sizing", "verdicts"}
 # So short a run may miss the script's targets. The script then writes its report and exits with this code.
-MISSED_TARGET_CODES = {"generator": 3, "groups": 1, "mirror": 1, "share-groups": 1, "sizing": 1}
+MISSED_TARGET_CODES = {"generator": 3, "groups": 1, "mirror": 1, "share-groups": 1, "sizing": 1, "verdicts": 1}
 # These only print their report, which contains this text.
 PRINTED = {"compaction": "CPU-s/GB", "cores": "connections", "registry": "look-up"}
 

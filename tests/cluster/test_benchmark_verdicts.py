@@ -45,7 +45,7 @@ class TestThreeBrokers:
 
     def test_a_follower_that_stands_still_is_blamed_and_the_consumers_are_not(self, cluster, binary, folder):
         run(binary, "topic", "create", "lag", "--partitions", 1, "--replication-factor", 3, "-b", cluster.bootstrap)
-        leader = until("a leader", lambda: next((state.leader for state in states(cluster.bootstrap, "lag") if state.leader > 0), None))
+        leader = until("a leader", lambda: next((state.leader for state in states(cluster.clients[1], "lag") if state.leader > 0), None))
         follower, report = next(node for node in cluster.pids if node != leader), folder / "lag.json"
         flags = f"{QUICK} --topic lag --acks 1 --consumers 1 --rate 200KB/s --duration 3s --fail-on unsustainable --json {report}"
         command = [f"{binary}-perf", "run", *flags.split(), "-b", cluster.clients[leader]]

@@ -3,7 +3,7 @@
 use crate::constraint::Constraint;
 use crate::estimate::Estimate;
 use crate::plan::{Planner, Target};
-use crate::spread::BROKERS_MAX;
+use crate::shape::BROKERS_MAX;
 
 /// The number of chart points from zero to the requested ingest rate. It is small because each point needs its own broker count search.
 const STEPS_TO_THE_INGEST: u64 = 10;

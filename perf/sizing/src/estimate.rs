@@ -19,9 +19,10 @@ use crate::notation::bytes;
 use crate::plan::{Placements, Planner, Target};
 use crate::remedy::{self, Obstacle, with_more_partitions};
 use crate::resource::Resource;
+use crate::shape::Shape;
 use crate::solved::{Solution, Solved, brokers_to_buy};
 use crate::source::{Source, Sourced};
-use crate::spread::{Failure, Shape, Spread};
+use crate::spread::{Failure, Spread};
 use crate::topic_shares::{self, TopicShare};
 use crate::{rebuild, shortfall, warnings};
 

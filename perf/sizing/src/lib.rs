@@ -35,6 +35,7 @@ pub mod record_batch;
 mod remedy;
 pub mod replication_cost;
 pub mod resource;
+mod shape;
 mod shortfall;
 mod skew;
 pub mod solved;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::spread::Shape;
+use crate::shape::Shape;
 
 /// For each set size, the search tries about this many sets divided by the partitions.
 const SETS_TIMES_PARTITIONS_MAX: u64 = 1 << 18;

@@ -10,7 +10,8 @@ use crate::broker_capacity::BrokerCapacity;
 use crate::constraint::Constraint;
 use crate::demand::Demand;
 use crate::resource::Resource;
-use crate::spread::{BROKERS_MAX, Failure, Shape, Spread};
+use crate::shape::{BROKERS_MAX, Shape};
+use crate::spread::{Failure, Spread};
 
 /// The default of `log.dirs.high.watermark`, above which a broker rejects produce requests.
 const DISK_USAGE_MAX: f64 = 0.95;

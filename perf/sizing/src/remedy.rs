@@ -8,8 +8,9 @@ use crate::demand::{Demand, TIME_S_MAX};
 use crate::notation::{bytes, count, seconds, time_flag};
 use crate::plan::{Planner, Target};
 use crate::resource::Resource;
+use crate::shape::{BROKERS_MAX, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape};
 use crate::source::{Source, Sourced};
-use crate::spread::{BROKERS_MAX, INTERNAL_PARTITIONS, PARTITIONS_MAX, Shape, Spread};
+use crate::spread::Spread;
 use crate::tiering::Tiering;
 use crate::topic_shares;
 

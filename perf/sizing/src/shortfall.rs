@@ -9,9 +9,10 @@ use crate::plan::{Planner, Target};
 use crate::rebuild;
 use crate::remedy::Obstacle;
 use crate::resource::Resource;
+use crate::shape::BROKERS_MAX;
 use crate::solved::longest_retention;
 use crate::source::Source;
-use crate::spread::{BROKERS_MAX, Failure, Spread};
+use crate::spread::{Failure, Spread};
 
 pub fn impossible(spread: &Spread) -> String {
     let shape = spread.shape;

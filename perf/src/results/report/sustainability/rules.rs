@@ -96,6 +96,9 @@ impl Sustainability {
             let seconds_min = rate_drop::SECONDS_MIN;
             unseen.push(format!("a drop of the rate, which needs {seconds_min} s"));
         }
+        if evidence.producers.levels.len() == 1 || evidence.consumers.levels.len() == 1 {
+            unseen.push("a growing backlog, which needs 2 s".to_owned());
+        }
         let rates = findings.iter().filter_map(|(_, rate)| *rate);
         Self {
             sustainable: findings.is_empty(),
@@ -173,11 +176,14 @@ impl Rules<'_> {
     }
 
     fn producers(&self) -> Option<Finding> {
-        let growth = self.evidence.producers.growth()?;
+        let behind = match self.evidence.producers.growth() {
+            Some(growth) => format!("fell {:.1} s behind", growth.behind_s),
+            None if self.step.unsent_records > 0 => "could not send every record".to_owned(),
+            None => return None,
+        };
         let (acked, offered) = (self.step.acked_mb_per_s, self.step.offered_mb_per_s?);
         let text = format!(
-            "the producers fell {:.1} s behind, and only {} of {} MB/s were acknowledged",
-            growth.behind_s,
+            "the producers {behind}, and only {} of {} MB/s were acknowledged",
             number(acked),
             number(offered)
         );

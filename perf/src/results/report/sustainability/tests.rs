@@ -71,6 +71,14 @@ fn producers_may_fall_behind_by_a_hundredth_of_the_load() {
 }
 
 #[test]
+fn unsent_records_fail_a_step_that_is_too_short_to_show_a_backlog() {
+    let mut short = step(Some(300.0), &[1.3]);
+    short.unsent_records = 1;
+    let verdict = Sustainability::of(&short, &evidence());
+    assert_verdict(&verdict, &[ReasonKind::ProducersBehind], 1.3);
+}
+
+#[test]
 fn records_that_wait_by_design_are_no_backlog() {
     let mut lingering = backlog(10.0, &[9.8; SECONDS]);
     assert!(lingering.growth().is_some());

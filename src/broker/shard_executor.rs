@@ -43,6 +43,9 @@ use corelog_storage::cache::CacheBudget;
 use corelog_storage::journal::ack_buffers::PreparedAckBuffer;
 use corelog_storage::journal::rings::PreparedRing;
 
+/// A shard starts one task for each other shard, and yields after this many.
+const SPAWNS_WITHOUT_YIELD_MAX: usize = 32;
+
 /// The inputs for starting a shard's executor.
 pub struct ShardInputs {
     pub shard: ShardId,
@@ -124,7 +127,10 @@ pub async fn run(inputs: ShardInputs) {
             executor::spawn_local(probe.run()).detach();
         }
     }
-    for mut inbox in mesh.inboxes {
+    for (index, mut inbox) in mesh.inboxes.into_iter().enumerate() {
+        if index > 0 && index.is_multiple_of(SPAWNS_WITHOUT_YIELD_MAX) {
+            executor::yield_now().await;
+        }
         let shard = shard.clone();
         executor::spawn_local(async move {
             while let Some(messages) = inbox.recv().await {

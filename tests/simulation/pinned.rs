@@ -80,6 +80,10 @@ pub const ONCE_FAILED_WITH_TIERING: &[(u64, &str)] = &[
         "the check took a damaged remote object for damage on a disk",
     ),
     (
+        107_050_649,
+        "a clock that was set back delayed the roll of an idle segment",
+    ),
+    (
         1_614_497_376,
         "the checker's consumer started over at each slow download",
     ),
@@ -114,6 +118,10 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
     (
         1_384_477_579,
         "swapped mounts hid the home that had left the config",
+    ),
+    (
+        107_050_630,
+        "a shard started a task for each other shard without yielding",
     ),
 ];
 

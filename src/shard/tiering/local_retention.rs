@@ -158,7 +158,9 @@ impl LocalRetention {
         let (replica, now) = (partition.replica(), self.context.judging_time());
         let log = replica.log();
         self.rules(partition).is_some_and(|rules| {
-            let idle_ms = u64::try_from(now.0.saturating_sub(log.active().last_append().0));
+            // Appends carry the stamping time, which is ahead of `now` after a jump of the clock.
+            let appended_at = log.active().last_append();
+            let idle_ms = u64::try_from(self.context.append_time().0.saturating_sub(appended_at.0));
             log.sealed().is_empty()
                 && log.end().offset > log.start()
                 && idle_ms

@@ -167,7 +167,8 @@ impl Estimate {
         let shape = spread.shape;
         let constraints = planner.constraints(&spread, target);
         // A disk that is sized to the load is always at its limit, but does not decide the count.
-        let unsized_constraints = Planner::new(&demand, &limits).constraints(&spread, target);
+        let unsized_planner = Planner::sharing(&demand, &limits, &planner.placements);
+        let unsized_constraints = unsized_planner.constraints(&spread, target);
         let binding = binding(
             &demand,
             &unsized_constraints,
@@ -175,7 +176,7 @@ impl Estimate {
             target,
             capacity.as_ref(),
         );
-        let counts = counts(&planner, utilisation_max);
+        let counts = counts(&unsized_planner, utilisation_max);
         let (problem, remedies) = match (brokers, &needed.obstacle) {
             (Some(_), _) if !shape.is_possible() && !measured.is_other_product => {
                 (Some(shortfall::impossible(&spread)), Vec::new())

@@ -164,6 +164,12 @@ fn a_measured_disk_that_is_too_small_is_sized_instead() {
 }
 
 #[test]
+fn a_disk_that_is_sized_for_the_plan_does_not_raise_the_lower_bound() {
+    let answer = headline("--ingest 1GB/s --retention 7d --disk-rate 600MB/s");
+    assert!(answer.contains("reserve, is 6 brokers."), "{answer}");
+}
+
+#[test]
 fn a_plan_leads_with_what_to_buy_and_the_lower_bound() {
     let line = "--ingest 1GB/s --disk-space 350TB --racks 1";
     assert!(headline(line).starts_with("You need 9 brokers"));

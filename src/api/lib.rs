@@ -37,7 +37,8 @@ pub use cluster::{
     member_changes, metadata, update_features,
 };
 pub use configs::{
-    alter_configs, describe_configs, incremental_alter_configs, list_config_resources,
+    alter_configs, broker_loggers, describe_configs, incremental_alter_configs,
+    list_config_resources,
 };
 pub use groups::{
     delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,

@@ -25,6 +25,7 @@ mod fetches;
 mod groups;
 mod large_checks;
 mod list_offsets;
+mod log_levels;
 mod log_output;
 mod machines;
 mod memory;

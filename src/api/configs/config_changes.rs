@@ -62,6 +62,10 @@ pub async fn ask(
     changes: Vec<Result<ConfigChange, ChangeRefusal>>,
     validate_only: bool,
 ) -> Vec<Result<(), ChangeRefusal>> {
+    // A change of log levels alone must also work while the cluster has no controller.
+    if changes.is_empty() {
+        return Vec::new();
+    }
     let asked = changes.iter().flatten().cloned().collect();
     let command = |reply| ControllerCommand::AlterConfigs {
         changes: asked,

@@ -9,7 +9,8 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 
-use super::config_resource::{GROUP, authorize, config_resource};
+use super::broker_loggers;
+use super::config_resource::{BROKER, BROKER_LOGGER, GROUP, authorize, config_resource};
 use crate::admin_context::AdminContext;
 use crate::gate::{DENIED, Operation};
 use crate::text::{message, text};
@@ -26,6 +27,9 @@ const TYPES_FROM: i16 = 3;
 /// Kafka's `ConfigSource` code for a value that is set for one group.
 const DYNAMIC_GROUP_CONFIG: i8 = 8;
 
+/// Kafka's `ConfigSource` code for a log level.
+const DYNAMIC_BROKER_LOGGER_CONFIG: i8 = 6;
+
 pub async fn handle(
     context: impl AdminContext,
     request: DescribeConfigsRequest,
@@ -41,9 +45,11 @@ pub async fn handle(
     let mut seen = KeyedSet::default();
     let resources = request.resources.into_iter().filter(|resource| {
         // Normalize a broker id before looking for repeats, because it has many spellings, such as `1` and `01`.
-        let parsed = config_resource(resource.resource_type, &resource.resource_name);
-        let name = match parsed {
-            Ok(ConfigResource::Broker(node)) => text(node),
+        let name = match (
+            resource.resource_type,
+            resource.resource_name.parse::<i32>(),
+        ) {
+            (BROKER | BROKER_LOGGER, Ok(node)) => text(node),
             _ => resource.resource_name.clone(),
         };
         let keys = resource.configuration_keys.as_ref();
@@ -58,17 +64,9 @@ pub async fn handle(
             &resource.resource_name,
         )
         .map_err(|error| (error, DENIED.to_owned()))
-        .and_then(|()| describe(&image, &config, &resource));
+        .and_then(|()| entries(&image, &config, &resource, &detail));
         let result = match described {
-            Ok(settings) => {
-                let wanted = settings
-                    .iter()
-                    .filter(|described| is_wanted(&resource, &described.name));
-                let configs = wanted
-                    .map(|described| entry(described, resource.resource_type, &detail))
-                    .collect();
-                result.with_error_message(None).with_configs(configs)
-            }
+            Ok(configs) => result.with_error_message(None).with_configs(configs),
             Err((error, reason)) => result
                 .with_error_code(error.code())
                 .with_error_message(message(reason)),
@@ -83,6 +81,34 @@ struct Detail {
     synonyms: bool,
     types: bool,
     documentation: bool,
+}
+
+fn entries(
+    image: &MetadataImage,
+    config: &BrokerConfig,
+    resource: &DescribeConfigsResource,
+    detail: &Detail,
+) -> Result<Vec<DescribeConfigsResourceResult>, (ResponseError, String)> {
+    if resource.resource_type == BROKER_LOGGER {
+        let levels = broker_loggers::describe(config.node_id, &resource.resource_name)?;
+        let wanted = levels
+            .into_iter()
+            .filter(|(logger, _)| is_wanted(resource, logger));
+        let entry = |(logger, level)| {
+            DescribeConfigsResourceResult::default()
+                .with_name(text(logger))
+                .with_value(Some(text(level)))
+                .with_config_source(DYNAMIC_BROKER_LOGGER_CONFIG)
+        };
+        return Ok(wanted.map(entry).collect());
+    }
+    let settings = describe(image, config, resource)?;
+    let wanted = settings
+        .iter()
+        .filter(|described| is_wanted(resource, &described.name));
+    Ok(wanted
+        .map(|described| entry(described, resource.resource_type, detail))
+        .collect())
 }
 
 fn describe(
@@ -173,7 +199,7 @@ fn entry(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configs::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
+    use crate::configs::config_resource::TOPIC;
     use crate::test_context::{TestContext, read_back, run, string};
     use corelog_base::config::{BROKER_SETTINGS, TOPIC_SETTINGS};
     use kafka_protocol::protocol::StrBytes;

@@ -1,5 +1,6 @@
 //! IncrementalAlterConfigs (key 44), versions 0 to 1. KIP-339.
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, IncrementalAlterConfigsRequest,
 };
@@ -8,8 +9,10 @@ use kafka_protocol::messages::incremental_alter_configs_response::{
 };
 
 use super::config_changes::{self, ChangeRefusal};
-use super::store_changes;
+use super::config_resource::{BROKER_LOGGER, authorize};
+use super::{broker_loggers, store_changes};
 use crate::admin_context::AdminContext;
+use crate::gate::{DENIED, Operation};
 use crate::text::message;
 use corelog_base::config::{AlterOperation, Alteration};
 use corelog_controller::SettingsChange;
@@ -19,7 +22,12 @@ pub async fn handle(
     request: IncrementalAlterConfigsRequest,
     _version: i16,
 ) -> IncrementalAlterConfigsResponse {
-    let changes = request.resources.iter().map(|resource| {
+    let is_logger = |resource: &AlterConfigsResource| resource.resource_type == BROKER_LOGGER;
+    let stored = request
+        .resources
+        .iter()
+        .filter(|resource| !is_logger(resource));
+    let changes = stored.map(|resource| {
         config_changes::change(
             &context,
             resource.resource_type,
@@ -30,23 +38,40 @@ pub async fn handle(
     let mut changes: Vec<_> = changes.collect();
     store_changes::check(&context, &mut changes).await;
     let results = config_changes::ask(context.controller(), changes, request.validate_only).await;
-    let responses = request
-        .resources
-        .into_iter()
-        .zip(results)
-        .map(|(resource, result)| {
-            let response = AlterConfigsResourceResponse::default()
-                .with_resource_type(resource.resource_type)
-                .with_resource_name(resource.resource_name)
-                .with_error_message(None);
-            match result {
-                Ok(()) => response,
-                Err(ChangeRefusal { error, reason }) => response
-                    .with_error_code(error.code())
-                    .with_error_message(message(reason)),
-            }
-        });
+    let mut results = results.into_iter();
+    let responses = request.resources.into_iter().map(|resource| {
+        let result = if is_logger(&resource) {
+            alter_loggers(&context, &resource, request.validate_only)
+                .map_err(|(error, reason)| ChangeRefusal { error, reason })
+        } else {
+            results.next().expect("each change has a result")
+        };
+        let response = AlterConfigsResourceResponse::default()
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name)
+            .with_error_message(None);
+        match result {
+            Ok(()) => response,
+            Err(ChangeRefusal { error, reason }) => response
+                .with_error_code(error.code())
+                .with_error_message(message(reason)),
+        }
+    });
     IncrementalAlterConfigsResponse::default().with_responses(responses.collect())
+}
+
+/// Log levels belong to this process, so the controller is not involved.
+fn alter_loggers(
+    context: &impl AdminContext,
+    resource: &AlterConfigsResource,
+    validate_only: bool,
+) -> Result<(), (ResponseError, String)> {
+    let name = &resource.resource_name;
+    authorize(context, Operation::AlterConfigs, BROKER_LOGGER, name)
+        .map_err(|error| (error, DENIED.to_owned()))?;
+    let change = alterations(resource).map_err(|reason| (ResponseError::InvalidRequest, reason))?;
+    let own = context.config().node_id;
+    broker_loggers::alter(own, name, &change.alterations(), validate_only)
 }
 
 fn alterations(resource: &AlterConfigsResource) -> Result<SettingsChange, String> {

@@ -54,7 +54,7 @@ fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
             .topics()
             .map(|topic| resource(text(&topic.name)))
             .collect(),
-        BROKER => image
+        BROKER | BROKER_LOGGER => image
             .nodes()
             .brokers()
             .map(|it| resource(text(it.node)))
@@ -90,10 +90,15 @@ mod tests {
     fn an_empty_type_list_selects_every_type() {
         assert_eq!(
             rows(&list(&[], 1)),
-            [(TOPIC, "a"), (TOPIC, "b"), (BROKER, "1")]
+            [
+                (TOPIC, "a"),
+                (TOPIC, "b"),
+                (BROKER, "1"),
+                (BROKER_LOGGER, "1")
+            ]
         );
         assert_eq!(rows(&list(&[BROKER, BROKER], 1)), [(BROKER, "1")]);
-        assert!(rows(&list(&[GROUP, CLIENT_METRICS, BROKER_LOGGER], 1)).is_empty());
+        assert!(rows(&list(&[GROUP, CLIENT_METRICS], 1)).is_empty());
     }
 
     #[test]

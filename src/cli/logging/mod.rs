@@ -4,6 +4,7 @@
 //! stopped reading therefore costs log lines, which are counted, and never ends or stalls a shard.
 
 mod fields;
+mod levels;
 mod output;
 mod queue;
 mod rate_limit;
@@ -13,11 +14,10 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
 use std::panic::{self, PanicHookInfo};
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
 use signal_hook::consts::signal::SIGXFSZ;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -35,10 +35,6 @@ const QUEUE_BYTES_MAX: usize = 1024 * 1024;
 
 /// How long an exit or a panic waits for the queue to be written. Lines still queued then are lost.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// A log filter that hides glommio's warning that the locked-memory limit is too low to register its read buffers with the kernel. The broker
-/// does not use those buffers, so there is nothing for an operator to do. That glommio module logs no other warning.
-const QUIET_BUFFER_REGISTRATION: &str = "glommio_ng::sys::uring=error";
 
 static QUEUE: LineQueue = LineQueue::new(QUEUE_BYTES_MAX);
 
@@ -62,19 +58,7 @@ pub(super) fn start_writer() -> io::Result<()> {
 /// Sends log events to the writer from here on. `RUST_LOG` chooses what is logged; without it, `info` and above. If it asks for
 /// `debug` or `trace` anywhere, repeated warnings are not rate-limited.
 pub(super) fn start(format: LogFormat) {
-    let directives = env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default();
-    let mut filter = EnvFilter::builder()
-        .with_default_directive(LevelFilter::INFO.into())
-        .parse_lossy(targets::with_crate_names(&directives));
-    if !directives.contains("glommio") {
-        let quiet = QUIET_BUFFER_REGISTRATION.parse();
-        filter = filter.add_directive(quiet.expect("the directive is well-formed"));
-    }
-    // Silence the `object_store` crate: its lines about retries name no object, and the broker logs each call that finally fails.
-    if !directives.contains("object_store") {
-        let quiet = "object_store=off".parse();
-        filter = filter.add_directive(quiet.expect("the directive is well-formed"));
-    }
+    let filter = levels::initial_filter();
     let is_debugging = filter.max_level_hint() >= Some(LevelFilter::DEBUG);
     let rate_limit = RATE_LIMIT.get().filter(|_| !is_debugging).cloned();
     let logs = tracing_subscriber::fmt()
@@ -87,11 +71,14 @@ pub(super) fn start(format: LogFormat) {
             let logs = logs
                 .with_target(false)
                 .fmt_fields(EscapedFields)
-                .with_ansi(io::stderr().is_terminal());
+                .with_ansi(io::stderr().is_terminal())
+                .with_filter_reloading();
+            levels::expose(logs.reload_handle());
             logs.finish().with(rate_limit).init();
         }
         LogFormat::Json => {
-            let logs = logs.json().flatten_event(true);
+            let logs = logs.json().flatten_event(true).with_filter_reloading();
+            levels::expose(logs.reload_handle());
             logs.finish().with(rate_limit).init();
         }
     }
@@ -188,9 +175,12 @@ impl Write for QueueWriter {
 
 #[cfg(test)]
 mod tests {
+    use std::env;
     use std::io::{BufRead, BufReader};
     use std::os::unix::process::ExitStatusExt;
     use std::process::{Child, Command, Stdio};
+
+    use tracing_subscriber::EnvFilter;
 
     use super::*;
     use corelog_io::executor::{self, Core};

@@ -117,6 +117,10 @@ def configs(suite, topic):
         wait_for(lambda: "retention.ms=172800000" in tool(suite, "ConfigCommand", "--describe", "--all", *of_topic))
         tool(suite, "ConfigCommand", "--alter", *of_broker, "--delete-config", "log.retention.ms")
         wait_for(lambda: "retention.ms=604800000" in tool(suite, "ConfigCommand", "--describe", "--all", *of_topic))
+    with suite.check("kafka-configs --alter of a logger"):
+        of_loggers = "--entity-type", "broker-loggers", "--entity-name", node
+        tool(suite, "ConfigCommand", "--alter", *of_loggers, "--add-config", "corelog.tiering=ERROR")
+        expect("corelog.tiering=ERROR" in tool(suite, "ConfigCommand", "--describe", *of_loggers), True, "the new level")
     with suite.check("kafka-configs --alter of a setting that only a restart changes fails"):
         error = failing(suite, "ConfigCommand", "--alter", *of_broker, "--add-config", "socket.request.max.bytes=1000000")
         expect("socket.request.max.bytes" in error, True, f"the error: {error}")

@@ -243,6 +243,7 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
         PartitionError::UnknownLeaderEpoch { .. } => ResponseError::UnknownLeaderEpoch,
         PartitionError::OffsetOutOfRange { .. } => ResponseError::OffsetOutOfRange,
         PartitionError::InvalidBatch(invalid) => of_batch(invalid),
+        PartitionError::InvalidTimestamps { .. } => ResponseError::InvalidTimestamp,
         PartitionError::Producer(refusal) => of_producer(refusal),
         PartitionError::Unverified(refusal) => of_unverified(*refusal),
         PartitionError::NotEnoughReplicas { .. } => ResponseError::NotEnoughReplicas,
@@ -349,7 +350,8 @@ pub fn of_transaction(error: TransactionError) -> ResponseError {
 /// The indexes of the records that caused the batch to be rejected. Empty if the error concerns the whole batch.
 pub fn record_indexes(error: &PartitionError) -> &[i32] {
     match error {
-        PartitionError::InvalidBatch(InvalidBatch::NullKeys { indexes }) => indexes,
+        PartitionError::InvalidBatch(InvalidBatch::NullKeys { indexes })
+        | PartitionError::InvalidTimestamps { indexes, .. } => indexes,
         PartitionError::InvalidBatch(InvalidBatch::Record { index, .. }) => slice::from_ref(index),
         PartitionError::InvalidBatch(InvalidBatch::Timestamp { index, .. }) => index.as_slice(),
         _ => &[],

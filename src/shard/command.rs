@@ -176,6 +176,12 @@ pub enum PartitionError {
     MirrorReadOnly,
     #[error("the topic is not a mirror of this source, or it is being promoted")]
     MirrorMismatch,
+    /// `indexes` lists every rejected record of the batch, including those that lack a key.
+    #[error("{first}")]
+    InvalidTimestamps {
+        first: Box<InvalidBatch>,
+        indexes: Vec<i32>,
+    },
 }
 
 impl From<NotLeader> for PartitionError {

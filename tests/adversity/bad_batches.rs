@@ -475,3 +475,27 @@ fn invalid_acks_values_are_refused() {
     }
     assert_eq!(log_end(&mut client, "t"), 0);
 }
+
+#[test]
+fn every_record_with_a_bad_timestamp_or_without_a_key_is_named() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &[]);
+    let mut client = broker.client();
+    create_topic(&mut client, "t", 1, &[("cleanup.policy", "compact")]);
+    let tomorrow = TimestampMs(now().0 + 86_400_000);
+    for codec in [Codec::None, Codec::Zstd] {
+        let batch = BatchBuilder::new()
+            .codec(codec)
+            .record(now(), None, Some(b"0"))
+            .record(tomorrow, Some(b"a"), Some(b"1"))
+            .record(now(), Some(b"b"), Some(b"2"))
+            .record(tomorrow, Some(b"c"), Some(b"3"))
+            .build();
+        let answer = produce(&mut client, "t", batch.into()).expect_err("bad timestamps");
+        assert_eq!(answer.error_code, InvalidTimestamp.code(), "{codec:?}");
+        let indexes = answer.record_errors.iter().map(|error| error.batch_index);
+        assert_eq!(Vec::from_iter(indexes), [0, 1, 3], "{codec:?}");
+    }
+    assert_eq!(log_end(&mut client, "t"), 0);
+    broker.stop();
+}

@@ -1,5 +1,7 @@
 //! AddRaftVoter (key 80) and RemoveRaftVoter (key 81) of KIP-853, and UnregisterBroker (key 64) of KIP-631; each in version 0.
 
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
@@ -11,8 +13,13 @@ use crate::admin_context::AdminContext;
 use crate::error_code;
 use crate::text::message;
 use corelog_base::model::NodeId;
-use corelog_controller::{ControllerCommand, MemberChange};
+use corelog_controller::{ControllerCommand, MemberChange, MemberError};
+use corelog_io::executor;
 use corelog_metadata::DirectoryId;
+
+/// The controller takes a node for running until it has been silent for half a second. A request
+/// for a node that has just stopped therefore waits this long, and then asks once more.
+const STOP_NOTICED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Handles AddRaftVoter. The request's listeners are ignored, because each node registers its own address with the cluster.
 pub async fn add_voter(
@@ -85,15 +92,17 @@ async fn ask(
             )),
         );
     }
-    match context
-        .controller()
-        .ask(|reply| ControllerCommand::ChangeMember {
-            node,
-            change,
-            reply,
-        })
-        .await
-    {
+    let command = |reply| ControllerCommand::ChangeMember {
+        node,
+        change,
+        reply,
+    };
+    let mut reply = context.controller().ask(command).await;
+    if matches!(reply, Ok(Err(MemberError::InUse(_)))) {
+        executor::sleep(STOP_NOTICED_WITHIN).await;
+        reply = context.controller().ask(command).await;
+    }
+    match reply {
         Ok(Ok(())) => (0, None),
         Ok(Err(error)) => (error_code::of_member(&error, change).code(), message(error)),
         Err(gone) => (error_code::CONTROLLER_GONE.code(), message(gone)),

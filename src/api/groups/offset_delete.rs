@@ -16,11 +16,10 @@ use corelog_coordinator::group::{
     DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest,
 };
 
-/// One topic of the request. `refusal` is the error if it was rejected here, or `None` if the topic was sent to the coordinator.
+/// One topic of the request. A partition has an error if it was rejected here, and otherwise went to the coordinator.
 struct TopicSlots {
     name: WireTopicName,
-    indexes: Vec<i32>,
-    refusal: Option<ResponseError>,
+    partitions: Vec<(i32, Option<ResponseError>)>,
 }
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteRequest) -> PendingReply {
@@ -28,11 +27,6 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
     let image = context.shard.committed_image();
     let mut partitions = Vec::new();
     let topics = request.topics.into_iter().map(|topic| {
-        let indexes: Vec<i32> = topic
-            .partitions
-            .iter()
-            .map(|it| it.partition_index)
-            .collect();
         let known = context
             .authorize(Operation::Read, Resource::Topic(&topic.name))
             .and_then(|()| {
@@ -40,14 +34,21 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
                     .topic(&topic.name)
                     .ok_or(ResponseError::UnknownTopicOrPartition)
             });
+        let refusal = |index: i32| match known {
+            Ok(known) if usize::try_from(index).is_ok_and(|at| at < known.partitions.len()) => None,
+            Ok(_) => Some(ResponseError::UnknownTopicOrPartition),
+            Err(error) => Some(error),
+        };
+        let indexes = topic.partitions.iter().map(|asked| asked.partition_index);
+        let slots: Vec<_> = indexes.map(|index| (index, refusal(index))).collect();
         partitions.extend(known.map(|known| {
-            let indexes = indexes.iter().copied().map(PartitionIndex);
+            let accepted = slots.iter().filter(|(_, refusal)| refusal.is_none());
+            let indexes = accepted.map(|(index, _)| PartitionIndex(*index));
             (known.name.clone(), indexes.collect())
         }));
         TopicSlots {
             name: topic.name,
-            indexes,
-            refusal: known.err(),
+            partitions: slots,
         }
     });
     let topics: Vec<TopicSlots> = topics.collect();
@@ -62,6 +63,11 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
             Ok(other) => wrong_answer(&other),
             Err(error) => Err(error),
         };
+        // Old clients commit with an empty group id, so such a group can exist and have offsets.
+        let result = result.map_err(|error| match error {
+            GroupError::GroupNotFound if group.as_str().is_empty() => GroupError::InvalidGroupId,
+            error => error,
+        });
         let response = respond(topics, result);
         let places = response.topics.iter().flat_map(|topic| &topic.partitions);
         let codes: Vec<i16> = places.map(|it| it.error_code).collect();
@@ -80,8 +86,8 @@ fn respond(
         Err(error) => return OffsetDeleteResponse::default().with_error_code(code_of(error)),
     };
     let topics = topics.into_iter().map(|topic| {
-        let partitions = topic.indexes.into_iter().map(|index| {
-            let code = match topic.refusal {
+        let partitions = topic.partitions.into_iter().map(|(index, refusal)| {
+            let code = match refusal {
                 Some(error) => error.code(),
                 None => {
                     let answer = answers.next().expect("each partition is answered");
@@ -105,10 +111,10 @@ mod tests {
     use crate::test_context::{read_back, string};
 
     fn places(name: &str, indexes: &[i32], is_known: bool) -> TopicSlots {
+        let refusal = (!is_known).then_some(ResponseError::UnknownTopicOrPartition);
         TopicSlots {
             name: WireTopicName(string(name)),
-            indexes: indexes.to_vec(),
-            refusal: (!is_known).then_some(ResponseError::UnknownTopicOrPartition),
+            partitions: indexes.iter().map(|index| (*index, refusal)).collect(),
         }
     }
 

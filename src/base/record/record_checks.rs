@@ -26,7 +26,9 @@ pub(super) struct RecordChecks {
     record_count: i32,
     next_index: i32,
     max_timestamp: TimestampMs,
-    null_keys: Vec<i32>,
+    /// The records without a key in a compacted topic, or with a timestamp out of range.
+    rejected: Vec<i32>,
+    first_bad_timestamp: Option<Box<InvalidBatch>>,
 }
 
 impl RecordChecks {
@@ -38,7 +40,8 @@ impl RecordChecks {
             record_count: header.record_count,
             next_index: 0,
             max_timestamp: TimestampMs(i64::MIN),
-            null_keys: Vec::new(),
+            rejected: Vec::new(),
+            first_bad_timestamp: None,
         }
     }
 
@@ -72,26 +75,43 @@ impl RecordChecks {
         if offset_delta != index {
             return Err(self.refused(RecordProblem::OffsetDelta { offset_delta }));
         }
-        // Validation continues after a record without a key, because the response lists all such records.
-        if self.rules.is_compacted && !has_key && self.null_keys.len() < RECORD_ERRORS_MAX {
-            self.null_keys.push(index);
-        }
         let timestamp = self.base_timestamp.0.checked_add(timestamp_delta);
         let timestamp = timestamp.map(TimestampMs);
         let timestamp = timestamp.ok_or_else(|| self.refused(RecordProblem::Timestamp))?;
-        if self.rules.timestamp_type == TimestampType::CreateTime {
-            check_timestamp(timestamp, Some(index), &self.rules, self.now)?;
+        if self.rules.is_compacted && !has_key {
+            self.reject(None);
+        } else if self.rules.timestamp_type == TimestampType::CreateTime
+            && let Err(error) = check_timestamp(timestamp, Some(index), &self.rules, self.now)
+        {
+            self.reject(Some(error));
         }
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.next_index += 1;
         Ok(())
     }
 
-    /// Call this after the last record. Returns the largest record timestamp, or an error if records for a compacted topic had no key.
-    pub fn finish(self) -> Result<TimestampMs, InvalidBatch> {
-        match self.null_keys {
-            indexes if indexes.is_empty() => Ok(self.max_timestamp),
-            indexes => Err(InvalidBatch::NullKeys { indexes }),
+    /// Validation continues after such a record, because the response lists all of them.
+    #[cold]
+    fn reject(&mut self, bad_timestamp: Option<InvalidBatch>) {
+        if self.rejected.len() < RECORD_ERRORS_MAX {
+            self.rejected.push(self.next_index);
+        }
+        if self.first_bad_timestamp.is_none() {
+            self.first_bad_timestamp = bad_timestamp.map(Box::new);
+        }
+    }
+
+    /// Call this after the last record. Returns the largest record timestamp. As in Kafka, a bad
+    /// timestamp decides the error even if other records lack a key. That error has room for only
+    /// one index, so all of them go to `rejected`.
+    pub fn finish(self, rejected: &mut Vec<i32>) -> Result<TimestampMs, InvalidBatch> {
+        match (self.first_bad_timestamp, self.rejected) {
+            (Some(error), indexes) => {
+                *rejected = indexes;
+                Err(*error)
+            }
+            (None, indexes) if indexes.is_empty() => Ok(self.max_timestamp),
+            (None, indexes) => Err(InvalidBatch::NullKeys { indexes }),
         }
     }
 }

@@ -176,6 +176,13 @@ pub struct Validation<'a> {
     /// The validation work done so far, measured in checksummed bytes. Decompression is not counted.
     done_bytes: usize,
     plain_bytes: Option<usize>,
+    rejected: Vec<i32>,
+}
+
+/// After a step has failed with [`InvalidBatch::Timestamp`], the indexes of all rejected records.
+/// Empty after any other error, or if only the header was checked.
+pub fn rejected_records(validation: Validation<'_>) -> Vec<i32> {
+    validation.rejected
 }
 
 enum Stage<'a> {
@@ -218,6 +225,7 @@ impl<'a> Validation<'a> {
             stage,
             done_bytes: 0,
             plain_bytes: None,
+            rejected: Vec::new(),
         })
     }
 
@@ -249,7 +257,8 @@ impl<'a> Validation<'a> {
                 }),
                 Walked::Everything => {
                     self.plain_bytes = Some(batch.size_bytes() - RECORD_BATCH_HEADER_BYTES);
-                    Ok(Some(self.stamped(batch, checks.finish()?)))
+                    let max_timestamp = checks.finish(&mut self.rejected)?;
+                    Ok(Some(self.stamped(batch, max_timestamp)))
                 }
             },
             Stage::Compressed {
@@ -267,7 +276,8 @@ impl<'a> Validation<'a> {
                 }
                 Walked::Everything => {
                     self.plain_bytes = Some(walk.finish(checks.record_count())?);
-                    Ok(Some(self.stamped(batch, checks.finish()?)))
+                    let max_timestamp = checks.finish(&mut self.rejected)?;
+                    Ok(Some(self.stamped(batch, max_timestamp)))
                 }
             },
             Stage::Ended => panic!("a finished validation is not resumed"),

@@ -240,6 +240,7 @@ fn refusal(error: &PartitionError) -> WriteRefused {
         | PartitionError::DiskFull(_)
         | PartitionError::Shortage(_)
         | PartitionError::InvalidBatch(_)
+        | PartitionError::InvalidTimestamps { .. }
         | PartitionError::Producer(_)
         | PartitionError::Unverified(_)
         | PartitionError::NotEnoughReplicas { .. }

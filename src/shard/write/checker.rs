@@ -15,7 +15,7 @@ use corelog_base::model::limits::CHECK_STEP_BYTES;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::record::copied;
 use corelog_base::record::recompress::{Recompression, RecompressionPlan};
-use corelog_base::record::validate::{Validation, validate_within};
+use corelog_base::record::validate::{Validation, rejected_records, validate_within};
 use corelog_base::record::{
     Compression, DecompressionLimits, InvalidBatch, RecordBatchHeader, RecordValidation,
     TimestampType, ValidBatch, ValidationRules,
@@ -130,13 +130,12 @@ impl Checker {
             return Ok(None);
         }
         let rules = rules_for(&config, batch.source);
-        validate_within(
-            &batch.records,
-            rules,
-            self.context.clock().now(),
-            at_once_bytes,
-        )
-        .map_err(PartitionError::InvalidBatch)
+        let now = self.context.clock().now();
+        match validate_within(&batch.records, rules, now, at_once_bytes) {
+            // Only a validation in steps lists all rejected records.
+            Err(InvalidBatch::Timestamp { .. }) => Ok(None),
+            checked => checked.map_err(PartitionError::InvalidBatch),
+        }
     }
 
     /// Validates the batch in steps, and recompresses it if needed. Returns the batch to append, and the memory that recompression has added.
@@ -252,9 +251,14 @@ impl Checker {
                     // Reject the batch: the leader epoch has changed, so the coordinator that wrote the batch has resigned.
                     return Err(PartitionError::NotLeader);
                 }
-                let passed = validation
-                    .step(step_bytes)
-                    .map_err(PartitionError::InvalidBatch)?;
+                let passed = match validation.step(step_bytes) {
+                    Ok(passed) => passed,
+                    Err(first @ InvalidBatch::Timestamp { .. }) => {
+                        let (first, indexes) = (Box::new(first), rejected_records(validation));
+                        return Err(PartitionError::InvalidTimestamps { first, indexes });
+                    }
+                    Err(invalid) => return Err(PartitionError::InvalidBatch(invalid)),
+                };
                 if let Some(valid) = passed {
                     return Ok((valid, validation.plain_bytes()));
                 }

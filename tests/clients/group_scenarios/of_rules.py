@@ -201,6 +201,9 @@ def unknown_partitions(scene):
     expect({answer[place] for place in wrong}, {wire.UNKNOWN_TOPIC_OR_PARTITION}, "the errors of the others")
     expect(len(wrong), 4, "refused")
     expect(set(wire.fetch_offsets(connection, scene.name)[0]), {(topic.name, 0)}, "what was kept")
+    for index in (2, -1):
+        answer = wire.delete_offsets(connection, scene.name, topic.name, index)
+        expect(answer, (wire.NONE, {index: wire.UNKNOWN_TOPIC_OR_PARTITION}), f"OffsetDelete of partition {index}")
 
 
 def initial_delay(scene, delay_ms):

@@ -14,6 +14,7 @@ from harness.load import Load
 from harness.local_cluster import WAIT_S, LocalCluster, run
 from harness.ports import reserve
 from harness.replicated import states
+from harness.schema_wire import SchemaWire
 
 PARTITION_COUNT = 8
 TOPICS = ("t", "__consumer_offsets")
@@ -181,8 +182,9 @@ def remove_the_first(cluster):
     cluster.run("cluster", "voter", "add", 4)
     cluster.run("cluster", "voter", "remove", 1)
     cluster.end(1, signal.SIGTERM)
-    until("broker 1 is fenced", lambda: cluster.all_report("brokers", 3))
-    cluster.run("cluster", "unregister", 1, "--yes")
+    with SchemaWire(cluster.clients[2]) as wire:
+        assert wire.ask("UnregisterBroker", {"BrokerId": 1})["ErrorCode"] == 0, "a clean stop needs no wait"
+    until("broker 1 is gone", lambda: cluster.all_report("brokers", 3))
 
 
 def lose_one_and_heal(cluster):

@@ -84,7 +84,7 @@ class Rigs:
     def consumers(self) -> tuple[float, str, Any]:
         broker = self._broker(self.data)
         self._throttle([("sport", broker.port)])
-        return LIMIT_MB_PER_S, "consumers_behind", self._run(broker.bootstrap, f"{2 * LIMIT_MB_PER_S}MB/s", "--fetch-bytes", "1MB")
+        return LIMIT_MB_PER_S, "consumers_behind", self._run(broker.bootstrap, f"{2 * LIMIT_MB_PER_S}MB/s")
 
     def replication(self) -> tuple[float, str, Any]:
         bootstrap, peer_ports = self._cluster()

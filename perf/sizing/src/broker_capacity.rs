@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use crate::cpu::{CPU_UNITS_PER_CORE, UnitCosts};
+use crate::offer::Offer;
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
-use crate::volume::Offer;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct BrokerCapacity {

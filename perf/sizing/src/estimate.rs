@@ -2,6 +2,8 @@
 
 use corelog_perf_engine::input::quantity::Percent;
 use corelog_perf_engine::plural::counted;
+use std::rc::Rc;
+
 use serde::Serialize;
 
 use crate::broker_capacity::BrokerCapacity;
@@ -168,11 +170,22 @@ impl Estimate {
         let constraints = planner.constraints(&spread, target);
         // A disk that is sized to the load is always at its limit, but does not decide the count.
         let unsized_planner = Planner::sharing(&demand, &limits, &planner.placements);
-        let unsized_constraints = unsized_planner.constraints(&spread, target);
+        // A volume's limit may be far away at this count, and yet rule out the next smaller one.
+        let is_bought = brokers.is_none() && limits.offer.is_some_and(|offer| offer.has_tariff());
+        let fewer = shape.brokers.saturating_sub(planner.step());
+        let decisive = if is_bought
+            && fewer >= demand.brokers_min()
+            && !unsized_planner.is_enough(fewer, target)
+        {
+            unsized_planner.layout(fewer, target)
+        } else {
+            Rc::clone(&spread)
+        };
+        let unsized_constraints = unsized_planner.constraints(&decisive, target);
         let binding = binding(
             &demand,
             &unsized_constraints,
-            &spread,
+            &decisive,
             target,
             capacity.as_ref(),
         );
@@ -339,7 +352,9 @@ impl Estimate {
 
     fn add_remarks(&mut self, spread: &Spread, measured: &Measured) {
         let (demand, broker) = (&self.demand, &self.broker);
-        let mut found = Vec::from_iter(rebuild::warning(self));
+        let mut found = measured.first_warnings.clone();
+        let works = self.answer.problem.is_none();
+        found.extend(rebuild::warning(demand, broker, &self.rebuild).filter(|_| works));
         if let (Some(size), Some(_), None) = (
             &measured.disk_bytes,
             self.answer.solved.disk_bytes,

@@ -53,6 +53,8 @@ pub struct Measured {
     pub is_other_product: bool,
     /// Warnings about the measurements that can affect the broker count.
     pub warnings: Vec<String>,
+    /// Shown before all other warnings.
+    pub first_warnings: Vec<String>,
     /// Explains which values the reports lack, and why.
     pub remarks: Vec<String>,
 }

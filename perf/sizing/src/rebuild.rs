@@ -4,7 +4,6 @@ use crate::broker_capacity::BrokerCapacity;
 use crate::catch_up;
 use crate::consequences::Rebuild;
 use crate::demand::Demand;
-use crate::estimate::Estimate;
 use crate::notation::seconds;
 use crate::spread::Spread;
 
@@ -38,15 +37,13 @@ pub fn of(demand: &Demand, broker: &BrokerCapacity, spread: &Spread) -> Rebuild 
     }
 }
 
-/// Warns about a long rebuild in a plan that works and has no deadline.
-pub fn warning(estimate: &Estimate) -> Option<String> {
-    let demand = &estimate.demand;
+/// Warns about a long rebuild in a plan without a deadline.
+pub fn warning(demand: &Demand, broker: &BrokerCapacity, rebuild: &Rebuild) -> Option<String> {
     // Without a disk size, the retention and so the bytes to copy are only a default.
-    let applies = estimate.answer.problem.is_none()
-        && estimate.broker.disk_bytes.is_some()
+    let applies = broker.disk_bytes.is_some()
         && demand.rebuild_s_max.is_none()
         && demand.replication_factor.value > 1;
-    let time = match estimate.rebuild.seconds_beside_new_writes {
+    let time = match rebuild.seconds_beside_new_writes {
         Some(time_s) if time_s <= LONG_S => return None,
         Some(time_s) => format!("takes {}", seconds(time_s)),
         None => "never finishes".to_owned(),

@@ -15,10 +15,10 @@ use crate::capacity::{self, Capacity};
 use crate::constraint::Constraint;
 use crate::demand::Demand;
 use crate::notation::rounded_down_s;
+use crate::offer::Offer;
 use crate::plan::{Planner, Target};
 use crate::source::{Source, Sourced};
 use crate::spread::Spread;
-use crate::volume::Offer;
 
 /// Each value is None unless the model solved for it.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -141,13 +141,22 @@ impl Solution {
             &even,
             target,
         ));
-        let spread = capacity::best_layout(&self.planner(), brokers, target);
+        let mut spread = capacity::best_layout(&self.planner(), brokers, target);
         let mut capacity = Capacity::of(&self.demand, &self.broker, &spread, target);
+        let has_retention = self.demand.has_fixed_retention();
+        if !has_retention && capacity.planned.retention_s_max == Some(0) {
+            // The active segments of that many partitions fill the disks.
+            self.demand
+                .set_ingest(capacity.planned.ingest_bytes_per_s_max);
+            if let Some((smaller, _)) = longest_retention(&self.planner(), brokers, target) {
+                spread = smaller;
+                capacity = Capacity::of(&self.demand, &self.broker, &spread, target);
+            }
+        }
         self.demand
             .set_ingest(capacity.planned.ingest_bytes_per_s_max);
         self.solved.ingest_bytes_per_s = Some(capacity.planned.ingest_bytes_per_s_max);
         self.demand.partitions.value = spread.shape.partitions;
-        let has_retention = self.demand.has_fixed_retention();
         if let Some(longest_s) = capacity.planned.retention_s_max.filter(|_| !has_retention) {
             self.set_retention(longest_s.max(1));
         }

@@ -6,29 +6,11 @@ use crate::broker_capacity::BrokerCapacity;
 use crate::constraint::Constraint;
 use crate::disk_writes::in_large_operations;
 use crate::notation::rounded_up_to;
+use crate::offer::{Offer, Tariff};
 use crate::plan::{Planner, Target, highest};
 use crate::resource::Resource;
 use crate::source::{Source, Sourced};
 use crate::spread::Spread;
-
-/// The monthly price of an amount that the buyer chooses.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Tariff {
-    /// For a byte, a byte per second, or an operation per second.
-    pub unit_price: f64,
-    /// The amount that each disk gets without a charge.
-    pub included: u64,
-}
-
-/// The monthly prices of one broker. An amount without a tariff is fixed.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Offer {
-    pub machine_price: f64,
-    pub fixed_storage_price: f64,
-    pub space: Option<Tariff>,
-    pub throughput: Option<Tariff>,
-    pub iops: Option<Tariff>,
-}
 
 impl Offer {
     /// With this offer, the cheapest layout is the one that needs the least disk space.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::field::Field;
 use super::resource_cell::Amount;
-use crate::volume::{Offer, Tariff};
+use crate::offer::{Offer, Tariff};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Machine {

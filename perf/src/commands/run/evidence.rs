@@ -12,7 +12,8 @@ use crate::load::producer::frame::Acks;
 use crate::load::producer::ledger::Ledger;
 use crate::output::plural::counted;
 use crate::results::report::{
-    Backlog, Evidence, Quota, ReasonKind, Replication, StepReport, Sustainability,
+    Backlog, Evidence, FETCH_QUOTA, PRODUCE_QUOTA, Quota, ReasonKind, Replication, StepReport,
+    Sustainability,
 };
 use crate::setup::plan::LoadPlan;
 
@@ -52,11 +53,11 @@ impl Run<'_> {
         let verdict = Sustainability::of(step, &self.evidence(step, recorded, followers.as_ref()));
         let has_used_quota =
             verdict.throttled_by.is_some() || verdict.reason(ReasonKind::Quota).is_some();
-        let out_of_sync = followers.and_then(|followers| followers.out_of_sync);
+        let missing = followers.and_then(|followers| followers.missing);
         self.aftermath = Aftermath {
             out_of_sync_before: verdict
                 .reason(ReasonKind::ReplicationBehind)
-                .and(out_of_sync.map(|(before, _)| before)),
+                .and(missing.map(|(before, _)| before.out_of_sync)),
             quota_used_until: has_used_quota.then(|| Instant::now() + QUOTA_WINDOW),
         };
         verdict
@@ -95,22 +96,29 @@ impl Run<'_> {
         let replication = followers.map(|followers| Replication {
             backlog: backlog(backlogs.of_followers(window_s, followers), 0.0),
             lagging_share: lagging_share(&sent, followers, backlogs),
-            dropped_replicas: (followers.out_of_sync)
-                .map_or(0, |(before, after)| after.saturating_sub(before)),
+            dropped_replicas: followers
+                .missing
+                .map_or(0, |(before, after)| after.dropped_since(before)),
+            missing_replicas: followers.missing.map_or(0, |(before, _)| before.total()),
         });
         let held_back = replication.as_ref().map(|replication| &replication.backlog);
         let held_back = held_back.filter(|backlog| backlog.growth().is_some());
-        let aborts = self
+        let is_transactional = self
             .plan
-            .transactions
-            .is_some_and(|plan| plan.abort_every.is_some());
+            .parts()
+            .iter()
+            .any(|part| part.transactions.is_some());
         let fetch_wait_s = self.plan.mean_by_bytes(|part| {
             let waits = part.fetch.response_bytes_min > 1;
             f64::from(part.fetch.wait_ms_max) / 1e3 * f64::from(u8::from(waits))
         });
         Evidence {
             window_s,
-            producers: backlog(backlogs.of_producers(window_s, aborts), 0.0),
+            producers: Backlog {
+                levels: backlogs.of_producers(window_s, is_transactional),
+                pending_records: self.plan.mean_by_bytes(LoadPlan::pending_s) * records_per_s
+                    + self.plan.total(|part| part.producers) as f64,
+            },
             consumers: backlog(
                 backlogs.of_consumers(window_s, held_back),
                 fetch_wait_s * records_per_s,
@@ -169,13 +177,13 @@ impl Run<'_> {
         };
         let quotas = self.quotas.unwrap_or_default();
         let produce = Quota {
-            name: "producer_byte_rate",
+            name: PRODUCE_QUOTA,
             throttled_s: totals.produce_throttle_ms as f64 / 1e3,
             bytes_per_s: quotas.produce_bytes_per_s,
             counted_share: counted_share(|bytes| bytes.0),
         };
         let fetch = Quota {
-            name: "consumer_byte_rate",
+            name: FETCH_QUOTA,
             throttled_s: totals.fetch_throttle_ms as f64 / 1e3,
             bytes_per_s: quotas
                 .fetch_bytes_per_s
@@ -195,11 +203,13 @@ impl Run<'_> {
     ) -> Vec<String> {
         let mut unseen = Vec::new();
         let has_levels = replication.is_some_and(|seen| seen.backlog.levels.len() > 1);
-        match followers.map(|followers| followers.out_of_sync) {
+        match followers.map(|followers| followers.missing) {
             Some(None) => unseen.push("the followers, because no broker responded".to_owned()),
-            Some(Some((before, _))) if before > 0 => {
-                let replicas = counted(before, "replica");
-                unseen.push(format!("{replicas} already out of sync before the step"));
+            Some(Some((before, _))) if before.total() > 0 => {
+                let replicas = counted(before.total(), "replica");
+                unseen.push(format!(
+                    "{replicas} already stopped or out of sync before the step"
+                ));
             }
             Some(Some(_)) if self.acks_before_followers() && !has_levels => {
                 unseen.push("the followers' lag, for lack of two readings".to_owned());

@@ -6,7 +6,7 @@ use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 use super::Run;
-use crate::kafka::client::replication::ReplicationProbe;
+use crate::kafka::client::replication::{MissingReplicas, ReplicationProbe};
 use crate::load::producer::frame::Acks;
 use crate::probe::clock::Clock;
 
@@ -23,8 +23,8 @@ pub struct Followers {
     pub committed: Vec<(f64, f64)>,
     /// The last entry of `committed`, by topic and partition.
     pub advances: Vec<Vec<i64>>,
-    /// The replicas of running brokers that were out of sync at the first and the last reading.
-    pub out_of_sync: Option<(u64, u64)>,
+    /// At the first and the last reading.
+    pub missing: Option<(MissingReplicas, MissingReplicas)>,
     has_shrunk: bool,
 }
 
@@ -74,10 +74,9 @@ impl Watcher {
         };
         let at_ns = u64::midpoint(asked_ns, self.clock.now_ns()).saturating_sub(self.start_ns);
         let mut seen = self.seen.lock().expect("nothing panics under this lock");
-        let out_of_sync = reading.out_of_sync_replicas;
-        let before = seen.out_of_sync.map_or(out_of_sync, |(before, _)| before);
-        seen.out_of_sync = Some((before, out_of_sync));
-        seen.has_shrunk |= out_of_sync > before;
+        let before = seen.missing.map_or(reading.missing, |(before, _)| before);
+        seen.missing = Some((before, reading.missing));
+        seen.has_shrunk |= reading.missing.dropped_since(before) > 0;
         let offsets = reading.high_watermarks.zip(self.starts.as_ref());
         if let Some((ends, starts)) = offsets.filter(|_| !seen.has_shrunk) {
             let advances = ends.iter().zip(starts).map(|(ends, starts)| {
@@ -143,7 +142,7 @@ impl Run<'_> {
         while Instant::now() < deadline && !self.interrupt.is_asked() {
             if let Some(reading) = probe.read(true) {
                 let is_at_rest = earlier.as_ref() == Some(&reading.high_watermarks);
-                if is_at_rest && reading.out_of_sync_replicas <= out_of_sync_max {
+                if is_at_rest && reading.missing.out_of_sync <= out_of_sync_max {
                     return;
                 }
                 earlier = Some(reading.high_watermarks);

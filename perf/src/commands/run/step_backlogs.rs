@@ -6,9 +6,6 @@ use crate::load::live::Totals;
 use crate::load::timeline::Second;
 use crate::results::report::{Backlog, Level, number};
 
-/// A sample at the window's edge is taken slightly after it.
-const EDGE_S: f64 = 0.1;
-
 /// The progress line leaves out a backlog of less load.
 const SHOWN_S_MIN: f64 = 0.25;
 
@@ -75,16 +72,21 @@ impl Backlogs {
         })
     }
 
-    /// Aborted records are never acknowledged, so a load that aborts is judged by what it sends.
-    pub fn of_producers(&self, window_s: (f64, f64), aborts: bool) -> Vec<Level> {
+    /// A transaction's records are acknowledged only at its commit, or never. Such a load is
+    /// therefore judged by what it sends.
+    pub fn of_producers(&self, window_s: (f64, f64), is_transactional: bool) -> Vec<Level> {
         let level = |counts: &Counts| {
             Some(Level {
                 at_s: counts.at_s,
                 entered_records: counts.offered?,
-                left_records: if aborts { counts.sent } else { counts.answered },
+                left_records: if is_transactional {
+                    counts.sent
+                } else {
+                    counts.answered
+                },
             })
         };
-        within(window_s, self.counts.iter().filter_map(level))
+        Level::within(window_s, self.counts.iter().filter_map(level))
     }
 
     pub fn of_followers(&self, window_s: (f64, f64), followers: &Followers) -> Vec<Level> {
@@ -93,7 +95,7 @@ impl Backlogs {
             entered_records: self.acked_at(at_s),
             left_records: committed.min(self.acked_at(at_s)),
         };
-        within(window_s, followers.committed.iter().map(level))
+        Level::within(window_s, followers.committed.iter().map(level))
     }
 
     /// Consumers can read only up to the high watermark, so what `replication` holds back is not
@@ -119,7 +121,7 @@ impl Backlogs {
                 left_records: counts.consumed?.min(readable),
             })
         };
-        within(window_s, self.counts.iter().filter_map(level))
+        Level::within(window_s, self.counts.iter().filter_map(level))
     }
 
     /// Whether the producers send as fast as they can.
@@ -164,9 +166,4 @@ impl Backlogs {
             shown => format!(", backlog {shown}"),
         }
     }
-}
-
-fn within((from_s, to_s): (f64, f64), levels: impl Iterator<Item = Level>) -> Vec<Level> {
-    let is_within = |level: &Level| (from_s - EDGE_S..=to_s + EDGE_S).contains(&level.at_s);
-    levels.filter(is_within).collect()
 }

@@ -10,10 +10,10 @@ use corelog_sizing::defaults::{
 use corelog_sizing::demand::Demand;
 use corelog_sizing::machines::{Field, Machine};
 use corelog_sizing::measured::Measured;
+use corelog_sizing::offer::Offer;
 use corelog_sizing::replication_cost::replica_share;
 use corelog_sizing::resource::Resource;
 use corelog_sizing::source::{Source, Sourced};
-use corelog_sizing::volume::Offer;
 
 use super::disk_amount::DiskAmount;
 use super::error::SizeError;

@@ -90,6 +90,10 @@ pub enum MeasuredError {
         of_first: String,
         of_second: String,
     },
+    #[error(
+        "--from {path}: the run shows no rate that lasts, because {why}; repeat it with a lower --rate or --rate search"
+    )]
+    NoLastingRate { path: PathBuf, why: String },
     #[error("--from {path}: the report has no data for sizing: {missing}")]
     Nothing { path: PathBuf, missing: String },
     #[error(

@@ -53,6 +53,7 @@ pub fn read(reports: &Reported, demand: &Demand) -> Result<Measured, MeasuredErr
         }
         measured.remarks.extend(missing);
     }
+    measured.first_warnings.clone_from(&reports.first_warnings);
     measured.warnings.extend_from_slice(&reports.warnings);
     if reports.has_lagged {
         measured.remarks.push(LATENCIES_UNUSED.to_owned());

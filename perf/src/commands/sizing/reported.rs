@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use corelog_sizing::source::{Reports, Source, Sourced};
 
 use super::error::MeasuredError;
+use super::lasting_rate;
 use super::run_report::RunReport;
 use super::unit_cost_report::UnitCostReport;
 use crate::results::report::{Schema, StoredReport};
@@ -40,6 +41,8 @@ pub struct Reported {
     pub has_lagged: bool,
     /// Warnings about which reports were used or skipped.
     pub warnings: Vec<String>,
+    /// The warnings about loads that did not last.
+    pub first_warnings: Vec<String>,
 }
 
 impl Reported {
@@ -59,8 +62,11 @@ impl Reported {
             let path = report.path().to_owned();
             let first = if report.schema() == Schema::RUN {
                 let run = RunReport::read(report)?;
-                let warning = |verdict| format!("The load of {} was {verdict}.", path.display());
-                reports.warnings.extend(run.failed_verdict().map(warning));
+                let verdict = run.verdict();
+                let warnings = verdict.map(|verdict| lasting_rate::warnings(&path, verdict));
+                reports
+                    .first_warnings
+                    .extend(warnings.transpose()?.into_iter().flatten());
                 reports.runs.push((path, run));
                 *first_run.get_or_insert(report)
             } else {

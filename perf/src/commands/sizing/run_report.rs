@@ -136,7 +136,7 @@ struct Step {
     /// Bytes written to disk per payload byte, summed over all replicas, including journal writes.
     write_amplification: Option<f64>,
     #[serde(skip)]
-    failed_verdict: Option<Sustainability>,
+    verdict: Option<Sustainability>,
     cpu: Cpu,
 }
 
@@ -205,20 +205,17 @@ impl RunReport {
         let stored = report.at("/steps").as_array().into_iter().flatten();
         for (step, stored) in run.steps.iter_mut().zip(stored) {
             let mut stored = stored.clone();
-            let failed_verdict = lasting_rate::scale_down(&mut stored);
-            if let (Some(_), Ok(scaled)) = (&failed_verdict, Step::deserialize(&stored)) {
-                *step = Step {
-                    failed_verdict,
-                    ..scaled
-                };
+            let verdict = lasting_rate::scale_down(&mut stored);
+            if let (Some(_), Ok(scaled)) = (&verdict, Step::deserialize(&stored)) {
+                *step = Step { verdict, ..scaled };
             }
         }
         Ok(run)
     }
 
-    /// The verdict on the step that sizing uses, unless that step was sustainable.
-    pub fn failed_verdict(&self) -> Option<&Sustainability> {
-        self.busiest_step()?.failed_verdict.as_ref()
+    /// The verdict on the step that sizing uses. None in an older report.
+    pub fn verdict(&self) -> Option<&Sustainability> {
+        self.busiest_step()?.verdict.as_ref()
     }
 
     /// The MB/s that one broker stored at the run's highest rate, as leader and follower together.

@@ -1,9 +1,13 @@
 //! Checks a report against the conditions of `--fail-on`.
 
+use super::summary::RECEIVED_SHARE_MIN;
 use super::{Loop, ReasonKind, Report, StepReport, number};
 use crate::probe::histogram::LatencySummary;
 use crate::setup::fail_on::FailOn;
 use crate::setup::offer::LatencyBound;
+
+/// A step proves its offered rate only if it got this share of it acknowledged.
+const ACKED_SHARE_MIN: f64 = 0.9;
 
 impl Report {
     /// Fills in `failed_conditions`. A run that did not measure everything passes no condition.
@@ -14,6 +18,7 @@ impl Report {
         self.failed_conditions = match (conditions, self.complete, &self.steps[..]) {
             ([], ..) => Vec::new(),
             (_, false, _) => vec!["the run did not finish".to_owned()],
+            ([FailOn::Errors], _, []) if !self.reads.is_empty() => failures.collect(),
             (_, _, []) => vec!["no rate was measured or found".to_owned()],
             _ => failures.collect(),
         };
@@ -31,14 +36,33 @@ impl Report {
                 (!verdict.sustainable).then(|| format!("the load is {verdict}"))
             }),
             FailOn::Errors => {
-                of_steps(&|step| Some(step.sustainability.reason(ReasonKind::Errors)?.text.clone()))
+                let mut failures: Vec<_> = of_steps(&|step| {
+                    Some(step.sustainability.reason(ReasonKind::Errors)?.text.clone())
+                });
+                failures.extend(self.reads.iter().filter_map(|read| {
+                    let of_replay = read
+                        .replay
+                        .as_ref()
+                        .and_then(|replay| replay.errors.keys().next());
+                    Some(format!(
+                        "a read failed: {}",
+                        read.failure.as_ref().or(of_replay)?
+                    ))
+                }));
+                failures
             }
             FailOn::Latency(bound) => {
                 of_steps(&|step| exceeded(step, "produce", step.publish_latency, bound))
             }
-            FailOn::EndToEndLatency(bound) => {
-                of_steps(&|step| exceeded(step, "end-to-end", step.end_to_end_latency, bound))
-            }
+            FailOn::EndToEndLatency(bound) => of_steps(&|step| {
+                let is_partial = step.load == Loop::Open
+                    && step
+                        .end_to_end_share
+                        .is_some_and(|share| share < RECEIVED_SHARE_MIN);
+                exceeded(step, "end-to-end", step.end_to_end_latency, bound).or_else(|| {
+                    is_partial.then(|| "some records never reached a consumer".to_owned())
+                })
+            }),
             FailOn::Below { bytes_per_s } => {
                 let rates = self.steps.iter().filter_map(StepReport::proven_mb_per_s);
                 let (lasting, wanted) = (rates.fold(0.0, f64::max), bytes_per_s as f64 / 1e6);
@@ -56,9 +80,9 @@ impl Report {
 impl StepReport {
     /// A sustainable step proves its offered rate, although its window may miss a last batch.
     fn proven_mb_per_s(&self) -> Option<f64> {
-        let offered = self
-            .offered_mb_per_s
-            .filter(|_| self.sustainability.sustainable);
+        let offered = self.offered_mb_per_s.filter(|offered| {
+            self.sustainability.sustainable && self.acked_mb_per_s >= ACKED_SHARE_MIN * offered
+        });
         offered.or(self.sustainability.sustainable_mb_per_s)
     }
 }
@@ -103,7 +127,27 @@ mod tests {
     fn what_was_not_measured_does_not_pass() {
         assert_eq!(failed("e2e-p99:1s", |_| ()).len(), 2);
         assert_eq!(failed("errors", |report| report.complete = false).len(), 1);
-        assert_eq!(failed("errors", |report| report.steps.clear()).len(), 1);
+        let empty: fn(&mut Report) = |report| (report.steps, report.reads) = Default::default();
+        assert_eq!(failed("errors", empty).len(), 1);
+    }
+
+    #[test]
+    fn a_run_that_only_reads_can_pass_errors() {
+        let only_read: fn(&mut Report) = |report| {
+            assert!(!report.reads.is_empty());
+            report.steps.clear();
+        };
+        assert!(failed("errors", only_read).is_empty());
+        assert_eq!(failed("unsustainable", only_read).len(), 1);
+    }
+
+    #[test]
+    fn an_offer_that_was_not_reached_proves_nothing() {
+        let short: fn(&mut Report) = |report| {
+            report.steps.remove(0);
+            report.steps[1].offered_mb_per_s = Some(40.0);
+        };
+        assert_eq!(failed("below:30MB/s", short).len(), 1);
     }
 
     #[test]

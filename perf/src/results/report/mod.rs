@@ -39,7 +39,8 @@ pub use summary::{number, text};
 #[cfg(test)]
 pub use sustainability::Reason;
 pub use sustainability::{
-    Backlog, Evidence, Level, Quota, ReasonKind, Replication, Sustainability,
+    Backlog, Evidence, FETCH_QUOTA, Level, PRODUCE_QUOTA, Quota, ReasonKind, Replication,
+    Sustainability,
 };
 pub use workers::{ClockReport, WorkerReport, WorkerStepReport};
 pub use workloads::workloads_text;

@@ -13,7 +13,7 @@ use crate::output::plural::counted;
 const OTHERS_NOTED: f64 = 0.1;
 
 /// The report warns if the end-to-end latency covers less than this share of the records.
-const RECEIVED_SHARE_MIN: f64 = 0.99;
+pub(super) const RECEIVED_SHARE_MIN: f64 = 0.99;
 
 pub fn text(report: &Report, columns: Columns) -> String {
     let mut out = String::new();

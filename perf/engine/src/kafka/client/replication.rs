@@ -18,9 +18,29 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 const LATEST_TIMESTAMP: i64 = -1;
 
+/// The replicas that are not in the ISR.
+#[derive(Clone, Copy)]
+pub struct MissingReplicas {
+    /// On running brokers.
+    pub out_of_sync: u64,
+    pub stopped: u64,
+}
+
+impl MissingReplicas {
+    pub fn total(self) -> u64 {
+        self.out_of_sync + self.stopped
+    }
+
+    /// How many have fallen behind. Those of a broker that has stopped or returned do not count.
+    pub fn dropped_since(self, before: Self) -> u64 {
+        let returned = before.stopped.saturating_sub(self.stopped);
+        self.out_of_sync
+            .saturating_sub(before.out_of_sync + returned)
+    }
+}
+
 pub struct ReplicationReading {
-    /// Replicas that are not in the ISR although their broker is running.
-    pub out_of_sync_replicas: u64,
+    pub missing: MissingReplicas,
     /// By topic and partition. None if they were not asked for, or if a leader did not respond.
     pub high_watermarks: Option<Vec<Vec<i64>>>,
 }
@@ -59,12 +79,16 @@ impl ReplicationProbe {
         };
         let is_running = |id: &BrokerId| metadata.brokers.iter().any(|node| node.node_id == *id);
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        let out_of_sync = partitions.flat_map(|partition| {
+        let missing = partitions.flat_map(|partition| {
             let replicas = partition.replica_nodes.iter();
-            replicas.filter(|id| !partition.isr_nodes.contains(id) && is_running(id))
+            replicas.filter(|id| !partition.isr_nodes.contains(id))
         });
+        let (out_of_sync, stopped): (Vec<_>, Vec<_>) = missing.partition(|id| is_running(id));
         Some(ReplicationReading {
-            out_of_sync_replicas: out_of_sync.count() as u64,
+            missing: MissingReplicas {
+                out_of_sync: out_of_sync.len() as u64,
+                stopped: stopped.len() as u64,
+            },
             high_watermarks: with_high_watermarks
                 .then(|| self.high_watermarks(&metadata))
                 .flatten(),

@@ -272,5 +272,22 @@ fn a_plan_uses_only_the_rate_that_lasts() {
     };
     let (slow, fast) = (lagging(10.0), lagging(40.0));
     assert!(warns(&slow, "not sustainable: replication fell behind"));
+    assert!(slow.answer.warnings[0].contains("not sustainable"));
     assert!(slow.answer.brokers_needed > 3 * fast.answer.brokers_needed);
+}
+
+#[test]
+fn a_run_that_fell_behind_and_shows_no_lasting_rate_is_refused() {
+    let mut report = with_idle_broker(offered(66.0, 66.0));
+    let reason = json!({"kind": "replication_behind", "text": "1 replica left the ISR"});
+    report["steps"][0]["sustainability"] = json!({"sustainable": false, "reasons": [reason]});
+    let error = try_from(&report, LOAD).err().expect("a refusal");
+    assert!(error.to_string().contains("left the ISR"), "{error}");
+}
+
+#[test]
+fn a_run_that_did_not_write_every_replica_gets_a_warning() {
+    let mut report = with_idle_broker(offered(66.0, 66.0));
+    report["steps"][0]["sustainability"] = json!({"sustainable": true, "missing_replicas": 4});
+    assert!(warns(&from(&report, LOAD), "4 replicas"));
 }

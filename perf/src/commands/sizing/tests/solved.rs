@@ -112,6 +112,13 @@ fn a_disk_that_the_active_segments_fill_has_no_retention() {
 }
 
 #[test]
+fn a_small_disk_gets_a_layout_whose_active_segments_fit() {
+    let answer = estimate_of("--brokers 3 --disk-space 50GB").answer;
+    assert_eq!(answer.problem, None);
+    assert!(answer.solved.retention_s > Some(1));
+}
+
+#[test]
 fn a_solved_value_fits_when_it_is_typed_back_and_three_percent_beyond_it_does_not() {
     let fits = |line: String| properties::sized(&line).answer.problem.is_none();
     let mut checked_count = 0;

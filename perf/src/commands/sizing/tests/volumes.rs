@@ -49,6 +49,15 @@ fn a_largest_size_adds_brokers_and_a_flag_that_does_so_gets_a_warning() {
 }
 
 #[test]
+fn the_limiting_resource_is_the_one_that_rules_out_fewer_brokers() {
+    let list = "name,disk_space,disk_rate,nic,price_per_month,storage_price_per_gb_month\n\
+                small,EBS only,630Mbit/s,937Mbit/s,60,0.08";
+    let capped = ranked(list, "small", "--disk-space 16TiB");
+    assert!(capped.brokers > ranked(list, "small", "").brokers);
+    assert_eq!(capped.estimate.binding, Resource::DiskSpace);
+}
+
+#[test]
 fn only_the_throughput_and_iops_above_the_included_ones_cost_money() {
     let fast = ranked(LIST, "fast", &format!("{TARIFFS} --write-factor 1.05"));
     let volume = fast.volume.unwrap();

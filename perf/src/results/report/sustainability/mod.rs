@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::backlog::{Backlog, Level};
 pub use self::rate_drop::RateDrop;
-pub use self::rules::{Evidence, Quota, Replication};
+pub use self::rules::{Evidence, FETCH_QUOTA, PRODUCE_QUOTA, Quota, Replication};
 use super::{Report, number};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +53,8 @@ pub struct Sustainability {
     /// Describes the quota, if the brokers throttled the load. Such a load can be sustainable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttled_by: Option<String>,
+    /// The replicas that were stopped or out of sync before the step.
+    pub missing_replicas: u64,
     /// What the step could not show, and the verdict therefore leaves out.
     pub unseen: Vec<String>,
 }

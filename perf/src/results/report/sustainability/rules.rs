@@ -7,6 +7,9 @@ use crate::output::plural::counted;
 use crate::results::ramp::whole_seconds;
 use crate::results::report::{Loop, StepReport, number};
 
+pub const PRODUCE_QUOTA: &str = "producer_byte_rate";
+pub const FETCH_QUOTA: &str = "consumer_byte_rate";
+
 /// A client counts as throttled if the brokers told it to wait for this share of the step.
 const THROTTLED_SHARE_MIN: f64 = 0.02;
 
@@ -36,11 +39,12 @@ pub struct Replication {
     pub lagging_share: f64,
     /// How many more replicas of running brokers are out of sync than before the step.
     pub dropped_replicas: u64,
+    pub missing_replicas: u64,
 }
 
 #[derive(Debug)]
 pub struct Quota {
-    /// Kafka's name, such as `producer_byte_rate`.
+    /// `PRODUCE_QUOTA` or `FETCH_QUOTA`.
     pub name: &'static str,
     /// The sum of the throttle times in the step's responses, including the warm-up.
     pub throttled_s: f64,
@@ -83,21 +87,21 @@ impl Sustainability {
 
         let quotas = evidence.quotas.iter();
         let mut findings: Vec<_> = quotas.filter_map(|quota| rules.quota(quota)).collect();
-        let is_explained = throttling.is_some() && !findings.is_empty();
         findings.extend(rules.dropped());
-        let backlogs = [producers, rules.consumers()].into_iter().flatten();
         findings.extend(rules.replication());
-        // Between a quota's bursts, any rate can be measured. Only the quota itself lasts.
-        findings.extend(backlogs.map(|(reason, rate)| (reason, rate.filter(|_| !is_explained))));
+        for (name, backlog) in [(PRODUCE_QUOTA, producers), (FETCH_QUOTA, rules.consumers())] {
+            // Between a quota's bursts, any rate can be measured. Only the quota itself lasts.
+            let is_explained = evidence.quotas.iter().any(|quota| {
+                quota.name == name && rules.throttles(quota) && rules.quota(quota).is_some()
+            });
+            findings.extend(backlog.map(|(reason, rate)| (reason, rate.filter(|_| !is_explained))));
+        }
         findings.extend(rules.errors());
 
         let mut unseen = evidence.unseen.clone();
         if seconds.len() < rate_drop::SECONDS_MIN {
             let seconds_min = rate_drop::SECONDS_MIN;
             unseen.push(format!("a drop of the rate, which needs {seconds_min} s"));
-        }
-        if evidence.producers.levels.len() == 1 || evidence.consumers.levels.len() == 1 {
-            unseen.push("a growing backlog, which needs 2 s".to_owned());
         }
         let rates = findings.iter().filter_map(|(_, rate)| *rate);
         Self {
@@ -110,6 +114,10 @@ impl Sustainability {
             reasons: findings.into_iter().map(|(reason, _)| reason).collect(),
             rate_drop: rules.rate_drop,
             throttled_by: throttling.map(Quota::description),
+            missing_replicas: evidence
+                .replication
+                .as_ref()
+                .map_or(0, |seen| seen.missing_replicas),
             unseen,
         }
     }
@@ -130,14 +138,6 @@ impl Quota {
 impl Rules<'_> {
     fn mb_per_s(&self, records_per_s: f64) -> f64 {
         records_per_s * self.step.acked_mb_per_s / self.step.acked_records_per_s.max(1e-9)
-    }
-
-    /// The rate at which the backlog's records left, after the drop if there was one.
-    fn left_mb_per_s(&self, backlog: &Backlog, whole_records_per_s: f64) -> f64 {
-        let later = self
-            .rate_drop
-            .and_then(|drop| backlog.left_records_per_s_from(drop.at_s));
-        self.mb_per_s(later.unwrap_or(whole_records_per_s))
     }
 
     fn throttles(&self, quota: &Quota) -> bool {
@@ -176,7 +176,8 @@ impl Rules<'_> {
     }
 
     fn producers(&self) -> Option<Finding> {
-        let behind = match self.evidence.producers.growth() {
+        let growth = self.evidence.producers.growth();
+        let behind = match growth {
             Some(growth) => format!("fell {:.1} s behind", growth.behind_s),
             None if self.step.unsent_records > 0 => "could not send every record".to_owned(),
             None => return None,
@@ -187,7 +188,12 @@ impl Rules<'_> {
             number(acked),
             number(offered)
         );
-        Some(finding(ReasonKind::ProducersBehind, text, Some(acked)))
+        let later = growth.map_or(acked, |growth| self.mb_per_s(growth.left_records_per_s));
+        Some(finding(
+            ReasonKind::ProducersBehind,
+            text,
+            Some(later.min(acked)),
+        ))
     }
 
     fn replication(&self) -> Option<Finding> {
@@ -222,15 +228,14 @@ impl Rules<'_> {
             return (backlog.built_gb.is_some() && backlog.drain_s.is_none())
                 .then(|| finding(ReasonKind::ConsumersBehind, text, None));
         }
-        let backlog = &self.evidence.consumers;
-        let growth = backlog.growth()?;
+        let growth = self.evidence.consumers.growth()?;
+        let read = self.mb_per_s(growth.left_records_per_s);
         let text = format!(
             "the consumers fell {:.1} s behind, and each subscription read only {} of {} MB/s",
             growth.behind_s,
-            number(self.mb_per_s(growth.left_records_per_s)),
+            number(read),
             number(self.mb_per_s(growth.entered_records_per_s))
         );
-        let read = self.left_mb_per_s(backlog, growth.left_records_per_s);
         Some(finding(ReasonKind::ConsumersBehind, text, Some(read)))
     }
 

@@ -100,7 +100,67 @@ fn a_backlog_that_begins_in_the_last_seconds_is_not_sustainable() {
     let mut rates = [10.0; SECONDS];
     rates[SECONDS - 2..].fill(2.0);
     let verdict = at_fixed_rate(10.0, &rates);
-    assert!(verdict.reason(ReasonKind::ProducersBehind).is_some());
+    assert_verdict(&verdict, &[ReasonKind::ProducersBehind], 2.0);
+}
+
+#[test]
+fn a_window_with_one_level_is_judged_from_the_start_of_the_step() {
+    let levels = backlog(4.0, &[0.9; 3]).levels;
+    for window_s in [(0.0, 1.0), (2.5, 3.0), (6.0, 10.0)] {
+        let producers = Backlog {
+            levels: Level::within(window_s, levels[1..].iter().copied()),
+            pending_records: 0.0,
+        };
+        let evidence = Evidence {
+            producers,
+            ..evidence()
+        };
+        let verdict = Sustainability::of(&step(Some(4.0), &[0.9]), &evidence);
+        assert_verdict(&verdict, &[ReasonKind::ProducersBehind], 0.9);
+    }
+}
+
+fn with_consumers(read: &[f64], quotas: Vec<Quota>) -> Sustainability {
+    let evidence = Evidence {
+        consumers: backlog(4.0, read),
+        quotas,
+        ..evidence()
+    };
+    Sustainability::of(&step(Some(4.0), &[4.0; SECONDS]), &evidence)
+}
+
+#[test]
+fn consumers_that_slow_down_are_judged_by_their_later_rate() {
+    let mut read = [4.0; SECONDS];
+    read[12..].fill(0.2);
+    assert_verdict(
+        &with_consumers(&read, Vec::new()),
+        &[ReasonKind::ConsumersBehind],
+        0.2,
+    );
+}
+
+#[test]
+fn a_fetch_that_is_in_flight_at_the_end_does_not_lower_the_rate() {
+    let mut read = [0.0; SECONDS];
+    (read[1], read[10]) = (1.0, 4.5);
+    assert_verdict(
+        &with_consumers(&read, Vec::new()),
+        &[ReasonKind::ConsumersBehind],
+        0.5,
+    );
+}
+
+#[test]
+fn a_producer_quota_does_not_hide_slower_consumers() {
+    let quota = Quota {
+        name: PRODUCE_QUOTA,
+        throttled_s: 15.0,
+        bytes_per_s: Some(1e6),
+        counted_share: 1.0,
+    };
+    let kinds = [ReasonKind::Quota, ReasonKind::ConsumersBehind];
+    assert_verdict(&with_consumers(&[0.2; SECONDS], vec![quota]), &kinds, 0.2);
 }
 
 #[test]
@@ -142,7 +202,7 @@ fn the_load_must_slow_down_until_the_lagging_partitions_keep_up() {
         let replication = Replication {
             backlog: backlog(15.0, &[11.0; SECONDS]),
             lagging_share,
-            dropped_replicas: 0,
+            ..Replication::default()
         };
         let evidence = Evidence {
             replication: Some(replication),
@@ -174,11 +234,7 @@ fn a_replica_that_leaves_the_isr_is_behind_although_the_high_watermark_keeps_up(
 
 #[test]
 fn only_the_rate_that_consumers_read_lasts() {
-    let evidence = Evidence {
-        consumers: backlog(4.0, &[0.5; SECONDS]),
-        ..evidence()
-    };
-    let verdict = Sustainability::of(&step(Some(4.0), &[4.0; SECONDS]), &evidence);
+    let verdict = with_consumers(&[0.5; SECONDS], Vec::new());
     assert_verdict(&verdict, &[ReasonKind::ConsumersBehind], 0.5);
 }
 

@@ -111,13 +111,14 @@ class Rigs:
         os.sched_setaffinity(0, {max(cores)})
         broker = self._broker(self.data)
         os.sched_setaffinity(0, cores - {max(cores)})
-        report = self._run(broker.bootstrap, "max", "--batch-bytes", "1KB", "--message-size", "100", "--producers", "2", "--in-flight", "16")
+        small_requests = ("--batch-bytes", "1KB", "--message-size", "100", "--producers", "2", "--in-flight", "16")
+        report = self._run(broker.bootstrap, "max", *small_requests)
         cost_s_per_gb = [step["cpu"]["broker_cpu_s_per_gb"] for step in report["steps"]] or [float("inf")]
         return max(1e3 / cost_s_per_gb[0], 1e-9), "broker_cpu", report
 
     def _broker(self, folder: pathlib.Path) -> Any:
         is_kafka = self.product == "kafka"
-        broker = ApacheKafka(fetch.kafka_libs(), folder) if is_kafka else Corelog(self.binaries / "corelog", folder)
+        broker: Any = ApacheKafka(fetch.kafka_libs(), folder) if is_kafka else Corelog(self.binaries / "corelog", folder)
         self.undo.callback(broker.kill9)
         broker.start()
         return broker
@@ -174,4 +175,5 @@ class Rigs:
 
 
 def set_rate(action: str, mb_per_s: float) -> None:
-    run("tc", "class", action, "dev", "lo", "parent", "1:", "classid", "1:1", "htb", "rate", f"{mb_per_s}mbps", "burst", "128kb", "quantum", 60000)
+    limit = ("htb", "rate", f"{mb_per_s}mbps", "burst", "128kb", "quantum", 60000)
+    run("tc", "class", action, "dev", "lo", "parent", "1:", "classid", "1:1", *limit)

@@ -10,7 +10,8 @@ import threading
 
 BLOCK_SIZE = 200
 # scripts/reproduce starts at port 23000 by default.
-BLOCK_STARTS = [start for start in range(20_000, 32_600, BLOCK_SIZE) if start != 23_000]
+# A broker's default peer port is 1,111 above its client port, and must not be ephemeral either.
+BLOCK_STARTS = [start for start in range(20_000, 31_600, BLOCK_SIZE) if start != 23_000]
 
 _mutex = threading.Lock()
 _block_locks: list[socket.socket] = []

@@ -31,7 +31,8 @@ class TestThreeBrokers:
     @pytest.fixture(scope="class")
     @classmethod
     def cluster(cls, start_cluster):
-        return start_cluster(3, [])
+        # A frozen follower must stay in the ISR, like one that is only slow.
+        return start_cluster(3, ["broker.session.timeout.ms=60000"])
 
     def test_a_report_has_the_replicas_partitions_and_configs_of_an_existing_topic(self, cluster, binary, perf):
         run(binary, "topic", "create", "old", "--partitions", 4, "--replication-factor", 3, "-b", cluster.bootstrap)
@@ -47,7 +48,7 @@ class TestThreeBrokers:
         run(binary, "topic", "create", "lag", "--partitions", 1, "--replication-factor", 3, "-b", cluster.bootstrap)
         leader = until("a leader", lambda: next((state.leader for state in states(cluster.clients[1], "lag") if state.leader > 0), None))
         follower, report = next(node for node in cluster.pids if node != leader), folder / "lag.json"
-        flags = f"{QUICK} --topic lag --acks 1 --consumers 1 --rate 200KB/s --duration 3s --fail-on unsustainable --json {report}"
+        flags = f"{QUICK} --topic lag --acks 1 --consumers 1 --rate 200KB/s --duration 8s --fail-on unsustainable --json {report}"
         command = [f"{binary}-perf", "run", *flags.split(), "-b", cluster.clients[leader]]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as load:
             assert any(line.startswith("load ") for line in load.stderr)
@@ -81,6 +82,8 @@ class TestOneBroker:
         assert ("failed_conditions" in report) == ("FAILED (--fail-on)" in output) == (code == 3)
 
 
-@pytest.mark.parametrize(("condition", "message"), [("slow", "use unsustainable"), ("p98:1ms", "use p50"), ("p99:1ms", "needs a fixed --rate")])
+@pytest.mark.parametrize(
+    ("condition", "message"), [("slow", "use unsustainable"), ("p98:1ms", "use p50"), ("p99:1ms", "needs a fixed --rate")]
+)
 def test_a_condition_that_cannot_be_checked_is_refused_before_the_run(binary, condition, message):
     assert message in run(f"{binary}-perf", "run", "--rate", "max", "--fail-on", condition, "-b", "127.0.0.1:1", code=2)

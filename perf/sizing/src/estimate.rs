@@ -350,11 +350,15 @@ impl Estimate {
         (self.chosen_brokers.value > 1).then(|| format!("{brokers}{rack}"))
     }
 
+    pub(crate) fn rebuild_warning(&self) -> Option<String> {
+        let warning = rebuild::warning(&self.demand, &self.broker, &self.rebuild);
+        warning.filter(|_| self.answer.problem.is_none())
+    }
+
     fn add_remarks(&mut self, spread: &Spread, measured: &Measured) {
         let (demand, broker) = (&self.demand, &self.broker);
         let mut found = measured.first_warnings.clone();
-        let works = self.answer.problem.is_none();
-        found.extend(rebuild::warning(demand, broker, &self.rebuild).filter(|_| works));
+        found.extend(self.rebuild_warning());
         if let (Some(size), Some(_), None) = (
             &measured.disk_bytes,
             self.answer.solved.disk_bytes,

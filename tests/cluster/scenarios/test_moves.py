@@ -182,7 +182,7 @@ def remove_the_first(cluster):
     cluster.run("cluster", "voter", "add", 4)
     cluster.run("cluster", "voter", "remove", 1)
     cluster.end(1, signal.SIGTERM)
-    with SchemaWire(cluster.clients[2]) as wire:
+    with SchemaWire(cluster.brokers[2].bootstrap) as wire:
         assert wire.ask("UnregisterBroker", {"BrokerId": 1})["ErrorCode"] == 0, "a clean stop needs no wait"
     until("broker 1 is gone", lambda: cluster.all_report("brokers", 3))
 

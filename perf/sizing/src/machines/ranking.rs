@@ -10,7 +10,6 @@ use super::machine::Machine;
 use crate::defaults::{HOURS_PER_MONTH, SECONDS_PER_MONTH};
 use crate::estimate::Estimate;
 use crate::notation::{bytes, count};
-use crate::rebuild;
 use crate::resource::Resource;
 use crate::source::Source;
 use crate::tiering::Tiering;
@@ -203,7 +202,7 @@ impl Ranking {
             }
             // A cheap volume is often slow to rebuild, so that warning goes before those of the
             // list.
-            let of_rebuild = rebuild::warning(&cheapest.estimate);
+            let of_rebuild = cheapest.estimate.rebuild_warning();
             let others = cheapest.estimate.answer.warnings.iter();
             self.warnings.extend(
                 others

@@ -118,7 +118,7 @@ impl Part {
             part.warnings.push(warning.to_owned());
         }
         // The reference estimate has its own line for a rebuild, and takes no deadline.
-        let of_rebuild = crate::rebuild::warning(&estimate);
+        let of_rebuild = estimate.rebuild_warning();
         let others = |all: &[String]| {
             Vec::from_iter(
                 all.iter()

@@ -99,7 +99,9 @@ impl Run<'_> {
             dropped_replicas: followers
                 .missing
                 .map_or(0, |(before, after)| after.dropped_since(before)),
-            missing_replicas: followers.missing.map_or(0, |(before, _)| before.total()),
+            missing_replicas: followers
+                .missing
+                .map_or(0, |(before, after)| after.absent_since(before)),
         });
         let held_back = replication.as_ref().map(|replication| &replication.backlog);
         let held_back = held_back.filter(|backlog| backlog.growth().is_some());
@@ -205,10 +207,10 @@ impl Run<'_> {
         let has_levels = replication.is_some_and(|seen| seen.backlog.levels.len() > 1);
         match followers.map(|followers| followers.missing) {
             Some(None) => unseen.push("the followers, because no broker responded".to_owned()),
-            Some(Some((before, _))) if before.total() > 0 => {
-                let replicas = counted(before.total(), "replica");
+            Some(Some((before, after))) if after.absent_since(before) > 0 => {
+                let replicas = counted(after.absent_since(before), "replica");
                 unseen.push(format!(
-                    "{replicas} already stopped or out of sync before the step"
+                    "{replicas} on stopped brokers, or already out of sync before the step"
                 ));
             }
             Some(Some(_)) if self.acks_before_followers() && !has_levels => {

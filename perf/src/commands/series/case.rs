@@ -150,7 +150,10 @@ impl Case {
             }
             Subcommand::Local => {
                 let checked = self.local_arguments(&[])?.check();
-                checked.map_err(|source| SeriesError::Local { case, source })
+                checked.map_err(|source| SeriesError::Local {
+                    case,
+                    source: Box::new(source),
+                })
             }
         }
     }

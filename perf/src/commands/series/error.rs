@@ -37,7 +37,10 @@ pub enum SeriesError {
     #[error("case '{case}': {source}")]
     Plan { case: String, source: PlanError },
     #[error("case '{case}': {source}")]
-    Local { case: String, source: LocalError },
+    Local {
+        case: String,
+        source: Box<LocalError>,
+    },
     #[error(transparent)]
     Sweep(#[from] SweepError),
     #[error("case '{case}' must not set {flag}: versus sets it for each run")]

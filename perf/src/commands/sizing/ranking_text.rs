@@ -43,7 +43,7 @@ pub fn text(ranking: &Ranking, columns: Columns) -> String {
         .filter_map(|ranked| Some(vec![format!("  {}", ranked.name), volume(ranked.volume?)]));
     let volumes: Vec<_> = volumes.collect();
     if !volumes.is_empty() {
-        let table = columns.table(&[Column::Name, Column::Prose], volumes.into_iter());
+        let table = columns.table(&[Column::Name, Column::Prose], volumes);
         parts.push(format!("Volume of each broker, sized to the load\n{table}"));
     }
     let unsuitable = ranking

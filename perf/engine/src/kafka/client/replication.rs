@@ -27,8 +27,10 @@ pub struct MissingReplicas {
 }
 
 impl MissingReplicas {
-    pub fn total(self) -> u64 {
-        self.out_of_sync + self.stopped
+    /// How many were missing for another reason than the load: already before it, or because
+    /// their broker has stopped since.
+    pub fn absent_since(self, before: Self) -> u64 {
+        before.out_of_sync + before.stopped.max(self.stopped)
     }
 
     /// How many have fallen behind. Those of a broker that has stopped or returned do not count.
@@ -83,7 +85,8 @@ impl ReplicationProbe {
             let replicas = partition.replica_nodes.iter();
             replicas.filter(|id| !partition.isr_nodes.contains(id))
         });
-        let (out_of_sync, stopped): (Vec<_>, Vec<_>) = missing.partition(|id| is_running(id));
+        let (out_of_sync, stopped): (Vec<&BrokerId>, Vec<_>) =
+            missing.partition(|id| is_running(id));
         Some(ReplicationReading {
             missing: MissingReplicas {
                 out_of_sync: out_of_sync.len() as u64,

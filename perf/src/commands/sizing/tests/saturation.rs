@@ -281,7 +281,7 @@ fn a_run_that_fell_behind_and_shows_no_lasting_rate_is_refused() {
     let mut report = with_idle_broker(offered(66.0, 66.0));
     let reason = json!({"kind": "replication_behind", "text": "1 replica left the ISR"});
     report["steps"][0]["sustainability"] = json!({"sustainable": false, "reasons": [reason]});
-    let error = try_from(&report, LOAD).err().expect("a refusal");
+    let error = try_from(&report, LOAD).expect_err("a refusal");
     assert!(error.to_string().contains("left the ISR"), "{error}");
 }
 

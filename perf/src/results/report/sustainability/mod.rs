@@ -53,7 +53,7 @@ pub struct Sustainability {
     /// Describes the quota, if the brokers throttled the load. Such a load can be sustainable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttled_by: Option<String>,
-    /// The replicas that were stopped or out of sync before the step.
+    /// The replicas that were on stopped brokers, or out of sync before the step.
     pub missing_replicas: u64,
     /// What the step could not show, and the verdict therefore leaves out.
     pub unseen: Vec<String>,

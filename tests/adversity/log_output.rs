@@ -65,9 +65,12 @@ fn a_broker_works_after_the_reader_of_its_log_has_exited() {
     let (pipe, redirection) = pipe_in(directory.path(), 0);
     let broker = start_with_stderr(&redirection, &directory.path().join("data"));
     BufReader::new(pipe).read_line(&mut String::new()).unwrap();
-    // A shard logs the connection that it closes.
-    broker.client().send(&[0xff; 8]);
-    expect_dropped_lines(&broker);
+    // A shard logs the connection that it closes. One line may not be enough: a process that
+    // another test is just starting holds the pipe open until its `exec`.
+    until("lines are dropped", || {
+        broker.client().send(&[0xff; 8]);
+        broker.metric_sum(DROPPED, "") > 0.0
+    });
     expect_to_store_records(&broker);
     broker.stop();
 }

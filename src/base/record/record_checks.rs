@@ -78,12 +78,12 @@ impl RecordChecks {
         let timestamp = self.base_timestamp.0.checked_add(timestamp_delta);
         let timestamp = timestamp.map(TimestampMs);
         let timestamp = timestamp.ok_or_else(|| self.refused(RecordProblem::Timestamp))?;
-        if self.rules.is_compacted && !has_key {
-            self.reject(None);
-        } else if self.rules.timestamp_type == TimestampType::CreateTime
+        if self.rules.timestamp_type == TimestampType::CreateTime
             && let Err(error) = check_timestamp(timestamp, Some(index), &self.rules, self.now)
         {
             self.reject(Some(error));
+        } else if self.rules.is_compacted && !has_key {
+            self.reject(None);
         }
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.next_index += 1;

@@ -253,11 +253,7 @@ impl Checker {
                 }
                 let passed = match validation.step(step_bytes) {
                     Ok(passed) => passed,
-                    Err(first @ InvalidBatch::Timestamp { .. }) => {
-                        let (first, indexes) = (Box::new(first), rejected_records(validation));
-                        return Err(PartitionError::InvalidTimestamps { first, indexes });
-                    }
-                    Err(invalid) => return Err(PartitionError::InvalidBatch(invalid)),
+                    Err(invalid) => return Err(refusal(invalid, rejected_records(validation))),
                 };
                 if let Some(valid) = passed {
                     return Ok((valid, validation.plain_bytes()));
@@ -274,6 +270,17 @@ impl Checker {
             drop(validation);
             slot = Some(self.slots.acquire(1).await);
         }
+    }
+}
+
+/// `InvalidBatch::Timestamp` has room for only one of the `rejected` records.
+fn refusal(invalid: InvalidBatch, rejected: Vec<i32>) -> PartitionError {
+    if rejected.len() <= 1 {
+        return PartitionError::InvalidBatch(invalid);
+    }
+    PartitionError::InvalidTimestamps {
+        first: Box::new(invalid),
+        indexes: rejected,
     }
 }
 

@@ -332,7 +332,11 @@ impl MachineList {
         let mark = if has_thousands { mark.or_point() } else { mark };
         let value = mark.read(number.digits)?;
         // Reject unknown words, excessive prices and negative prices. Accounting formats write a negative amount in parentheses.
-        let provisioned = unit.provisioned(header.field, value, &others);
+        let provisioned = match header.field {
+            Field::ThroughputPrice => unit.of_throughput(value, &others),
+            Field::IopsPrice => unit.of_iops(value, &others),
+            _ => None,
+        };
         if !others.is_empty() && provisioned.is_none()
             || number.before.contains(['-', '−', '('])
             || value > PRICE_MAX

@@ -2,7 +2,6 @@
 
 use corelog_perf_engine::input::quantity;
 
-use super::field::Field;
 use super::number::{self, DecimalMark};
 use crate::defaults::HOURS_PER_MONTH;
 
@@ -72,19 +71,22 @@ impl PriceUnit {
         (unit, others)
     }
 
-    /// Converts a price of provisioned throughput or IOPS to that of a MB/s or an IOPS for a month.
-    /// None if the unit or its `other` words are not those of `field`.
-    pub fn provisioned(&self, field: Field, value: f64, others: &[String]) -> Option<f64> {
-        let (words, per_unit): (&[&str], _) = match (field, self.bytes) {
-            (Field::ThroughputPrice, bytes) => (
-                &["s", "sec", "second", "mbps"],
-                bytes.map_or(1.0, |bytes| 1e6 / bytes as f64),
-            ),
-            (Field::IopsPrice, None) => (&["iops"], 1.0),
-            _ => return None,
-        };
-        let is_known = others.iter().all(|word| words.contains(&word.as_str()));
-        is_known.then(|| value * per_unit * self.periods_per_month.unwrap_or(1.0))
+    /// Converts a price of provisioned throughput to that of a MB/s for a month. None if the unit
+    /// has `others` words that do not belong to a throughput.
+    pub fn of_throughput(&self, value: f64, others: &[String]) -> Option<f64> {
+        let per_mb = self.bytes.map_or(1.0, |bytes| 1e6 / bytes as f64);
+        self.monthly(value * per_mb, others, &["s", "sec", "second", "mbps"])
+    }
+
+    /// Like `of_throughput`, for one IOPS.
+    pub fn of_iops(&self, value: f64, others: &[String]) -> Option<f64> {
+        let monthly = self.monthly(value, others, &["iops"]);
+        monthly.filter(|_| self.bytes.is_none())
+    }
+
+    fn monthly(&self, value: f64, others: &[String], known: &[&str]) -> Option<f64> {
+        let is_known = others.iter().all(|word| known.contains(&word.as_str()));
+        is_known.then(|| value * self.periods_per_month.unwrap_or(1.0))
     }
 
     /// Completes a cell's price unit: if it lacks a currency, period or data size, takes that from `header`, the unit in the column's header.
@@ -155,21 +157,24 @@ pub fn price_per_gb(text: &str) -> Result<PricePerGb, String> {
 }
 
 pub fn throughput_price(text: &str) -> Result<ProvisionedPrice, String> {
-    provisioned_price(Field::ThroughputPrice, text).ok_or_else(|| {
+    provisioned_price(PriceUnit::of_throughput, text).ok_or_else(|| {
         format!("'{text}' is not a monthly price per MB/s; use a value such as 0.04")
     })
 }
 
 pub fn iops_price(text: &str) -> Result<ProvisionedPrice, String> {
-    provisioned_price(Field::IopsPrice, text).ok_or_else(|| {
+    provisioned_price(PriceUnit::of_iops, text).ok_or_else(|| {
         format!("'{text}' is not a monthly price per IOPS; use a value such as 0.005")
     })
 }
 
-fn provisioned_price(field: Field, text: &str) -> Option<ProvisionedPrice> {
+fn provisioned_price(
+    monthly: fn(&PriceUnit, f64, &[String]) -> Option<f64>,
+    text: &str,
+) -> Option<ProvisionedPrice> {
     let (value, unit, others) = split_flag(text)?;
     Some(ProvisionedPrice {
-        per_month: unit.provisioned(field, value, &others)?,
+        per_month: monthly(&unit, value, &others)?,
         currency: unit.currency,
     })
 }

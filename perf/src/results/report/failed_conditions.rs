@@ -107,7 +107,7 @@ fn exceeded(
 
 #[cfg(test)]
 mod tests {
-    use crate::results::report::{Reason, ReasonKind, Report, sample};
+    use crate::results::report::{ReadKind, ReadReport, Reason, ReasonKind, Report, sample};
 
     /// The sample has steps at `max` (100 MB/s), 10 and 20 MB/s, each with a p99 of 9.9 ms.
     fn failed(condition: &str, change: fn(&mut Report)) -> Vec<String> {
@@ -134,8 +134,19 @@ mod tests {
     #[test]
     fn a_run_that_only_reads_can_pass_errors() {
         let only_read: fn(&mut Report) = |report| {
-            assert!(!report.reads.is_empty());
-            report.steps.clear();
+            let step = report.steps.drain(..).next().expect("a step");
+            report.reads.push(ReadReport {
+                kind: ReadKind::Replay,
+                seconds: 1.0,
+                records: 1,
+                mb_per_s: 1.0,
+                fetches: 1,
+                reached_end: true,
+                failure: None,
+                replay: None,
+                cpu: step.cpu,
+                network: step.network,
+            });
         };
         assert!(failed("errors", only_read).is_empty());
         assert_eq!(failed("unsustainable", only_read).len(), 1);

@@ -8,6 +8,7 @@ use crate::options::Kind;
 /// Seeds that once failed, each with the bug that it found. A seed's events change with the code, so the real guard against each broker bug is a
 /// planted fault or a dedicated test.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
+    (108_050_326, "a short read counted as a bad sector"),
     (
         2,
         "a replayed segment with write caching was taken for sealed",
@@ -122,6 +123,10 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
     (
         107_050_630,
         "a shard started a task for each other shard without yielding",
+    ),
+    (
+        108_050_273,
+        "the checker blamed a disk for a replica that a reassignment had removed",
     ),
 ];
 

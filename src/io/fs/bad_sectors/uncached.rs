@@ -42,8 +42,13 @@ impl Uncached {
     pub fn read(&self, out: &mut [u8], position: u64) -> io::Result<()> {
         let left_bytes = self.size_bytes.saturating_sub(position);
         let stored_bytes = left_bytes.min(out.len() as u64) as usize;
-        if stored_bytes > 0 && self.file.read_once_at(out, position)? < stored_bytes {
-            return Err(io::Error::from_raw_os_error(libc::EIO));
+        // A short read is no damage. If it ended at a bad sector, the next read fails.
+        let mut done = 0;
+        while done < stored_bytes {
+            match (self.file).read_once_at(&mut out[done..], position + done as u64)? {
+                0 => return Err(io::Error::from_raw_os_error(libc::EIO)),
+                read_bytes => done += read_bytes,
+            }
         }
         out[stored_bytes..].fill(0);
         Ok(())

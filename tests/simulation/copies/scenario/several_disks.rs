@@ -197,7 +197,10 @@ impl Scenario {
             unaffected.retain(|topic| is_elsewhere(stage, *topic));
             let has_suffered = |topic: &&Topic| {
                 let state = load.state(**topic);
-                !state.isr.contains(&node) || led.contains(topic) && state.leader != Some(node)
+                let has_left =
+                    !state.isr.contains(&node) || led.contains(topic) && state.leader != Some(node);
+                // A reassignment can remove the replica before its directory is deleted.
+                has_left && state.replicas.contains(&node)
             };
             if !load.image().nodes().serves(node) {
                 stage.world.fail(format!("one disk fences broker {node}"));

@@ -28,7 +28,7 @@ pub fn of_create_topic(error: &CreateTopicError) -> ResponseError {
             ResponseError::InvalidTopicException
         }
         // Kafka returns this code to every client, regardless of its ACLs.
-        CreateTopicError::ClusterMetadata => ResponseError::TopicAuthorizationFailed,
+        CreateTopicError::ClusterMetadata => ResponseError::InvalidRequest,
         CreateTopicError::Exists(_) => ResponseError::TopicAlreadyExists,
         CreateTopicError::Twice(_) => ResponseError::InvalidRequest,
         CreateTopicError::Layout(error) => of_layout(error),

@@ -76,6 +76,8 @@ pub struct FetchBudget {
     pub demand: Demand,
     /// The fetch takes no further batch once it has this many records.
     pub wanted_count: usize,
+    /// The client's BatchSize: a range of acquired offsets ends with the batch that brings it to this many records.
+    pub range_count: usize,
     /// The bytes that the response may still take. The first batch of a fetch may exceed them.
     pub left_bytes: usize,
 }

@@ -347,6 +347,12 @@ class BothBrokers:
             assert sorted(held) == [(partition, offset) for partition in partitions for offset in range(3)]
             assert not member.acknowledge((0, 2, ACCEPT), partitions=partitions)
 
+    def test_an_acquired_range_ends_with_the_batch_that_reaches_the_batch_size(self, queue, holder):
+        for count in (1, 1, 3, 1):
+            queue.append(count)
+        (runs,) = values_of(holder.fetch(BatchSize=2), "AcquiredRecords")
+        assert [(run["FirstOffset"], run["LastOffset"]) for run in runs] == [(10, 11), (12, 14), (15, 15)]
+
     def test_a_fetch_gets_one_batch_whatever_its_byte_limits(self, queue, holder):
         for _ in range(2):
             queue.append(1, value=b"x" * 50_000)

@@ -31,7 +31,7 @@ pub async fn handle(
     request: DescribeQuorumRequest,
     version: i16,
 ) -> DescribeQuorumResponse {
-    let mut response = DescribeQuorumResponse::default().with_error_message(None);
+    let mut response = DescribeQuorumResponse::default();
     let asked = request.topics.iter().flat_map(|topic| {
         topic
             .partitions
@@ -124,7 +124,7 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
                 .collect(),
         );
     match leader {
-        Some(_) => log.with_error_message(None),
+        Some(_) => log,
         None => log
             .with_error_code(ResponseError::NotLeaderOrFollower.code())
             .with_error_message(message(

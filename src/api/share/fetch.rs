@@ -195,6 +195,10 @@ fn limits_of(
     Ok(Limits {
         record_count,
         is_strict: mode == RECORD_LIMIT,
+        range_count: match request.batch_size {
+            size @ 1.. => size as usize,
+            _ => usize::MAX,
+        },
         min_bytes: min_bytes.min(max_bytes) as u64,
         max_bytes,
         max_wait: Duration::from_millis(max_wait_ms as u64),

@@ -39,6 +39,7 @@ pub struct Limits {
     pub record_count: usize,
     /// Whether `record_count` is a hard limit (the acquire mode `record_limit`). If not, the fetch may exceed it to finish a batch.
     pub is_strict: bool,
+    pub range_count: usize,
     pub min_bytes: u64,
     pub max_bytes: usize,
     pub max_wait: Duration,
@@ -160,6 +161,7 @@ impl RecordWait<'_> {
         let Limits {
             record_count,
             is_strict,
+            range_count,
             max_bytes,
             ..
         } = self.limits;
@@ -175,6 +177,7 @@ impl RecordWait<'_> {
             FetchBudget {
                 demand,
                 wanted_count: record_count,
+                range_count,
                 left_bytes,
             },
             false,

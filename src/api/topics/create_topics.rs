@@ -315,10 +315,7 @@ mod tests {
                 topic("a").with_configs(vec![config("retention.ms", "1").with_value(None)]),
                 ResponseError::InvalidConfig,
             ),
-            (
-                topic("__cluster_metadata"),
-                ResponseError::TopicAuthorizationFailed,
-            ),
+            (topic("__cluster_metadata"), ResponseError::InvalidRequest),
             (
                 topic("a").with_assignments(vec![assignment(0, 9)]),
                 ResponseError::InvalidReplicaAssignment,

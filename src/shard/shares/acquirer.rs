@@ -164,13 +164,22 @@ impl<'a> Acquirer<'a> {
                 SHARE_WINDOW_OFFSETS_MAX
             };
             let mut demand = Demand { count, count_max };
+            let is_range_full = acquired.last().is_some_and(|last| {
+                last.offsets.end.since(last.offsets.start) as usize >= budget.range_count
+            });
+            let mut separate = Vec::new();
             window.acquire(
                 offsets.clone(),
                 lock,
                 (slot_count_max, rules.delivery_count_max),
                 &mut demand,
-                acquired,
+                if is_range_full {
+                    &mut separate
+                } else {
+                    acquired
+                },
             );
+            acquired.append(&mut separate);
             budget.demand.count = demand.count;
             if demand.count_max < count_max {
                 budget.demand.count_max = demand.count_max;

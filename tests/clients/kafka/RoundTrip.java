@@ -272,7 +272,17 @@ public final class RoundTrip {
         }
     }
 
+    private void awaitEnd(KafkaConsumer<byte[], byte[]> consumer, TopicPartition place, long end) throws Exception {
+        long deadline = System.nanoTime() + TIMEOUT.toNanos();
+        while (consumer.endOffsets(List.of(place), TIMEOUT).get(place) < end) {
+            expect(System.nanoTime() < deadline, true, place + " reaches offset " + end + " in time");
+            Thread.sleep(50);
+        }
+    }
+
     private void weakerAcks(String topic) throws Exception {
+        TopicPartition place = new TopicPartition(topic, 0);
+        long end = 0;
         for (String acks : List.of("0", "1")) {
             Map<String, Object> settings = Map.of("acks", acks, "enable.idempotence", false);
             try (KafkaProducer<byte[], byte[]> producer = producer(settings)) {
@@ -280,9 +290,13 @@ public final class RoundTrip {
                     producer.send(new ProducerRecord<>(topic, 0, null, (acks + "/" + number).getBytes()));
                 }
             }
+            // With acks=0 a producer closes before its records are appended, so the next producer could overtake it.
+            end += 50;
+            try (KafkaConsumer<byte[], byte[]> consumer = consumer()) {
+                awaitEnd(consumer, place, end);
+            }
         }
         try (KafkaConsumer<byte[], byte[]> consumer = consumer()) {
-            TopicPartition place = new TopicPartition(topic, 0);
             consumer.assign(List.of(place));
             consumer.seek(place, 0);
             List<String> want = new ArrayList<>();
@@ -329,6 +343,8 @@ public final class RoundTrip {
         try (KafkaConsumer<byte[], byte[]> consumer = consumer("read_committed")) {
             consumer.assign(List.of(place));
             consumer.seek(place, 0);
+            // A commit is acknowledged before its marker is written.
+            awaitEnd(consumer, place, 4);
             expect(readToEnd(consumer, List.of(place)).get(0).offset(), 2L, "offset of the first record");
         }
     }

@@ -235,6 +235,7 @@ def weaker_acks(suite, admin):
         for number in range(100):
             producer.produce(topic, value=f"acks={acks} {number}".encode(), partition=0)
         expect(producer.flush(TIMEOUT_S), 0, "records left")
+        eventually(lambda: len(read(suite, topic, 0, 1)) >= 100 * (acks + 1))
     want = [f"acks={acks} {number}".encode() for acks in (0, 1) for number in range(100)]
     expect(count, 1, "partitions of a topic that was created by its first use")
     eventually(lambda: [r.value for r in read(suite, topic, 0, 1)] == want)

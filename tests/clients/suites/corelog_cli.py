@@ -118,6 +118,7 @@ def records(suite):
         corelog(suite, "topic", "create", name, "--partitions", "2")
         for acks in ("0", "1"):
             corelog(suite, "produce", name, "--acks", acks, "--partition", "1", stdin=f"acks {acks}\n")
+            wait_for(lambda: as_json(suite, "topic", "describe", name)[0]["partitions"][1]["end_offset"] > int(acks))
         corelog(suite, "produce", name, "-p", "1", "-k", "=", "--null-marker", "NULL", stdin="gone=NULL\n")
         wait_for(lambda: as_json(suite, "topic", "describe", name)[0]["partitions"][1]["end_offset"] == 3)
         read = as_lines(suite, "consume", name, "--until-end", "--json")

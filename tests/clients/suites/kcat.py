@@ -10,6 +10,7 @@ import re
 import subprocess
 
 from harness.client import CODECS, TIMEOUT_S, ClientSuite, Mismatch, Record, arguments, expect, expect_same
+from harness.local_cluster import until
 
 KEY_END = b"<|key|>"
 RECORD_END = b"<|end|>\n"
@@ -49,8 +50,9 @@ def run(suite):
         again = consume(suite, suite.topic("none"), str(len(records("none"))))
         expect([r.value for r in again], [r.value for r in records("none")], "values")
     with suite.check("acks=0, 1 and all"):
-        for acks in ("0", "1", "all"):
+        for offset, acks in enumerate(("0", "1", "all")):
             kcat(suite, "-P", "-t", suite.topic("acks"), "-p", "0", "-X", f"acks={acks}", stdin=f"acks {acks}".encode())
+            until("the record is appended", lambda: query(suite, suite.topic("acks"), -1) > offset)
         got = kcat(suite, "-C", "-t", suite.topic("acks"), "-o", "beginning", "-e", "-q")
         expect(got, b"acks 0\nacks 1\nacks all\n", "what is read")
     with suite.check("tombstones: -Z sends empty values as null"):

@@ -231,9 +231,10 @@ def dump_log(suite):
             folder = pathlib.Path(data_dir, f"{suite.topic(codec)}-0")
             logs = sorted(folder.glob("*.log"))[:-1]
             expect(len(logs) >= 2, True, f"{len(logs)} sealed segments in {folder}")
+            indexes = [log.with_suffix(suffix) for log in logs for suffix in (".index", ".timeindex")]
+            wait_for(lambda: all(path.exists() and path.stat().st_size > 0 for path in indexes))
             dump = tool(suite, "DumpLogSegments", "--deep-iteration", "--files", ",".join(map(str, logs)))
             check_dump(dump, logs, codec)
-            indexes = [log.with_suffix(suffix) for log in logs for suffix in (".index", ".timeindex")]
             files = ",".join(map(str, indexes))
             check_complaints(tool(suite, "DumpLogSegments", "--index-sanity-check", "--files", files))
             dump = tool(suite, "DumpLogSegments", "--verify-index-only", "--files", files)

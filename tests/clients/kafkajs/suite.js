@@ -49,7 +49,14 @@ const records = corpus.records.map(r => ({
 const inPartition = partition => records.filter(r => r.partition === partition)
 const topicOf = name => `${prefix}-${name}`
 
-const kafka = new Kafka({ clientId: 'suite', brokers: [bootstrap], logLevel: logLevel.NOTHING, retry: { retries: 3 } })
+const kafka = new Kafka({
+  clientId: 'suite',
+  brokers: [bootstrap],
+  logLevel: logLevel.NOTHING,
+  connectionTimeout: TIMEOUT_MS,
+  // The backoff doubles from 300 ms, so the retries last about as long as TIMEOUT_MS.
+  retry: { retries: 8 },
+})
 const createCluster = Object.getOwnPropertySymbols(kafka).find(s => s.description === 'private:Kafka:createCluster')
 
 async function main() {

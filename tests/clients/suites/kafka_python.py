@@ -12,6 +12,7 @@ from kafka.errors import InvalidTopicError, TopicAlreadyExistsError
 from harness.client import CODECS, TIMEOUT_S, ClientSuite, Mismatch, Record, arguments, expect, expect_same
 
 IS_OLD = kafka.__version__.startswith("2.0.")
+VERSION_TIMEOUT = {"api_version_auto_timeout_ms": TIMEOUT_S * 1000} if IS_OLD else {}
 
 
 def run(suite):
@@ -23,7 +24,7 @@ def run(suite):
         )
         for r in suite.records
     ]
-    admin = KafkaAdminClient(bootstrap_servers=suite.bootstrap)
+    admin = KafkaAdminClient(bootstrap_servers=suite.bootstrap, **VERSION_TIMEOUT)
     with suite.check("the broker's version is inferred"):
         inferred = consumer_of(suite).config["api_version"]
         expect(inferred >= (2, 1), True, f"{inferred} is new enough for zstd and headers")
@@ -93,6 +94,7 @@ def produce(suite, codec):
         acks="all",
         compression_type=None if codec == "none" else codec,
         linger_ms=20,
+        **VERSION_TIMEOUT,
         **settings,
     )
     futures = [
@@ -144,6 +146,7 @@ def consumer_of(suite, **more):
         enable_auto_commit=False,
         auto_offset_reset="none",
         fetch_max_wait_ms=20,
+        **VERSION_TIMEOUT,
         **more,
     )
 

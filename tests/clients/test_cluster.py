@@ -17,6 +17,7 @@ from confluent_kafka.admin import AdminClient
 from harness import admin
 from harness.local_cluster import LocalCluster, run, until
 from harness.ports import reserve
+from harness.replicated import states
 from testkit import librdkafka
 from testkit.cluster import QUIET, corelog, expect_consumed, has, produce, tool
 
@@ -40,6 +41,16 @@ def refusal_of(cluster, topics):
 
 def voters(cluster):
     return [it["id"] for it in cluster.describe()["nodes"] if it["voter"]]
+
+
+def await_leaders(cluster, topic, expected):
+    for address in cluster.clients.values():
+        until(f"{address} knows the leaders of {topic}", lambda: [state.leader for state in states(address, topic)] == expected)
+
+
+def change_voter(cluster, bootstrap, verb, node):
+    command = [cluster.binary, "cluster", "voter", verb, str(node), "-b", bootstrap]
+    until(f"voter {verb} {node} succeeds", lambda: subprocess.run(command, capture_output=True).returncode == 0)
 
 
 @functools.cache
@@ -98,14 +109,16 @@ class TestThreeBrokers:
 
     def test_kafkas_tools_change_topics_and_settings(self, cluster):
         tool(cluster, 2, "TopicCommand", "--create", "--topic", "by-hand", "--replica-assignment", "3,3,1")
+        await_leaders(cluster, "by-hand", [3, 3, 1])
         tool(cluster, 3, "TopicCommand", "--alter", "--topic", "by-hand", "--partitions", "4")
+        await_leaders(cluster, "by-hand", [3, 3, 1, 2])
         assert re.findall(r"Leader: (\d)", tool(cluster, 1, "TopicCommand", "--describe", "--topic", "by-hand")) == list("3312")
-        assert [it.name for it in cluster.path(1, "data").glob("by-hand-*")] == ["by-hand-2"]
+        assert until("the directory exists", lambda: [it.name for it in cluster.path(1, "data").glob("by-hand-*")]) == ["by-hand-2"]
         has(tool(cluster, 1, "TopicCommand", "--create", "--topic", "four", "--replication-factor", "4", code=1), "has 3 brokers")
         for kind, name, setting in (("topics", "by-hand", "retention.ms=123456"), ("brokers", "3", "message.max.bytes=2000000")):
             entity = "--entity-type", kind, "--entity-name", name
             tool(cluster, 1, "ConfigCommand", *entity, "--alter", "--add-config", setting)
-            has(tool(cluster, 2, "ConfigCommand", *entity, "--describe"), setting)
+            until(f"{setting} is described", lambda: setting in tool(cluster, 2, "ConfigCommand", *entity, "--describe"))
 
     def test_groups_have_their_coordinators_on_all_brokers(self, cluster):
         values, groups = produce(cluster, "at-1", range(6), "a"), [f"group-{it}" for it in range(6)]
@@ -124,8 +137,8 @@ class TestThreeBrokers:
             values, epoch_before = produce(cluster, "at-2", range(6), "before"), cluster.metric(other, epoch)
             cluster.script("kill", victim)
             corelog(cluster, other, "topic", "create", f"without-{victim}")
-            until("it is fenced", lambda: leaders(cluster, other, "at-2").count(-1) == 2)
-            values += produce(cluster, "at-2", [at for at, it in enumerate(leaders(cluster, other, "at-2")) if it > 0], "meanwhile")
+            left = until("it is fenced", lambda: (found := leaders(cluster, other, "at-2")).count(-1) == 2 and found)
+            values += produce(cluster, "at-2", [at for at, it in enumerate(left) if it > 0], "meanwhile")
             cluster.script("restart", victim)
             assert cluster.metric(victim, epoch) > epoch_before
             has(cluster.page(victim, "/api/brokers"), f'"last_shutdown":"killed","rack":"rack-{victim}"')
@@ -140,8 +153,7 @@ class TestThreeBrokers:
 
     def test_a_broker_without_a_controller_serves_its_partitions_and_says_how_old_its_image_is(self, cluster):
         cluster.script("restart", 1)
-        until("it leads again", lambda: 1 in leaders(cluster, 1, "at-3"))
-        own = leaders(cluster, 1, "at-3").index(1)
+        own = until("it leads again", lambda: 1 in (found := leaders(cluster, 1, "at-3")) and found).index(1)
         for node in (2, 3):
             cluster.script("kill", node)
         until("the image is old", lambda: cluster.metric(1, "image_age_seconds") > 2)
@@ -182,13 +194,12 @@ class TestThreeBrokers:
     def test_voters_are_added_and_removed(self, cluster):
         has(corelog(cluster, 1, "cluster", "voter", "add", 4, code=1), "not in the cluster")
         with running(stranger(cluster, "fourth", 4, "process.roles=controller")):
-            corelog(cluster, 1, "cluster", "voter", "add", 4)
+            change_voter(cluster, cluster.clients[1], "add", 4)
             assert voters(cluster) == [1, 2, 3, 4]
             controller = cluster.await_whole()
-            remove = [cluster.binary, "cluster", "voter", "remove", str(controller), "-b", cluster.bootstrap]
-            until("it is removed", lambda: subprocess.run(remove, capture_output=True).returncode == 0)
+            change_voter(cluster, cluster.bootstrap, "remove", controller)
             until("another one leads", lambda: cluster.describe()["controller"] not in (None, controller))
-            corelog(cluster, 2, "cluster", "voter", "add", controller)
+            change_voter(cluster, cluster.clients[2], "add", controller)
             directory = cluster.describe()["nodes"][3]["directory_id"]
             tool(cluster, 3, "MetadataQuorumCommand", "remove-controller", "--controller-id", 4, "--controller-directory-id", directory)
         until("another one leads", lambda: cluster.describe()["controller"] not in (None, 4))
@@ -213,7 +224,7 @@ class TestThreeBrokers:
             copy = shutil.copytree(grown.path(1, "data"), grown.path(1, "copy"))
             grown.script("restart", 1)
             for node in (2, 3):
-                corelog(grown, 1, "cluster", "voter", "add", node)
+                change_voter(grown, grown.clients[1], "add", node)
             grown.script("stop", 1)
             has(run(grown.binary, "broker", "--config", grown.path(1, "server.properties"), "--data", copy, code=1), "outdated copy")
             self.test_the_voter_with_the_lowest_id_loses_its_disk_and_is_replaced(grown)

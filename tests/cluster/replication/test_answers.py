@@ -66,6 +66,7 @@ class TestAnswers:
                 until(f"{name} shows it", lambda: cluster.of_shards(1, name) > 0)
             cluster.script("kill", 2)
             assert p0.produced(wire.receive())[0] == NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        p0.await_isr(1)
         has(tool(cluster, 1, "TopicCommand", "--describe", "--topic", p0.topic), r"Isr: 1\s+Elr: 2\s")
         until("the page shows it", lambda: "<dt>under-replicated</dt><dd>0<" not in cluster.page(1, "/node"))
         has(cluster.page(1, "/node"), r"<dt>under-replicated</dt><dd>[1-9]")

@@ -98,7 +98,7 @@ class TestDamage:
             cluster.script("restart", node)
         expect_row(given_up, "ac", "ac", "ac")
         expect_row(deleted, "aXc", "a", "a")
-        assert deleted.delete_before(1, 2) == 0
+        until("the damage is deleted", lambda: deleted.delete_before(1, 2) == 0)
         assert deleted.await_isr(1, 2, 3) == 1
         expect_row(deleted, "aXc", "c", "c")
 

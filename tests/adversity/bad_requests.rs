@@ -175,6 +175,7 @@ fn greetings_of_other_protocols_are_closed_with_few_lines_in_the_log() {
         }
     }
     expect_others_are_served(&broker, &mut bystander);
+    broker.await_log("connection closed");
     let log = broker.log();
     let lines = log
         .lines()

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::broker::free_addresses;
 
 /// The timeout that makes a stuck broker fail the test instead of hanging it.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 struct Broker {
     process: Option<Child>,

@@ -81,9 +81,9 @@ fn produce_is_refused_at_the_disk_watermark_until_retention_frees_space() {
     let refusal = produce_until_refused(&mut client, "t");
     let message = refusal.error_message.expect("a reason").to_string();
     assert!(message.contains("log.dirs.high.watermark"), "{message}");
+    await_guard_level(&broker, 1.0);
     let used = broker.metric_sum("corelog_log_directory_used_ratio", "");
     assert!((0.6..0.9).contains(&used), "{used} of the disk is used");
-    assert_eq!(broker.metric_sum("corelog_disk_guard_level", ""), 1.0);
     assert_eq!(broker.metric_sum("corelog_seconds_until_full", ""), 0.0);
     assert!(broker.page("/").contains("rejecting produce requests"));
     let end = log_end(&mut client, "t");

@@ -14,7 +14,7 @@ use corelog_peer::{Heartbeat, Hello, Identity, PeerMessage, Refusal, Target, Ver
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
 use tempfile::TempDir;
 
-use crate::broker::{Broker, WAIT_MAX, new_directory};
+use crate::broker::{Broker, WAIT_MAX, new_directory, until};
 
 struct Scene {
     broker: Broker,
@@ -138,7 +138,7 @@ fn a_wrong_hello_is_refused_and_counted_each_time_and_logged_once() {
         assert_eq!(scene.refused_count(reason), 3, "{reason}");
     }
     let logged = || scene.broker.log().matches("refused a peer").count();
-    crate::broker::until("every reason is logged", || logged() >= wrong.len());
+    until("every reason is logged", || logged() >= wrong.len());
     assert_eq!(logged(), wrong.len());
     let from_elsewhere = Hello {
         from: scene.member.clone(),
@@ -158,6 +158,7 @@ fn a_connection_for_a_shard_is_passed_on_with_the_bytes_after_its_hello() {
         (verdict.map(drop), stream.read(&mut [0]).unwrap()),
         (Ok(()), 0)
     );
+    until("the refusal is counted", || scene.refused_count("kind") > 0);
     assert_eq!(scene.refused_count("kind"), 1);
     assert_eq!(
         scene.greet(&scene.hello(Target::Shard(9999))).0,

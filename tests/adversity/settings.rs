@@ -162,6 +162,7 @@ fn kafka_variables_are_read_with_the_flag_and_named_in_a_warning_without_it() {
             described(&mut broker.client())["num.partitions"].as_deref(),
             Some(partitions)
         );
+        broker.await_log("ready: ");
         let log = broker.log();
         assert_eq!(
             log.contains("without --config-from-env") && log.contains("KAFKA_NUM_PARTITIONS"),

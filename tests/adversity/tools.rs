@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
-use crate::groups::{commit, committed};
+use crate::groups::{commit, committed, find_coordinator};
 use crate::produce::{batch_of, create_topic, log_end, produce};
 use crate::wire::Client;
 
@@ -269,6 +269,8 @@ fn a_member_that_waits_for_a_rebalance_times_out_or_stops_at_the_first_signal() 
     let data = new_directory();
     let broker = Broker::start(data.path(), &["group.initial.rebalance.delay.ms=50000"]);
     create_topic(&mut broker.client(), "t", 1, &[]);
+    // Creating `__consumer_offsets` must not use up the timeout.
+    find_coordinator(&mut broker.client(), "g");
     let mut patient = Tool::start(&broker, &["consume", "t", "-g", "g"]);
     let (code, said) = Tool::start(&broker, &["consume", "t", "-g", "g", "--timeout", "4s"]).end();
     assert_eq!(code, Some(1), "{said}");

@@ -119,7 +119,9 @@ fn a_client_that_reads_nothing_for_the_idle_time_is_closed_and_its_responses_are
         broker.metric("corelog_reply_bytes_in_flight") == 0
     });
     // The broker has dropped the closed connection's requests, and still serves other clients.
-    assert_eq!(broker.metric("corelog_requests_in_flight"), 0);
+    wait_until("its requests are dropped", || {
+        broker.metric("corelog_requests_in_flight") == 0
+    });
     let mut other = broker.client();
     assert_eq!(fetch(&mut other, "t", 0).unwrap().error_code, 0);
 }

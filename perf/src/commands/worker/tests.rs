@@ -290,7 +290,7 @@ fn a_second_coordinator_is_refused_and_served_when_the_first_is_gone() {
         matches!(&refused, WorkerError::Refused { reason, .. } if reason.contains("busy with a run from 127.0.0.1:"))
     );
     drop(first);
-    assert!(Link::open(&address, Clock::start()).is_ok());
+    assert!(wait_until_free(&address));
 }
 
 #[test]

@@ -109,6 +109,10 @@ impl FakeCoordinator {
     pub fn members(&self) -> usize {
         self.state.lock().members.len()
     }
+
+    pub fn generation(&self) -> i32 {
+        self.state.lock().generation
+    }
 }
 
 impl State {

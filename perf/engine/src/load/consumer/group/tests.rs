@@ -170,7 +170,9 @@ fn members_that_leave_and_rejoin_skip_no_records() {
     let every = Duration::from_millis(150);
     let begin = Instant::now();
     let settings = settings(Duration::from_millis(10), Some(every));
-    let (results, consumed) = consume(&coordinator, settings, || begin.elapsed() > every * 8);
+    let (results, consumed) = consume(&coordinator, settings, || {
+        begin.elapsed() > every * 8 && coordinator.generation() > 3
+    });
     let found = consumption(&results);
     assert_eq!((found.unread, found.skipped), (0, 0), "{found:?}");
     // A record that was received again counts as repeated, not as consumed.

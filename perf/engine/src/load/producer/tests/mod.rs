@@ -199,7 +199,7 @@ fn unsent_records_count_with_the_time_they_waited() {
 #[test]
 fn a_refused_batch_is_an_error_and_not_a_loss() {
     let broker = FakeBroker::start(|number| {
-        if number == 5 {
+        if number == 2 {
             Reaction::Refuse(10)
         } else {
             Reaction::Append
@@ -216,7 +216,7 @@ fn a_refused_batch_is_an_error_and_not_a_loss() {
 fn a_lost_connection_is_reopened_and_requests_in_flight_stay_unknown() {
     for append in [false, true] {
         let broker = FakeBroker::start(move |number| {
-            if number == 5 {
+            if number == 2 {
                 Reaction::HangUp { append }
             } else {
                 Reaction::Append

@@ -7,6 +7,7 @@ import urllib.request
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.broker import Corelog
+from harness.local_cluster import until
 from harness.suite import CHECKOUT
 
 DENY = "scripts/without-io-uring"
@@ -51,6 +52,7 @@ def test_a_broker_changes_its_backend_after_each_kill_and_names_it(binary, denie
         consumer.close()
         metrics = urllib.request.urlopen(f"http://127.0.0.1:{broker.admin_port}/metrics").read().decode()
         assert f'corelog_io_backend_info{{backend="{backend}"}} 1' in metrics
+        until("the broker logs that it is ready", lambda broker=broker: "ready: " in broker.log_path.read_text())
         broker.kill9()
         log = broker.log_path.read_text()
         warnings = [line for line in log.splitlines() if "WARN" in line and "io_uring" in line]

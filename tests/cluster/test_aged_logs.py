@@ -219,4 +219,4 @@ def test_a_log_that_needs_a_full_scan_opens_in_the_background_and_is_whole(start
     topic.wait("the partition is open", lambda: topic.total("partitions_not_open", node) == 0)
     expect_whole_replica(topic, node)
     assert topic.total("log_truncations_total", node) == topic.total("damaged_copies_total", node) == 0
-    assert broker_log.read_text().count(BACKGROUND_RECOVERY) > earlier
+    topic.wait("the recovery is logged", lambda: broker_log.read_text().count(BACKGROUND_RECOVERY) > earlier)

@@ -108,7 +108,9 @@ def test_a_damaged_journal_affects_only_the_partitions_of_its_shard(start_cluste
     cluster.script("kill", 1)
     (journal / f"{shards['second', 0]}.ring").unlink()
     cluster.script("restart", 1)
-    [line] = [line for line in cluster.path(1, "broker.log").read_text().splitlines() if "may have lost acknowledged records" in line]
+    log = cluster.path(1, "broker.log")
+    until("the loss is logged", lambda: "may have lost acknowledged records" in log.read_text())
+    [line] = [line for line in log.read_text().splitlines() if "may have lost acknowledged records" in line]
     assert line.endswith("partitions=second-0"), line
 
 

@@ -270,6 +270,7 @@ class Rules:
         producer = target.producer(transactional_id="home")
         for values, end in (("xx", "abort"), ("de", "commit"), ("fg", "commit")):
             transact(producer, "home", values, end)
+        until("the last transaction is committed", lambda: target.values("home") == list("abcdefg"))
         target.run("topic alter home --partitions 2")
         target.write("home", "h", "-p 1")
         # The second commit is made after its record was returned.

@@ -54,6 +54,7 @@ def test_a_client_without_rights_is_denied_every_version_of_every_api(binary, fo
                     assert repr(of_absent).replace("absent", "secret") == repr(response), (case, version, response, of_absent)
         assert state() == before
 
+        until("a denial is logged", lambda: re.search("access denied.*Write.*Topic.*secret", broker.log_path.read_text()))
         denial_count, log = metric(broker, "authorization_denials_total"), broker.log_path.read_text()
         assert denial_count > 400, denial_count
         assert 0 < log.count("access denied") < 20, log

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from harness.broker import TEST_CACHE_BYTES, Corelog, free_ports
 from harness.certificates import Authority
-from harness.local_cluster import run
+from harness.local_cluster import run, until
 from harness.secured import AUDIENCE, AUTHORIZER, CLIENT_SECRET, ISSUER, USER, TokenIssuer
 from testkit.sasl_wire import SECRET
 
@@ -100,7 +100,7 @@ def test_a_strimzi_file_takes_its_secrets_from_config_providers(binary: str, fol
     file = write(folder / "server.properties", server)
     assert "${strimzienv:CERTS_STORE_PASSWORD}: the variable is not set" in run(binary, "broker", "--config", file, code=2)
     with broker_with(binary, file, admin, CERTS_STORE_PASSWORD=SECRET) as broker:
-        assert "the cluster has no SCRAM user" in broker.log_path.read_text()
+        until("the broker logs its warning", lambda: "the cluster has no SCRAM user" in broker.log_path.read_text())
         run(binary, "user", "create", "app", "--password-file", folder / "password", *as_operator)
         run(binary, "acl", "add", "--principal", "User:app", "--topic", "orders", "--operation", "All", *as_operator)
         run(binary, "topic", "create", "orders", *as_app)

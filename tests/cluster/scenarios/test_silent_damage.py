@@ -140,6 +140,7 @@ def test_the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside(
         run(binary, "config", "alter", "--broker", 1, "--set", "unclean.recovery.timeout.ms=100", "-b", cluster.clients[1])
         by_timeout.confirm(1, "b")
         assert cluster.of_shards(1, "unclean_leader_elections_total") == 2
+        until("the election is logged", lambda: "leading after an unclean election" in cluster.path(1, "broker.log").read_text())
         has(cluster.path(1, "broker.log").read_text(), "partition is read-only", "leading after an unclean election")
         cluster.script("restart", 2)
         for p0 in (by_command, by_timeout):

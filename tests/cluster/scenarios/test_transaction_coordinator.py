@@ -3,15 +3,17 @@
 import struct
 import time
 
+import pytest
 from harness.group_wire import FIND_COORDINATOR, NONE, PRODUCE, Reader, array, blob, int16, int32, int64, string
-from harness.local_cluster import LocalCluster, until
+from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import INIT_PRODUCER_ID, LIST_OFFSETS, Replicated, crc32c, states
 from harness.schema_wire import SchemaWire, error_codes
 
 ADD_PARTITIONS_TO_TXN, END_TXN, DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS = 24, 26, 65, 66
 UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE = 3, 44, 47, 48
 INVALID_TRANSACTION_TIMEOUT, OPERATION_NOT_ATTEMPTED, PRODUCER_FENCED, INVALID_REGULAR_EXPRESSION = 50, 55, 90, 128
-RETRIABLE = {14, 15, 16, 51}
+COORDINATOR_NOT_AVAILABLE = 15
+RETRIABLE = {14, COORDINATOR_NOT_AVAILABLE, 16, 51}
 NO_TAGS = b"\0"
 
 SETTINGS = ["transaction.state.log.num.partitions=1", "auto.leader.rebalance.enable=false"]
@@ -212,3 +214,29 @@ def test_a_forced_abort_with_too_high_a_coordinator_epoch_does_not_block_the_pro
         assert producer.commit() == NONE
         until("the commit is written", lambda: marker_types(topic, 1) == [0, 0, 1])
         until("the abort is counted", lambda: cluster.of_shards(1, "aborted_index_bytes") > 0)
+
+
+@pytest.mark.long
+def test_a_producer_that_starts_below_the_minimum_isr_uses_up_no_epoch(binary, folder):
+    with LocalCluster(binary, folder, 3, SETTINGS) as cluster:
+        cluster.await_whole()
+        with SchemaWire(cluster.clients[1]) as wire:
+            find = {"KeyType": 1, "CoordinatorKeys": ["orders"]}
+            until("there is a coordinator", lambda: not error_codes(wire.ask("FindCoordinator", find)))
+            coordinator = wire.ask("FindCoordinator", find)["Coordinators"][0]["NodeId"]
+        follower = coordinator % 3 + 1
+        to = ["-b", cluster.clients[coordinator]]
+        with SchemaWire(cluster.clients[coordinator]) as wire:
+            request = {"TransactionalId": "orders", "TransactionTimeoutMs": 60_000}
+
+            def granted():
+                response = wire.ask("InitProducerId", request, 4)
+                return not response["ErrorCode"] and response
+
+            run(binary, "config", "alter", "--topic", "__transaction_state", "--set", "min.insync.replicas=3", *to)
+            first = until("the producer gets an epoch", granted)
+            cluster.script("stop", follower)
+            until("the follower has left the ISR", lambda: cluster.of_shards(coordinator, "under_min_isr_partitions") == 1)
+            assert [wire.ask("InitProducerId", request, 4)["ErrorCode"] for _ in range(5)] == [COORDINATOR_NOT_AVAILABLE] * 5
+            cluster.script("restart", follower)
+            assert until("the producer gets an epoch", granted)["ProducerEpoch"] == first["ProducerEpoch"] + 1

@@ -23,6 +23,8 @@ final class Node {
      * controller's id is raised by this much, into the range of Kafka's isolated test controllers.
      */
     private static final int CONTROLLER_ID_OFFSET = 3000;
+    /** Corelog can restart within a client's reconnect back-off, in which the client fails a request without sending it. */
+    private static final long RECONNECT_BACKOFF_MAX_MS = 1_000;
     /** Dozens of nodes run at once, and their files are in memory. */
     private static final Map<String, String> SMALL_FOOTPRINT = Map.of(
             "cores.pinned", "false",
@@ -137,6 +139,7 @@ final class Node {
         while (!started) started = tryStart();
         listeners.startRelays();
         if (isBroker()) AdvertisedApis.learnFrom(client);
+        if (isBroker() && hasRun) Thread.sleep(RECONNECT_BACKOFF_MAX_MS);
         ready = true;
         hasRun = true;
     }

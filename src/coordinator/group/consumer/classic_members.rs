@@ -67,12 +67,12 @@ impl<T> ConsumerGroup<T> {
         {
             return Err(GroupError::InconsistentProtocol);
         }
-        let preferred = &request.protocols[0];
-        let subscription =
-            Subscription::decode(&preferred.metadata).ok_or(GroupError::InconsistentProtocol)?;
         if request.member.is_unknown() && instance.is_none() && request.member_id_required {
             return Err(GroupError::MemberIdRequired);
         }
+        let preferred = &request.protocols[0];
+        let subscription =
+            Subscription::decode(&preferred.metadata).ok_or(GroupError::InconsistentProtocol)?;
 
         let owned = subscription.owned_partitions(&*context.cluster().topics());
         let profile = Profile {

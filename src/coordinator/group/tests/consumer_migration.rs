@@ -206,6 +206,17 @@ fn with_migration_disabled_a_classic_member_cannot_replace_a_static_member_of_th
 }
 
 #[test]
+fn a_classic_member_gets_its_id_before_its_subscription_is_read() {
+    let mut stage = Stage::new();
+    stage.converge([Consumer::new("new")]);
+    let mut request = join_request(&[]);
+    request.protocols[0].metadata = Bytes::new();
+    request.member_id_required = true;
+    let joined = joined_by(&mut stage, GroupRequest::Join(request));
+    assert_eq!(joined.err(), Some(GroupError::MemberIdRequired));
+}
+
+#[test]
 fn a_classic_member_that_does_not_rejoin_is_removed() {
     let mut stage = Stage::new();
     let request = JoinRequest {

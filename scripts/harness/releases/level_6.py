@@ -140,7 +140,9 @@ def check_buffered_records(cluster: LocalCluster, node: int) -> None:
 
 
 def write_share_group(cluster: LocalCluster) -> None:
-    run(cluster.binary, "config", "alter", "--group", GROUP, "--set", "share.auto.offset.reset=earliest", "-b", cluster.bootstrap)
+    # After half of its deliveries a record gets a fetch with fewer others, and `work` expects all jobs in one poll.
+    for config in "share.auto.offset.reset=earliest", "share.delivery.count.limit=10":
+        run(cluster.binary, "config", "alter", "--group", GROUP, "--set", config, "-b", cluster.bootstrap)
     write_batches(cluster, JOBS, 1, ["job"] * JOB_COUNT)
     assert work(cluster) == dict.fromkeys(range(JOB_COUNT), 1)
 

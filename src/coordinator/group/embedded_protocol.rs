@@ -132,7 +132,8 @@ pub fn encode_assignment(
         writer.count(of_topic.len());
         of_topic.iter().for_each(|id| writer.i32(id.partition.0));
     }
-    writer.bytes(&[]);
+    // Null user data.
+    writer.i32(-1);
     writer.finish()
 }
 

@@ -36,6 +36,7 @@ fn synced_count(stage: &mut Stage, joined: &Joined) -> usize {
     let GroupAnswer::Sync(Ok(synced)) = stage.call(sync(joined, &[])) else {
         panic!("the sync is refused");
     };
+    assert!(synced.assignment.ends_with(&[0xff; 4]), "null user data");
     let assignment = Assignment::decode(&synced.assignment, &*stage.cluster.topics());
     assignment.unwrap().partitions.len()
 }

@@ -8,6 +8,7 @@ use crate::options::Kind;
 /// Seeds that once failed, each with the bug that it found. A seed's events change with the code, so the real guard against each broker bug is a
 /// planted fault or a dedicated test.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
+    (112_050_002, "the checker overlooked a delayed tombstone"),
     (108_050_326, "a short read counted as a bad sector"),
     (
         2,

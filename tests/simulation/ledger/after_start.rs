@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Ending, Fate, Ledger, Marks, Place, ReadRecord, TopicRules, ValueId};
+use super::{Ending, Fate, Ledger, Marks, Place, ReadRecord, TopicRules, Value, ValueId};
 use crate::committed::SYNCED_AFTER;
 
 impl Ledger {
@@ -113,10 +113,15 @@ impl Ledger {
             let key_text = String::from_utf8_lossy(&key).into_owned();
             let is_tombstone = value.len.is_none();
             let age = now.saturating_sub(value.sent);
-            // An unacknowledged tombstone may have deleted the value, and then expired itself.
-            let may_be_deleted = self.values.range(id + 1..).any(|(_, it)| {
+            // An unacknowledged tombstone may have deleted the value, and then expired itself. It was sent later, or its batch arrived later.
+            let has_arrived_later = |tombstone: &Value| {
+                let mut later = known.range(offset + 1..).map(|(_, id)| &self.values[id]);
+                later.any(|it| (it.producer, it.sent) == (tombstone.producer, tombstone.sent))
+            };
+            let may_be_deleted = self.values.iter().any(|(&other, it)| {
                 let is_its = it.place == place && it.key.as_ref() == Some(&key);
-                is_its && it.len.is_none() && it.fate == Fate::Unknown
+                let is_open_tombstone = is_its && it.len.is_none() && it.fate == Fate::Unknown;
+                is_open_tombstone && (other > id || has_arrived_later(it))
             });
             if may_be_deleted {
                 continue;

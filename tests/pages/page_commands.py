@@ -4,6 +4,7 @@ import os
 import pathlib
 import re
 import subprocess
+from typing import NamedTuple
 
 from harness.suite import CHECKOUT
 
@@ -22,6 +23,23 @@ def commands(markdown: str) -> list[str]:
     text = "".join(block for block in blocks if not block.startswith(NOT_TESTED))
     lines = [line for line in text.replace("\\\n", "").splitlines() if not line.startswith(BUILD_COMMANDS)]
     return [f"in_other_terminal {line}" if line.startswith("corelog broker ") and not line.endswith("&") else line for line in lines]
+
+
+class ShownOutput(NamedTuple):
+    command: str
+    # The stored output of a measurement, if the text between the command and its output links one.
+    stored: str | None
+    lines: list[str]
+
+
+def shown_outputs(markdown: str) -> list[ShownOutput]:
+    """Each block without a language shows output of the last command before it, unless a heading lies between them."""
+    pairs = re.findall(r"^```sh\n((?:(?!```).*\n)+)```\n((?:(?!```|#).*\n)*)```\n((?:(?!```).*\n)+)```", markdown, re.MULTILINE)
+    found = []
+    for script, between, output in pairs:
+        link = re.search(r"\]\((\S+\.txt)\)", between)
+        found.append(ShownOutput(script.replace("\\\n", "").splitlines()[-1], link and link[1], output.splitlines()))
+    return found
 
 
 def with_short_load(line: str) -> str:

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness.suite import CHECKOUT
-from page_commands import commands, run_in_bash, with_short_load
+from page_commands import commands, run_in_bash, shown_outputs, with_short_load
 from testkit.cluster import has
 
 SECURITY_STEPS = "\n## Set up a cluster\n"
@@ -15,6 +15,27 @@ START_BROKER = "in_other_terminal corelog broker --data ./corelog-data"
 
 def page(name):
     return (CHECKOUT / name).read_text()
+
+
+SHOWN = [(path, shown) for path in [CHECKOUT / "README.md", *sorted(CHECKOUT.glob("docs/*.md"))] for shown in shown_outputs(page(path))]
+
+
+def test_an_output_belongs_to_the_last_command_of_its_section():
+    markdown = "```sh\nls\ndate\n```\nIt [printed](a.txt):\n```\nMonday\n```\n```sh\npwd\n```\n## Next\n```\nother\n```\n"
+    assert shown_outputs(markdown) == [("date", "a.txt", ["Monday"])]
+    assert {path.name for path, _ in SHOWN} >= {"README.md", "sizing.md"}
+
+
+@pytest.mark.parametrize(("path", "shown"), SHOWN, ids=[f"{path.stem}-{shown.command.split()[1]}" for path, shown in SHOWN])
+def test_a_shown_output_is_that_of_its_command(optimized_binary, folder, path, shown):
+    """A measurement differs in each run. Its first line names the load, and its figures must be those of a stored run of that command."""
+    printed = run_in_bash([with_short_load(shown.command)], optimized_binary, folder).stdout.splitlines()
+    if shown.stored:
+        assert shown.lines[0] in printed
+        stored = path.parent / shown.stored
+        assert shown.command.partition(" --out ")[0] in stored.with_name("report.html").read_text()
+        printed = stored.read_text().splitlines()
+    assert [line for line in shown.lines if line not in printed] == [], printed
 
 
 def test_only_marked_blocks_and_builds_are_left_out():

@@ -7,7 +7,7 @@ use super::{Rendering, page, render};
 use crate::output::page::assert_layout;
 
 fn stored() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/2027-01-02-one-broker")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/releases/reports/2027-01-02-one-broker")
 }
 
 #[test]
@@ -49,6 +49,6 @@ fn a_report_with_a_failed_audit_is_rendered_without_a_count() {
 
 #[test]
 fn another_report_is_refused() {
-    let error = Rendering::of(&stored().with_file_name("2027-01-01-reproduce")).err();
+    let error = Rendering::of(&stored().with_file_name("2026-12-29-reproduce")).err();
     assert!(error.unwrap().to_string().contains("not a report of"));
 }

@@ -11,7 +11,7 @@ use super::{estimate, sized, warns};
 
 /// A broker that carried 383 of 500 MB/s, with 0.39 cores. Its runs are in an archive.
 fn stored() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../results/2027-01-02-one-broker")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/releases/reports/2027-01-02-one-broker")
 }
 
 fn stored_json() -> Value {

@@ -27,7 +27,8 @@ use corelog_shard::command::GroupReply;
 /// The first version with batched groups and one result per group.
 const GROUPS_FROM: i16 = 8;
 
-/// The first version with a group-level error code. Earlier versions repeat that code for each partition.
+/// The first version with a group-level error code in addition to the partitions' codes. Kafka then lists no partitions, but older
+/// releases of sarama read only their codes, and would end the session at a coordinator's failover.
 const ERROR_FROM: i16 = 2;
 
 /// From this version on an offset has a leader epoch.
@@ -287,9 +288,6 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
         return OffsetFetchResponse::default().with_groups(groups.collect());
     }
     let found = found.remove(0);
-    if version >= ERROR_FROM && found.error_code != 0 {
-        return OffsetFetchResponse::default().with_error_code(found.error_code);
-    }
     let topics = found.topics.into_iter().map(|(name, places)| {
         let partitions = places.into_iter().map(|place| {
             let (offset, epoch, metadata) = wire_of(place.committed.as_ref());
@@ -312,7 +310,11 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
             .with_name(name)
             .with_partitions(partitions.collect())
     });
-    OffsetFetchResponse::default().with_topics(topics.collect())
+    let response = OffsetFetchResponse::default().with_topics(topics.collect());
+    match version >= ERROR_FROM {
+        true => response.with_error_code(found.error_code),
+        false => response,
+    }
 }
 
 /// Hides the topics that the client may not describe. Such a topic is omitted from a listing of all offsets, and gets an error if the
@@ -489,7 +491,12 @@ mod tests {
             let response = answer(Some(vec![named("a", &[0])]), reply, version);
             match version {
                 1 => assert_eq!(places(&response, version)[0].3, 16),
-                2..GROUPS_FROM => assert_eq!((response.error_code, response.topics.len()), (16, 0)),
+                2..GROUPS_FROM => {
+                    assert_eq!(
+                        (response.error_code, places(&response, version)[0].3),
+                        (16, 16)
+                    );
+                }
                 _ => assert_eq!(response.groups[0].error_code, 16),
             }
         }

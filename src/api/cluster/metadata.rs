@@ -131,8 +131,14 @@ pub(crate) async fn handle_within(
             .with_port(address.port.into())
             .with_rack(broker.rack.as_deref().map(text))
     });
+    let listed: Vec<_> = listed.collect();
+    if version < UNLISTED_REPLICAS_FROM {
+        for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            omit_unlisted_replicas(partition, &listed);
+        }
+    }
     let response = MetadataResponse::default()
-        .with_brokers(listed.collect())
+        .with_brokers(listed)
         .with_cluster_id(Some(text(image.cluster_id())))
         .with_controller_id(brokers.controller())
         .with_topics(topics);
@@ -332,10 +338,7 @@ impl<G: Gate> TopicAnswer<'_, G> {
             .with_offline_replicas(offline_replicas(self.nodes, id, partition));
         let leader = partition.leader.and_then(|it| self.nodes.broker(it));
         if leader.is_none_or(|it| it.listener(self.listener).is_some()) {
-            return match self.version >= UNLISTED_REPLICAS_FROM {
-                true => described,
-                false => with_listed_replicas(described, |node| self.nodes.serves(node)),
-            };
+            return described;
         }
         let error = match self.version >= LISTENER_ERROR_FROM {
             true => ResponseError::ListenerNotFound,
@@ -389,18 +392,17 @@ fn describe(index: i32, partition: &Partition) -> MetadataResponsePartition {
 }
 
 /// Omits the replicas whose brokers the response does not list, and says so with REPLICA_NOT_AVAILABLE.
-fn with_listed_replicas(
-    mut partition: MetadataResponsePartition,
-    is_listed: impl Fn(NodeId) -> bool,
-) -> MetadataResponsePartition {
+fn omit_unlisted_replicas(
+    partition: &mut MetadataResponsePartition,
+    listed: &[MetadataResponseBroker],
+) {
     let count = partition.replica_nodes.len();
     for nodes in [&mut partition.replica_nodes, &mut partition.isr_nodes] {
-        nodes.retain(|node| is_listed(NodeId(node.0)));
+        nodes.retain(|node| listed.iter().any(|broker| broker.node_id == *node));
     }
     if partition.replica_nodes.len() < count && partition.error_code == 0 {
         partition.error_code = ResponseError::ReplicaNotAvailable.code();
     }
-    partition
 }
 
 #[cfg(test)]

@@ -193,13 +193,16 @@ fn authorized_operations_are_returned_on_request() {
 }
 
 #[test]
-fn version_0_omits_a_replica_whose_broker_is_down() {
+fn version_0_omits_exactly_the_replicas_whose_brokers_are_not_listed() {
     let all = vec![BrokerId(1), BrokerId(2)];
-    let partition = MetadataResponsePartition::default()
+    let listed = [1, 2].map(|id| MetadataResponseBroker::default().with_node_id(BrokerId(id)));
+    let whole = MetadataResponsePartition::default()
         .with_replica_nodes(all.clone())
         .with_isr_nodes(all);
-    assert_eq!(with_listed_replicas(partition.clone(), |_| true), partition);
-    let short = with_listed_replicas(partition, |node| node == NodeId(1));
+    let mut short = whole.clone();
+    omit_unlisted_replicas(&mut short, &listed);
+    assert_eq!(short, whole);
+    omit_unlisted_replicas(&mut short, &listed[..1]);
     assert_eq!(short.error_code, ResponseError::ReplicaNotAvailable.code());
     assert_eq!([short.replica_nodes, short.isr_nodes], [[BrokerId(1)]; 2]);
 }

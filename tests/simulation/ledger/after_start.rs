@@ -116,7 +116,9 @@ impl Ledger {
             // An unacknowledged tombstone may have deleted the value, and then expired itself. It was sent later, or its batch arrived later.
             let has_arrived_later = |tombstone: &Value| {
                 let mut later = known.range(offset + 1..).map(|(_, id)| &self.values[id]);
-                later.any(|it| (it.producer, it.sent) == (tombstone.producer, tombstone.sent))
+                let is_of_its_batch =
+                    |it: &Value| (it.producer, it.sent) == (tombstone.producer, tombstone.sent);
+                !is_of_its_batch(&value) && later.any(is_of_its_batch)
             };
             let may_be_deleted = self.values.iter().any(|(&other, it)| {
                 let is_its = it.place == place && it.key.as_ref() == Some(&key);

@@ -1,4 +1,4 @@
-# The cases of the latency table in docs/results.md, for scripts/versus-kafka --headline --brokers 3. Topics have their default configs.
+# Latency by load, for scripts/versus-kafka --headline --brokers 3. Topics have their default configs.
 # The rates are low enough for three Kafka brokers on two cores to stay steady.
 cases:
   - name: replicated-latency

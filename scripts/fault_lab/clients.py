@@ -1,4 +1,4 @@
-"""Runs the process of `workload`, and adds its events to a history."""
+"""Runs the processes of `workload` and `consumer_group`, and adds their events to a history."""
 
 import contextlib
 import pathlib
@@ -10,17 +10,21 @@ import threading
 from collections.abc import Iterator
 
 from . import stacks
+from .consumer_group import DEADLOCK_CODE
 from .history import History
 from .rig import Rig
 
+# Per round. After that, the group stays down and the round fails.
+REPLACEMENTS_MAX = 3
 
-class Clients:
-    def __init__(self, rig: Rig, name: str, seed: str, history: History) -> None:
+
+class ClientProcess:
+    def __init__(self, rig: Rig, history: History, module: str, *arguments: str) -> None:
         self.has_finished = False
         self._log = rig.clients_log
-        with rig.clients_log.open("w") as log:
-            self._process = subprocess.Popen(
-                [sys.executable, "-m", "fault_lab.workload", rig.bootstrap, name, seed],
+        with rig.clients_log.open("a") as log:
+            self.process = subprocess.Popen(
+                [sys.executable, "-m", f"fault_lab.{module}", rig.bootstrap, *arguments],
                 cwd=pathlib.Path(__file__).parent.parent,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -32,31 +36,70 @@ class Clients:
         self._collector.start()
 
     def _collect(self, history: History) -> None:
-        assert self._process.stdout
-        with self._process.stdout as events, contextlib.suppress(EOFError, pickle.UnpicklingError):
+        assert self.process.stdout
+        with self.process.stdout as events, contextlib.suppress(EOFError, pickle.UnpicklingError):
             while True:
                 if (event := pickle.load(events)) is None:
                     self.has_finished = True
                 else:
                     history.add(event)
 
-    @contextlib.contextmanager
-    def paused(self) -> Iterator[None]:
-        self._process.send_signal(signal.SIGSTOP)
-        yield
-        self._process.send_signal(signal.SIGCONT)
-
     def read_stacks(self) -> str:
-        if self._process.poll() is not None:
-            return f"The clients' process has exited with {self._process.returncode}.\n"
-        return stacks.read(self._process.pid, self._log)
+        if self.process.poll() is not None:
+            return f"The clients' process {self.process.pid} has exited with {self.process.returncode}.\n"
+        return stacks.read(self.process.pid, self._log)
 
-    def finish_producing(self) -> None:
-        assert self._process.stdin
-        self._process.stdin.close()
+    def close_input(self) -> None:
+        assert self.process.stdin
+        self.process.stdin.close()
 
     def kill(self) -> None:
-        self._process.kill()
-        self._process.wait()
-        self.finish_producing()
+        self.process.kill()
+        self.process.wait()
+        self.close_input()
         self._collector.join()
+
+
+class Clients:
+    def __init__(self, rig: Rig, name: str, seed: str, history: History) -> None:
+        self._rig, self._name, self._seed, self._history = rig, name, seed, history
+        self._replacement_count = 0
+        rig.clients_log.write_text("")
+        self._workload = ClientProcess(rig, history, "workload", name, seed)
+        self._group = self._start_group()
+
+    def _start_group(self) -> ClientProcess:
+        return ClientProcess(self._rig, self._history, "consumer_group", self._name, self._seed, str(self._replacement_count))
+
+    @property
+    def has_finished(self) -> bool:
+        return self._workload.has_finished
+
+    def replace_deadlocked_group(self) -> bool:
+        """Returns whether it has started new consumers."""
+        if self._group.process.poll() != DEADLOCK_CODE or self._replacement_count == REPLACEMENTS_MAX:
+            return False
+        self._group.kill()
+        self._replacement_count += 1
+        self._group = self._start_group()
+        return True
+
+    def _signal(self, number: signal.Signals) -> None:
+        for client in (self._workload, self._group):
+            client.process.send_signal(number)
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        self._signal(signal.SIGSTOP)
+        yield
+        self._signal(signal.SIGCONT)
+
+    def read_stacks(self) -> str:
+        return self._workload.read_stacks() + self._group.read_stacks()
+
+    def finish_producing(self) -> None:
+        self._workload.close_input()
+
+    def kill(self) -> None:
+        self._workload.kill()
+        self._group.kill()

@@ -27,6 +27,7 @@ from .workload import Topics
 # Only a stall counts as a failure. The report has the actual outages.
 PROGRESS_BOUND_S = 60
 MIN_INSYNC_REPLICAS = 2
+REPLACEMENT_NOTE = "librdkafka deadlocked, and new consumers joined the group"
 
 
 class Round:
@@ -103,9 +104,19 @@ class Round:
     def expect_writes(self, partitions: list[Partition]) -> None:
         self._demand(partitions, False, PROGRESS_BOUND_S)
 
+    def _wait(self, holds: Callable[[], bool], bound_s: float, poll_s: float) -> bool:
+        """Waits for something that the clients must do."""
+
+        def looks() -> bool:
+            if self.clients.replace_deadlocked_group():
+                self.notes.append(REPLACEMENT_NOTE)
+            return holds()
+
+        return self.rig.wait(looks, bound_s, poll_s)
+
     def _demand(self, partitions: list[Partition], of_coordinators: bool, bound_s: float) -> list[str]:
         demand = Demand(time.monotonic(), time.monotonic() + bound_s, partitions, of_coordinators)
-        self.rig.wait(lambda: not checker.stalled(self.history, demand), bound_s, 0.5)
+        self._wait(lambda: not checker.stalled(self.history, demand), bound_s, 0.5)
         self.history.add(demand)
         if missing := checker.stalled(self.history, demand):
             self.notes.append(f"NO PROGRESS within {bound_s} s")
@@ -119,7 +130,7 @@ class Round:
         self.notes.append(f"the clients' stacks are in {path}")
 
     def _await_clients(self, what: str, holds: Callable[[], bool], poll_s: float) -> bool:
-        if self.rig.wait(holds, RECOVERY_BOUND_S, poll_s):
+        if self._wait(holds, RECOVERY_BOUND_S, poll_s):
             return True
         self.notes.append(f"not within {RECOVERY_BOUND_S} s: {what}")
         self._store_stacks()

@@ -1,8 +1,8 @@
-"""The clients of one round, as a process of its own, so that the lab can kill them whatever they wait for.
+"""The producers and the share group of one round, as a process of its own, so that the lab can kill them whatever they wait for.
 
     python -m fault_lab.workload BOOTSTRAP NAME SEED
 
-Events go to stdout, pickled. At the end of stdin the producers finish their work and send None, and the consumers continue.
+Events go to stdout, pickled. At the end of stdin the producers finish their work and send None, and the share group continues.
 Errors that the clients recover from go to stderr, and so do the stacks of all threads after SIGUSR1.
 """
 
@@ -14,29 +14,17 @@ import os
 import pickle
 import random
 import signal
-import struct
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from confluent_kafka import Consumer, KafkaException, TopicPartition
+from confluent_kafka import Consumer, TopicPartition
 
-from .history import (
-    Assignment,
-    ClientFailure,
-    Commit,
-    CommittedOffset,
-    Event,
-    Partition,
-    Poll,
-    Topic,
-    Transaction,
-    TransactionEnd,
-)
+from .history import ClientFailure, Event, Partition, Topic, Transaction, TransactionEnd
 from .share_member import ShareMember, group_of
-from .writer import CLIENT_CONFIG, CLIENT_ERRORS, SOCKET_TIMEOUT_S, Config, Writer, log, record_of
+from .writer import CLIENT_ERRORS, SOCKET_TIMEOUT_S, Config, Writer, log
 
 TICK_S = 0.25
 RECORDS_PER_TICK = 3
@@ -49,11 +37,7 @@ TRANSACTION_PAUSE_S = 1.0
 TRANSACTION_TIMEOUT_S = 10
 # librdkafka can block past its timeouts: see docs/compatibility.md#clients.
 BLOCKED_S = 15
-COMMIT_INTERVAL_S = 1.0
-REJOIN_INTERVAL_S = 20.0
 SHARE_MEMBER_COUNT = 2
-# After this error, librdkafka fetches nothing until its next assignment: see docs/compatibility.md#clients.
-OFFSET_FETCH_FAILED = "Failed to fetch committed offset"
 # A request that took longer may have been repeated, and its first attempt may still arrive. Kafka's protocol fences no such
 # OffsetCommit, and its classic transaction protocol no such EndTxn.
 UNREPEATED_S = SOCKET_TIMEOUT_S / 2
@@ -138,7 +122,7 @@ class Workload:
 
     def run(self) -> None:
         producers = [self.start(target) for target in (self.produce, Transactor(self, 1).run, Transactor(self, 2).run)]
-        members = [self.start(Member(self, name, rejoins).run) for name, rejoins in (("steady", False), ("rejoining", True))]
+        members = []
         for number in range(SHARE_MEMBER_COUNT):
             member = ShareMember(self.bootstrap, group_of(self.name), self.topics.consumed, f"{self.seed} share {number}", self.record)
             members.append(self.start(member.run))
@@ -213,90 +197,6 @@ class Transactor:
             record(TransactionEnd(transaction.id, True, time.monotonic()))
         else:
             writer.producer.abort_transaction(TRANSACTION_TIMEOUT_S)
-
-
-class Member:
-    """A read_committed consumer in the round's group. Before each commit, it reads the committed offsets back."""
-
-    def __init__(self, workload: Workload, name: str, rejoins: bool) -> None:
-        self._workload, self._name, self._rejoins = workload, name, rejoins
-        self._group = f"{workload.name}-group"
-        self._assignment_count = 0
-        self._is_stranded = False
-        self._positions: dict[Partition, int] = {}
-        self._consumer = Consumer(
-            {
-                **CLIENT_CONFIG,
-                "bootstrap.servers": workload.bootstrap,
-                "group.id": self._group,
-                "auto.offset.reset": "earliest",
-                "enable.auto.commit": False,
-                "isolation.level": "read_committed",
-                "check.crcs": True,
-                "session.timeout.ms": 6000,
-                "heartbeat.interval.ms": 1000,
-                # Fewer and larger fetches keep the load light.
-                "fetch.min.bytes": 100_000,
-                "fetch.wait.max.ms": 400,
-            }
-        )
-
-    def _subscribe(self) -> None:
-        names = [topic.name for topic in self._workload.topics.consumed]
-        self._consumer.subscribe(names, on_assign=self._on_assign, on_revoke=lambda *_: self._positions.clear())
-
-    def _on_assign(self, consumer: Consumer, assigned: list[TopicPartition]) -> None:
-        self._assignment_count += 1
-        self._positions.clear()
-        # librdkafka shows the generation only in its serialized group metadata.
-        metadata = consumer.consumer_group_metadata()
-        assert isinstance(metadata, bytes) and metadata.startswith(b"CGMDv2:")
-        (generation,) = struct.unpack_from("=i", metadata, len(b"CGMDv2:"))
-        if generation >= 0:
-            partitions = [Partition(partition.topic, partition.partition) for partition in assigned]
-            self._workload.record(Assignment(self._group, generation, self._name, partitions))
-
-    def _poll(self) -> None:
-        time.sleep(TICK_S)
-        # One record at a time, because a rebalance within `consume` would mix two assignments.
-        while message := self._consumer.poll(0):
-            if error := message.error():
-                if error.fatal():
-                    raise KafkaException(error)
-                self._is_stranded |= OFFSET_FETCH_FAILED in error.str()
-                continue
-            partition, record = record_of(message)
-            self._workload.record(Poll(f"{self._name}.{self._assignment_count}", partition, record, time.monotonic()))
-            self._positions[partition] = record.offset + 1
-
-    def _commit(self) -> None:
-        record, positions, began_s = self._workload.record, dict(self._positions), time.monotonic()
-        for read in self._consumer.committed([TopicPartition(*partition) for partition in positions], SOCKET_TIMEOUT_S):
-            if not read.error:
-                record(CommittedOffset(self._group, Partition(read.topic, read.partition), read.offset, began_s, time.monotonic()))
-        began_s = time.monotonic()
-        for partition, offset in positions.items():
-            record(Commit(self._group, partition, offset, began_s))
-        offsets = [TopicPartition(*partition, offset) for partition, offset in positions.items()]
-        for result in self._consumer.commit(offsets=offsets, asynchronous=False):
-            if not result.error and (acked_s := time.monotonic()) - began_s < UNREPEATED_S:
-                record(Commit(self._group, Partition(result.topic, result.partition), result.offset, began_s, acked_s))
-
-    def run(self) -> None:
-        self._subscribe()
-        committed_s = joined_s = time.monotonic()
-        while True:
-            self._poll()
-            if self._positions and time.monotonic() > committed_s + COMMIT_INTERVAL_S:
-                with logging_errors(self._name):
-                    self._commit()
-                committed_s = time.monotonic()
-            if self._is_stranded or (self._rejoins and self._positions and time.monotonic() > joined_s + REJOIN_INTERVAL_S):
-                self._is_stranded = False
-                self._consumer.unsubscribe()
-                self._poll()
-                self._subscribe()
-                joined_s = time.monotonic()
 
 
 @contextlib.contextmanager

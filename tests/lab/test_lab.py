@@ -31,10 +31,18 @@ def report_in(folder):
     return json.loads((folder / "report/report.json").read_text())
 
 
+def run_lab(binary, folder, *arguments):
+    """Returns the report. A failure's first line names the anomalies, because a log may keep only that line."""
+    code = subprocess.run(lab_command(binary, folder, *arguments)).returncode
+    assert code in (0, 1), f"the lab exited with {code}"
+    report = report_in(folder)
+    assert code == 0, "; ".join(f"{step['name']}: {example}" for step in report["timeline"] for example in step["examples"])
+    return report
+
+
 @pytest.mark.early
 def test_two_minutes_of_faults_lose_nothing_and_stop_nothing(optimized_binary, folder):
-    assert subprocess.run(lab_command(optimized_binary, folder, "--minutes", "2", "--seed", "5")).returncode == 0
-    report = report_in(folder)
+    report = run_lab(optimized_binary, folder, "--minutes", "2", "--seed", "5")
     assert (report["verdict"], report["lost"], report["duplicated"]) == ("passed", 0, 0)
     assert report["acknowledged"] > 0 and report["faults"]
     assert [path.name for path in folder.iterdir()] == ["report"]
@@ -43,8 +51,7 @@ def test_two_minutes_of_faults_lose_nothing_and_stop_nothing(optimized_binary, f
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_every_fault_loses_nothing_and_stops_nothing(optimized_binary, folder):
-    assert subprocess.run(lab_command(optimized_binary, folder, "--once", "--seed", "2")).returncode == 0
-    assert set(report_in(folder)["faults"]) == set(FAULTS)
+    assert set(run_lab(optimized_binary, folder, "--once", "--seed", "2")["faults"]) == set(FAULTS)
 
 
 def interrupt_with_a_frozen_disk(binary, folder, number):

@@ -1,0 +1,87 @@
+"""The fault lab tells a deadlock in librdkafka's consumer from a cluster that does not serve the group."""
+
+import ctypes
+import os
+import pathlib
+import time
+import types
+
+import psutil
+from fault_lab import consumer_group, rounds
+from fault_lab.checker import Checker
+from fault_lab.clients import Clients
+from fault_lab.history import Ack, ClientFailure, Poll, Send
+from fault_lab.rig import CONFIGS
+from fault_lab.share_member import GROUP_CONFIGS, group_of
+from harness.local_cluster import run, until
+from harness.ports import reserve
+
+PTRACE_SEIZE, PTRACE_INTERRUPT = 0x4206, 0x4207
+WAIT_FOR_THREADS = 0x40000000
+
+
+def start_round(bootstrap, folder):
+    def wait(holds, bound_s, poll_s):
+        deadline_s = time.monotonic() + bound_s
+        while not (has_held := holds()) and time.monotonic() < deadline_s:
+            time.sleep(poll_s)
+        return has_held
+
+    rig = types.SimpleNamespace(bootstrap=bootstrap, clients_log=folder / "clients.log", wait=wait)
+    rig.claim = types.SimpleNamespace(environment=None)
+    current = rounds.Round(rig, "round1", "seed", folder / "round-1")
+    current.clients = Clients(rig, "round1", "seed", current.history)
+    return current
+
+
+def group_process():
+    (process,) = (child for child in psutil.Process().children() if child.is_running() and consumer_group.__name__ in child.cmdline())
+    return process
+
+
+def stop_a_main_thread(process):
+    """Stops the thread that the deadlock blocks, in one of the consumers. Returns its id."""
+    tasks = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
+    thread = next(int(task.name) for task in tasks if (task / "comm").read_text() == "rdk:main\n")
+    libc = ctypes.CDLL(None, use_errno=True)
+    for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
+        assert libc.ptrace(request, thread, None, None) == 0, os.strerror(ctypes.get_errno())
+    os.waitpid(thread, WAIT_FOR_THREADS)
+    return thread
+
+
+def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_cluster, binary, folder):
+    cluster = start_cluster(3, CONFIGS)
+    for topic in rounds.Topics.named("round1"):
+        configs = [f"--set={name}={value}" for name, value in topic.configs.items()]
+        run(binary, "topic", "create", topic.name, "--partitions", topic.partition_count, *configs, "-b", cluster.bootstrap)
+    configs = [f"--set={name}={value}" for name, value in GROUP_CONFIGS.items()]
+    run(binary, "config", "alter", "--group", group_of("round1"), *configs, "-b", cluster.bootstrap)
+    current = start_round(cluster.bootstrap, folder)
+    try:
+        current.require_progress()
+        thread = stop_a_main_thread(group_process())
+        # A traced thread ends only when its tracer has waited for it.
+        until("the process gives up", lambda: os.waitpid(thread, WAIT_FOR_THREADS | os.WNOHANG)[0])
+        current.require_progress()
+        acknowledged = {ack.id for ack in current.history.all(Ack)}
+        plain = current.topics.plain.partitions
+        due = {send.id for send in current.history.all(Send) if send.partition in plain and not send.transaction} & acknowledged
+        until("the group has every record", lambda: due <= {poll.record.id for poll in current.history.all(Poll)})
+    finally:
+        current.clients.kill()
+    assert current.notes == [rounds.REPLACEMENT_NOTE]
+    assert "consumer_group.py" in (folder / "clients.log").read_text()
+    checker = Checker(current.history)
+    assert not [*checker.commits(), *checker.owners(), *current.history.all(ClientFailure)]
+
+
+def test_consumers_that_no_broker_answers_are_not_replaced(folder, monkeypatch):
+    monkeypatch.setattr(rounds, "PROGRESS_BOUND_S", consumer_group.DEADLOCK_S + 5)
+    monkeypatch.setattr(Clients, "read_stacks", lambda _: "")
+    current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
+    try:
+        current.expect_writes(current.topics.partitions)
+    finally:
+        current.clients.kill()
+    assert current.notes[0].startswith("NO PROGRESS") and rounds.REPLACEMENT_NOTE not in current.notes

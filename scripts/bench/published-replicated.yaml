@@ -1,11 +1,15 @@
 # Latency by load, for scripts/versus-kafka --headline --brokers 3. Topics have their default configs.
-# The rates are low enough for three Kafka brokers on two cores to stay steady.
+# Each case sends a few hundred requests a second. At 1,000, three Kafka brokers nearly saturate two cores, and their latency shows only that.
 cases:
-  - name: replicated-latency
-    what: 16 partitions, replication factor 3, acks=all, no linger and one consumer; 1, 10 and 30 MB/s.
-    run: 1-topic-16-partitions-1kb --replication-factor 3 --acks all --linger-ms 0 --rate 30MB/s,10MB/s,1MB/s
+  - name: by-load
+    what: 16 partitions, replication factor 3, acks=all, the Java producer's linger of 5 ms and one consumer; 1, 10 and 30 MB/s.
+    run: 1-topic-16-partitions-1kb --replication-factor 3 --acks all --linger-ms 5 --rate 1MB/s,10MB/s,30MB/s
+      --duration 10s --warmup 3s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: no-linger
+    what: The same without linger; 200 records a second.
+    run: 1-topic-16-partitions-1kb --replication-factor 3 --acks all --linger-ms 0 --rate 200msg/s
       --duration 12s --warmup 3s --read-duration 0s --audit watermark --baseline-seconds 0s
-  - name: replicated-commits
-    what: The same at 10 MB/s with a linger of 5 ms, and with a commit every 100 ms.
+  - name: commits
+    what: The first case at 10 MB/s, with a commit every 100 ms.
     run: 1-topic-16-partitions-1kb --replication-factor 3 --acks all --idempotence --transaction-duration 100ms --rate 10MB/s
       --duration 20s --warmup 3s --read-duration 0s --audit watermark --baseline-seconds 0s

@@ -3,7 +3,11 @@
 # Each run's --warmup fills the cache that --headline gives Corelog.
 cases:
   - name: large-batches
-    what: 16 partitions and one consumer; 100 MB/s.
+    what: 16 partitions and one consumer; 200 MB/s.
+    run: 1-topic-16-partitions-1kb --rate 200MB/s
+      --duration 20s --warmup 5s --read-duration 0s --audit watermark --baseline-seconds 0s
+  - name: fixed-rate
+    what: The same at 100 MB/s.
     run: 1-topic-16-partitions-1kb --rate 100MB/s
       --duration 20s --warmup 8s --read-duration 0s --audit watermark --baseline-seconds 0s
   - name: small-batches

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 
 from . import stacks
-from .consumer_group import DEADLOCK_CODE
+from .consumer_group import DEADLOCK_HEADING
 from .history import History
 from .rig import Rig
 
@@ -75,14 +75,17 @@ class Clients:
     def has_finished(self) -> bool:
         return self._workload.has_finished
 
-    def replace_deadlocked_group(self) -> bool:
-        """Returns whether it has started new consumers."""
-        if self._group.process.poll() != DEADLOCK_CODE or self._replacement_count == REPLACEMENTS_MAX:
-            return False
+    def replace_deadlocked_group(self) -> str | None:
+        """If it starts new consumers, it returns the clients' log from the stacks of the old ones on."""
+        if self._group.process.poll() is None or self._replacement_count == REPLACEMENTS_MAX:
+            return None
+        _, *deadlocks = self._rig.clients_log.read_text(errors="replace").split(DEADLOCK_HEADING)
+        if len(deadlocks) <= self._replacement_count:
+            return None
         self._group.kill()
         self._replacement_count += 1
         self._group = self._start_group()
-        return True
+        return DEADLOCK_HEADING + deadlocks[-1]
 
     def _signal(self, number: signal.Signals) -> None:
         for client in (self._workload, self._group):

@@ -3,10 +3,12 @@
     python -m fault_lab.consumer_group BOOTSTRAP NAME SEED INCARNATION
 
 It writes its events and errors as `workload` does. It is a process of its own, because librdkafka's consumer can deadlock while it holds
-Python's interpreter lock: see docs/compatibility.md#clients. The process then writes its stacks and exits with DEADLOCK_CODE.
+Python's interpreter lock: see docs/compatibility.md#clients. The process then writes its stacks and exits. It also exits
+at the end of stdin.
 """
 
 import faulthandler
+import os
 import signal
 import struct
 import sys
@@ -23,8 +25,8 @@ REJOIN_INTERVAL_S = 20.0
 # After this error, librdkafka fetches nothing until its next assignment: see docs/compatibility.md#clients.
 OFFSET_FETCH_FAILED = "Failed to fetch committed offset"
 DEADLOCK_S = 15
-# faulthandler's own exit code.
-DEADLOCK_CODE = 1
+# How faulthandler begins the stacks at that timeout.
+DEADLOCK_HEADING = "Timeout (0:"
 
 
 class Member:
@@ -129,7 +131,10 @@ def main(bootstrap: str, name: str, seed: str, incarnation: str) -> None:
     members = [Member(workload, f"steady{incarnation}", rejoins=False), Member(workload, f"rejoining{incarnation}", rejoins=True)]
     for member in members:
         workload.start(member.run)
-    workload.start(lambda: exit_at_deadlock(members)).join()
+    workload.start(lambda: exit_at_deadlock(members))
+    sys.stdin.read()
+    # Closing a consumer would wait for the brokers.
+    os._exit(0)
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ from .workload import Topics
 # Only a stall counts as a failure. The report has the actual outages.
 PROGRESS_BOUND_S = 60
 MIN_INSYNC_REPLICAS = 2
-REPLACEMENT_NOTE = "librdkafka deadlocked, and new consumers joined the group"
+REPLACEMENT_NOTE = "librdkafka stopped answering, and new consumers joined the group"
 
 
 class Round:
@@ -108,8 +108,9 @@ class Round:
         """Waits for something that the clients must do."""
 
         def looks() -> bool:
-            if self.clients.replace_deadlocked_group():
+            if stacks := self.clients.replace_deadlocked_group():
                 self.notes.append(REPLACEMENT_NOTE)
+                self._store_stacks(stacks)
             return holds()
 
         return self.rig.wait(looks, bound_s, poll_s)
@@ -120,20 +121,20 @@ class Round:
         self.history.add(demand)
         if missing := checker.stalled(self.history, demand):
             self.notes.append(f"NO PROGRESS within {bound_s} s")
-            self._store_stacks()
+            self._store_stacks(self.clients.read_stacks())
         return missing
 
-    def _store_stacks(self) -> None:
+    def _store_stacks(self, stacks: str) -> None:
         self._output.mkdir(exist_ok=True)
         path = self._output / f"stacks-{next(self._stall_numbers)}.txt"
-        path.write_text(self.clients.read_stacks())
+        path.write_text(stacks)
         self.notes.append(f"the clients' stacks are in {path}")
 
     def _await_clients(self, what: str, holds: Callable[[], bool], poll_s: float) -> bool:
         if self._wait(holds, RECOVERY_BOUND_S, poll_s):
             return True
         self.notes.append(f"not within {RECOVERY_BOUND_S} s: {what}")
-        self._store_stacks()
+        self._store_stacks(self.clients.read_stacks())
         return False
 
     def require_progress(self) -> None:

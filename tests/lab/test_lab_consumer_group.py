@@ -1,8 +1,11 @@
 """The fault lab tells a deadlock in librdkafka's consumer from a cluster that does not serve the group."""
 
+import contextlib
 import ctypes
 import os
 import pathlib
+import subprocess
+import sys
 import time
 import types
 
@@ -13,8 +16,9 @@ from fault_lab.clients import Clients
 from fault_lab.history import Ack, ClientFailure, Poll, Send
 from fault_lab.rig import CONFIGS
 from fault_lab.share_member import GROUP_CONFIGS, group_of
-from harness.local_cluster import run, until
+from harness.local_cluster import WAIT_S, run, until
 from harness.ports import reserve
+from harness.suite import CHECKOUT
 
 PTRACE_SEIZE, PTRACE_INTERRUPT = 0x4206, 0x4207
 WAIT_FOR_THREADS = 0x40000000
@@ -39,15 +43,21 @@ def group_process():
     return process
 
 
-def stop_a_main_thread(process):
-    """Stops the thread that the deadlock blocks, in one of the consumers. Returns its id."""
+def stop_a_main_thread_until_the_exit(process):
+    """Stops the thread that the deadlock blocks, in one of the consumers."""
     tasks = pathlib.Path(f"/proc/{process.pid}/task").iterdir()
     thread = next(int(task.name) for task in tasks if (task / "comm").read_text() == "rdk:main\n")
     libc = ctypes.CDLL(None, use_errno=True)
     for request in (PTRACE_SEIZE, PTRACE_INTERRUPT):
         assert libc.ptrace(request, thread, None, None) == 0, os.strerror(ctypes.get_errno())
     os.waitpid(thread, WAIT_FOR_THREADS)
-    return thread
+    # A traced thread exits only when its tracer has waited for it.
+    try:
+        until("the process exits", lambda: os.waitpid(thread, WAIT_FOR_THREADS | os.WNOHANG)[0])
+    finally:
+        process.kill()
+        with contextlib.suppress(ChildProcessError):
+            os.waitpid(thread, WAIT_FOR_THREADS)
 
 
 def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_cluster, binary, folder):
@@ -60,9 +70,7 @@ def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_
     current = start_round(cluster.bootstrap, folder)
     try:
         current.require_progress()
-        thread = stop_a_main_thread(group_process())
-        # A traced thread ends only when its tracer has waited for it.
-        until("the process gives up", lambda: os.waitpid(thread, WAIT_FOR_THREADS | os.WNOHANG)[0])
+        stop_a_main_thread_until_the_exit(group_process())
         current.require_progress()
         acknowledged = {ack.id for ack in current.history.all(Ack)}
         plain = current.topics.plain.partitions
@@ -70,8 +78,8 @@ def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_
         until("the group has every record", lambda: due <= {poll.record.id for poll in current.history.all(Poll)})
     finally:
         current.clients.kill()
-    assert current.notes == [rounds.REPLACEMENT_NOTE]
-    assert "consumer_group.py" in (folder / "clients.log").read_text()
+    assert current.notes.count(rounds.REPLACEMENT_NOTE) == 1
+    assert "in exit_at_deadlock" in (folder / "round-1/stacks-1.txt").read_text()
     checker = Checker(current.history)
     assert not [*checker.commits(), *checker.owners(), *current.history.all(ClientFailure)]
 
@@ -82,6 +90,23 @@ def test_consumers_that_no_broker_answers_are_not_replaced(folder, monkeypatch):
     current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
     try:
         current.expect_writes(current.topics.partitions)
+        assert group_process().status() != psutil.STATUS_ZOMBIE
     finally:
         current.clients.kill()
     assert current.notes[0].startswith("NO PROGRESS") and rounds.REPLACEMENT_NOTE not in current.notes
+
+
+def test_consumers_that_exit_for_another_reason_are_not_replaced(folder):
+    current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
+    try:
+        process = group_process()
+        process.kill()
+        until("the process has exited", lambda: process.status() == psutil.STATUS_ZOMBIE)
+        assert current.clients.replace_deadlocked_group() is None
+    finally:
+        current.clients.kill()
+
+
+def test_the_groups_process_exits_with_the_lab():
+    command = [sys.executable, "-B", "-m", consumer_group.__name__, f"127.0.0.1:{reserve(1)[0]}", "round1", "seed", "0"]
+    subprocess.run(command, cwd=CHECKOUT / "scripts", stdin=subprocess.DEVNULL, check=True, timeout=WAIT_S)

@@ -12,7 +12,7 @@ import types
 import psutil
 from fault_lab import consumer_group, rounds
 from fault_lab.checker import Checker
-from fault_lab.clients import Clients
+from fault_lab.clients import REPLACEMENTS_MAX, Clients
 from fault_lab.history import Ack, ClientFailure, Poll, Send
 from fault_lab.rig import CONFIGS
 from fault_lab.share_member import GROUP_CONFIGS, group_of
@@ -38,9 +38,14 @@ def start_round(bootstrap, folder):
     return current
 
 
-def group_process():
-    (process,) = (child for child in psutil.Process().children() if child.is_running() and consumer_group.__name__ in child.cmdline())
-    return process
+def group_process(current):
+    return psutil.Process(current.clients._group.process.pid)
+
+
+def kill_the_group(current):
+    process = group_process(current)
+    process.kill()
+    until("the process has exited", lambda: process.status() == psutil.STATUS_ZOMBIE)
 
 
 def stop_a_main_thread_until_the_exit(process):
@@ -70,7 +75,7 @@ def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_
     current = start_round(cluster.bootstrap, folder)
     try:
         current.require_progress()
-        stop_a_main_thread_until_the_exit(group_process())
+        stop_a_main_thread_until_the_exit(group_process(current))
         current.require_progress()
         acknowledged = {ack.id for ack in current.history.all(Ack)}
         plain = current.topics.plain.partitions
@@ -90,7 +95,7 @@ def test_consumers_that_no_broker_answers_are_not_replaced(folder, monkeypatch):
     current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
     try:
         current.expect_writes(current.topics.partitions)
-        assert group_process().status() != psutil.STATUS_ZOMBIE
+        assert group_process(current).status() != psutil.STATUS_ZOMBIE
     finally:
         current.clients.kill()
     assert current.notes[0].startswith("NO PROGRESS") and rounds.REPLACEMENT_NOTE not in current.notes
@@ -99,10 +104,20 @@ def test_consumers_that_no_broker_answers_are_not_replaced(folder, monkeypatch):
 def test_consumers_that_exit_for_another_reason_are_not_replaced(folder):
     current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
     try:
-        process = group_process()
-        process.kill()
-        until("the process has exited", lambda: process.status() == psutil.STATUS_ZOMBIE)
+        kill_the_group(current)
         assert current.clients.replace_deadlocked_group() is None
+    finally:
+        current.clients.kill()
+
+
+def test_a_round_replaces_its_consumers_only_up_to_the_limit(folder):
+    current = start_round(f"127.0.0.1:{reserve(1)[0]}", folder)
+    try:
+        for count in range(REPLACEMENTS_MAX + 1):
+            kill_the_group(current)
+            with (folder / "clients.log").open("a") as log:
+                log.write(consumer_group.DEADLOCK_HEADING)
+            assert bool(current.clients.replace_deadlocked_group()) == (count < REPLACEMENTS_MAX)
     finally:
         current.clients.kill()
 

@@ -1,7 +1,7 @@
 # The cases of the README's chart, with default topic configs. Every record is also consumed.
 # Each run's --warmup fills the cache that --headline gives Corelog.
 cases:
-  # Not in the chart: on a virtual machine, it compares how long the disk and the page cache can burst.
+  # The published runs leave it out: on a virtual machine, it compares how long the disk and the page cache can burst.
   - name: large-batches
     what: 16 partitions and one consumer; maximum rate.
     run: 1-topic-16-partitions-1kb --rate max

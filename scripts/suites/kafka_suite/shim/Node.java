@@ -25,6 +25,8 @@ final class Node {
     private static final int CONTROLLER_ID_OFFSET = 3000;
     /** Corelog can restart within a client's reconnect back-off, in which the client fails a request without sending it. */
     private static final long RECONNECT_BACKOFF_MAX_MS = 1_000;
+    /** Many tests write records from 1970. Corelog checks retention 100 ms after its start, and Kafka after 30 s. */
+    private static final long FIRST_RETENTION_CHECK_MS = 300;
     /** Dozens of nodes run at once, and their files are in memory. */
     private static final Map<String, String> SMALL_FOOTPRINT = Map.of(
             "cores.pinned", "false",
@@ -139,7 +141,7 @@ final class Node {
         while (!started) started = tryStart();
         listeners.startRelays();
         if (isBroker()) AdvertisedApis.learnFrom(client);
-        if (isBroker() && hasRun) Thread.sleep(RECONNECT_BACKOFF_MAX_MS);
+        if (isBroker()) Thread.sleep(hasRun ? RECONNECT_BACKOFF_MAX_MS : FIRST_RETENTION_CHECK_MS);
         ready = true;
         hasRun = true;
     }

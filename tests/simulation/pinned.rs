@@ -135,6 +135,10 @@ pub const ONCE_FAILED_WITH_DISKS: &[(u64, &str)] = &[
         108_050_145,
         "the checker expected service of a replica that left the disturbed disk as the probe ended",
     ),
+    (
+        113_060_005,
+        "the checker allowed too little time for three replicas that shared their leader's throttle",
+    ),
 ];
 
 /// Like `ONCE_FAILED`, for `--copies`.

@@ -3,8 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use corelog_base::model::NodeId;
+use corelog_base::config::ThrottleSide;
 use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{NodeId, PartitionIndex};
 
 use super::Scenario;
 use crate::cluster::health_audit::{CommittedEnds, HealthAudit};
@@ -13,7 +14,7 @@ use crate::copies::disk_rules;
 use crate::copies::disks::{self, WHOLE_TOPICS};
 use crate::copies::load::{Load, Topic};
 
-/// How often the wait for a healthy cluster starts again for a reassignment. The seed fails after that.
+/// How often the wait for a healthy cluster starts again for a reassignment or a throttle. The seed fails after that.
 const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
 
 impl Scenario {
@@ -38,7 +39,8 @@ impl Scenario {
             }
         }
         self.ever_harmed.extend(self.harmed.borrow().iter());
-        // A new replica copies a whole log that keeps growing. The wait is extended as long as each round leaves less to copy.
+        // A new replica copies a whole log that keeps growing, and several replicas can share one throttle.
+        // The wait is extended as long as each round leaves less to copy.
         let (load, mut missing_count) = (&self.load, usize::MAX);
         let (mut is_done, mut extension_count) = (false, 0);
         while !is_done {
@@ -53,7 +55,7 @@ impl Scenario {
                         return is_done;
                     }
                     let before = missing_count;
-                    missing_count = batches_missing_on_new_replicas(stage, load);
+                    missing_count = batches_missing_on_slow_replicas(stage, load);
                     extension_count < HEALTH_WAIT_EXTENSIONS_MAX
                         && ((1..before).contains(&missing_count) || is_moving_to(load, may_refuse))
                 })?;
@@ -120,10 +122,27 @@ fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
         .any(|it| it.is_reassigning() && it.target_replicas().iter().copied().all(&is_meant))
 }
 
-fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
+fn is_throttled(load: &Load, topic: Topic, follower: NodeId) -> bool {
+    let (image, state) = (load.image(), load.state(topic));
+    let overrides = &image.topic(topic.name()).expect("it was made").overrides;
+    let rates = image.broker_settings(None);
+    let limits = |side: ThrottleSide, node| {
+        rates.get(side.rate_config()).is_some() && side.lists(overrides, PartitionIndex(0), node)
+    };
+    !state.isr.contains(&follower)
+        && state.leader.is_some_and(|leader| {
+            limits(ThrottleSide::Leader, leader) || limits(ThrottleSide::Follower, follower)
+        })
+}
+
+/// Counts on the replicas that are new or throttled.
+fn batches_missing_on_slow_replicas(stage: &Stage, load: &Load) -> usize {
     let mut count = 0;
     for topic in WHOLE_TOPICS {
-        for &node in &load.state(topic).adding {
+        let state = load.state(topic);
+        let is_slow =
+            |node: &&NodeId| state.adding.contains(node) || is_throttled(load, topic, **node);
+        for &node in state.replicas.iter().filter(is_slow) {
             if let Err(offset) = disks::compare(&stage.world, load, topic, node) {
                 count += load.history(topic).borrow().from(offset).count();
             }

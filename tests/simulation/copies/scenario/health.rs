@@ -39,25 +39,34 @@ impl Scenario {
             }
         }
         self.ever_harmed.extend(self.harmed.borrow().iter());
-        // A new replica copies a whole log that keeps growing, and several replicas can share one throttle.
-        // The wait is extended as long as each round leaves less to copy.
+        // A new replica copies a whole log that keeps growing. The wait is extended as long as each round leaves less to copy.
         let (load, mut missing_count) = (&self.load, usize::MAX);
         let (mut is_done, mut extension_count) = (false, 0);
         while !is_done {
-            let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
+            let round = Duration::from_millis(RECOVERS_WITHIN_MS);
+            let until = self.stage.world.now() + round;
+            // Several replicas can share one throttle. They get another round only if they gained in the second half of this one.
+            let mut throttled_at_half = None;
             // The wait is also extended if a reassignment's target may have refused leadership throughout, because its disk was full.
             let may_refuse = |node| self.may_count_as_full_until.get(&node) >= Some(&until);
             self.stage
                 .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
                     stage.start_all();
                     is_done = is_healthy(stage, load);
-                    if is_done || stage.world.now() < until {
+                    if is_done || stage.world.now() < until - round / 2 {
                         return is_done;
                     }
+                    let throttled = || count_missing_batches(stage, load, is_throttled);
+                    let at_half = *throttled_at_half.get_or_insert_with(throttled);
+                    if stage.world.now() < until {
+                        return false;
+                    }
                     let before = missing_count;
-                    missing_count = batches_missing_on_slow_replicas(stage, load);
+                    missing_count = count_missing_batches(stage, load, is_new);
                     extension_count < HEALTH_WAIT_EXTENSIONS_MAX
-                        && ((1..before).contains(&missing_count) || is_moving_to(load, may_refuse))
+                        && ((1..before).contains(&missing_count)
+                            || (1..at_half).contains(&throttled())
+                            || is_moving_to(load, may_refuse))
                 })?;
             extension_count += 1;
         }
@@ -122,6 +131,10 @@ fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
         .any(|it| it.is_reassigning() && it.target_replicas().iter().copied().all(&is_meant))
 }
 
+fn is_new(load: &Load, topic: Topic, follower: NodeId) -> bool {
+    load.state(topic).adding.contains(&follower)
+}
+
 fn is_throttled(load: &Load, topic: Topic, follower: NodeId) -> bool {
     let (image, state) = (load.image(), load.state(topic));
     let overrides = &image.topic(topic.name()).expect("it was made").overrides;
@@ -135,14 +148,15 @@ fn is_throttled(load: &Load, topic: Topic, follower: NodeId) -> bool {
         })
 }
 
-/// Counts on the replicas that are new or throttled.
-fn batches_missing_on_slow_replicas(stage: &Stage, load: &Load) -> usize {
+fn count_missing_batches(
+    stage: &Stage,
+    load: &Load,
+    is_meant: fn(&Load, Topic, NodeId) -> bool,
+) -> usize {
     let mut count = 0;
     for topic in WHOLE_TOPICS {
-        let state = load.state(topic);
-        let is_slow =
-            |node: &&NodeId| state.adding.contains(node) || is_throttled(load, topic, **node);
-        for &node in state.replicas.iter().filter(is_slow) {
+        let replicas = &load.state(topic).replicas;
+        for &node in replicas.iter().filter(|it| is_meant(load, topic, **it)) {
             if let Err(offset) = disks::compare(&stage.world, load, topic, node) {
                 count += load.history(topic).borrow().from(offset).count();
             }

@@ -1,7 +1,5 @@
 """conda-forge's C compiler with an old glibc. Programs that it links run on older distributions than the build machine's."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import platform
@@ -13,7 +11,8 @@ from pathlib import Path
 
 # Of RHEL 9 and Amazon Linux 2023.
 GLIBC = "2.34"
-GCC = "14"
+# The newest that is tested for each architecture.
+GCC = {"x86_64": 16, "aarch64": 15}
 CONDA_PLATFORMS = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 
 
@@ -31,7 +30,7 @@ class Toolchain:
         self.rust_target = f"{architecture}-unknown-linux-gnu"
         # An entry of the cache that scripts/user_cache.sh describes.
         cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "corelog")
-        self.prefix = cache / f"gcc-{GCC}-glibc-{GLIBC}-{architecture}-on-{platform.machine()}"
+        self.prefix = cache / f"gcc-{GCC[architecture]}-glibc-{GLIBC}-{architecture}-on-{platform.machine()}"
         self.sysroot = self.prefix / f"{architecture}-conda-linux-gnu/sysroot"
 
     def install(self) -> None:
@@ -49,7 +48,8 @@ class Toolchain:
         shutil.rmtree(self.prefix, ignore_errors=True)
         target = CONDA_PLATFORMS[self.architecture]
         command = [installer, "create", "--quiet", "--yes", f"--prefix={self.prefix}", "--override-channels", "--channel=conda-forge"]
-        subprocess.run([*command, f"gcc_impl_{target}={GCC}", f"sysroot_{target}={GLIBC}"], stdout=sys.stderr, check=True)
+        packages = [f"gcc_impl_{target}={GCC[self.architecture]}", f"sysroot_{target}={GLIBC}"]
+        subprocess.run([*command, *packages], stdout=sys.stderr, check=True)
         # The native compiler would make each program load its libraries from this user's cache.
         for specs in self.prefix.glob("lib/gcc/*/*/specs"):
             text = re.sub(r"%\{!static:-rpath [^}]*\}", "", specs.read_text())

@@ -20,7 +20,7 @@ procps                   procps-ng              procps                 procps-ng
 python3                  python3                python3                python
 python3-venv             python3                python3                python
 python3-yaml             python3-pyyaml         python3-PyYAML         python-yaml
-python3.11               python3.11             python311              python
+python3.14               python3.14             python314              python
 rapidjson-dev            rapidjson-devel        rapidjson-devel        rapidjson
 shellcheck               ShellCheck             ShellCheck             shellcheck
 zlib1g-dev               zlib-devel             zlib-devel             zlib
@@ -139,7 +139,7 @@ find_jdk() {
 # No version is in all distributions, and the default of some is too old.
 install_any_jdk() {
     local package
-    for package in openjdk-{17,21,25}-jdk-headless default-jdk-headless; do
+    for package in openjdk-{25,21,17}-jdk-headless default-jdk-headless; do
         try_packages "$package" && find_jdk >/dev/null && return
     done
     [ "$(package_tool)" = pacman ] && install_packages default-jdk-headless && find_jdk >/dev/null

@@ -16,7 +16,6 @@ from collections.abc import Callable, Generator, Iterator
 import pytest
 from harness import descendants
 from harness.clusters import Clusters, StartCluster
-from harness.live_files import find
 from harness.suite import CACHE, CHECKOUT
 from pytest_timeout import Settings
 from testkit import results_file
@@ -92,9 +91,9 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
         if item.get_closest_marker("sequence"):
             item.parent.stash[FIRST_FAILURE] = item.name
         if folder := item.config.stash.get(FOLDER, None):
-            for log in sorted([*find(folder, "**/*broker.log"), *find(folder, "**/clients.log")]):
+            for log in sorted([*folder.glob("**/*broker.log"), *folder.glob("**/clients.log")]):
                 report.sections.append((str(log.relative_to(folder)), log.read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")))
-            for stacks in sorted(find(folder, "**/round-*/stacks-*.txt")):
+            for stacks in sorted(folder.glob("**/round-*/stacks-*.txt")):
                 report.sections.append((str(stacks.relative_to(folder)), stacks.read_text()))
     return report
 

@@ -82,7 +82,7 @@ def test_a_newer_go_is_fetched_although_the_distribution_turns_the_checksum_data
     (folder / "go").write_text(f'#!/bin/sh\n[ "$1" != env ] || exec echo {folder}\necho "database: $GOSUMDB" >&2; exit 1\n')
     (folder / "go").chmod(0o755)
     [install_go] = re.findall(r"^install_go\(\) {.*?^}", (CHECKOUT / "scripts/install-test-peers").read_text(), re.MULTILINE | re.DOTALL)
-    script = f"{PRELUDE}\n{install_go}\ngo_is_new_enough() {{ false; }}; cache=$PWD GO_VERSION_MIN=1.26.0; install_go"
+    script = f"{PRELUDE}\n{install_go}\ngo_is_new_enough() {{ false; }}; cache=$PWD GO_VERSION_MIN=1.27.0; install_go"
     variables = {"PATH": f"{folder}:{os.defpath}", "TMPDIR": str(folder)}
     done = subprocess.run(["bash", "-euc", script], cwd=folder, env=variables, capture_output=True, text=True)
     assert "database: sum.golang.org" in done.stderr

@@ -1,7 +1,5 @@
 """The cases of scripts/bench-aged that share a cluster of three brokers and one controller."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import functools

@@ -1,7 +1,5 @@
 """The results of scripts/bench-aged, and their comparison with the targets."""
 
-from __future__ import annotations
-
 import pathlib
 import statistics
 from collections.abc import Iterator

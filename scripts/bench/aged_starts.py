@@ -1,7 +1,5 @@
 """The case `start` of scripts/bench-aged: one broker, Corelog or Apache Kafka, starts on an aged log."""
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 import resource

@@ -1,7 +1,5 @@
 """A disk for scripts/bench-aged: ext4 on a loop device that holds only a broker's data, so that its reads can be counted."""
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 import subprocess

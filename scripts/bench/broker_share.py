@@ -1,7 +1,5 @@
 """Gives one broker the real disk and its share of the reference estimate. Two peers with short logs in memory stand for the other five."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """Runs corelog-perf for scripts/bench-cache, and collects the results of all rounds."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import pathlib

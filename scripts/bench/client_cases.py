@@ -1,7 +1,5 @@
 """The headline cases that stock clients drive: one producer and one group consumer, with default configs and records of 1 KiB."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import re

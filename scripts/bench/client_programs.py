@@ -1,7 +1,5 @@
 """The command lines of the programs that generate a case's load. Each program runs until it is killed."""
 
-from __future__ import annotations
-
 import os
 import pathlib
 import random

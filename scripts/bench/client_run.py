@@ -1,7 +1,5 @@
 """One run of a client case on a new topic. The log end offsets count the produced records, so all clients are measured alike."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

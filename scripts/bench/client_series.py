@@ -1,7 +1,5 @@
 """Runs the client cases of scripts/versus-kafka on both sides, in alternating runs."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import pathlib

@@ -1,7 +1,5 @@
 """Loads one side until it is steady. The rule is that of `corelog-perf versus`: perf/src/commands/series/steadiness.rs has its reasons."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import itertools

@@ -1,7 +1,5 @@
 """Emulates a cheap cloud volume: ext4 on a loop device that the kernel throttles to 3,000 IOPS and 125 MB/s. Needs root."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import fcntl

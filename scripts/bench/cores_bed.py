@@ -1,7 +1,5 @@
 """What a case of scripts/bench-cores runs on: new brokers with a chosen number of shards, and corelog-perf."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import pathlib

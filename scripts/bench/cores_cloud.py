@@ -1,7 +1,5 @@
 """The case `cloud` of scripts/bench-cores: the highest rates on a volume that limits operations and bandwidth."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import pathlib

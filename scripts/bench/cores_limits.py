@@ -1,7 +1,5 @@
 """The cases of scripts/bench-cores for limits and promises that must not depend on the number of shards."""
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import dataclasses

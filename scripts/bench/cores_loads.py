@@ -1,7 +1,5 @@
 """The cases of scripts/bench-cores that count the brokers' work per produce request."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import time

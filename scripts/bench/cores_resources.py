@@ -1,7 +1,5 @@
 """The case `resources` of scripts/bench-cores: what a broker holds, and what a request to one partition costs."""
 
-from __future__ import annotations
-
 import os
 import pathlib
 import sys

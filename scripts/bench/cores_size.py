@@ -3,8 +3,6 @@
 `size --json` lists how often each cost of the fan-out occurs, so the fit needs no copy of the model.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import sys

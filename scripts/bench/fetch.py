@@ -12,8 +12,8 @@ import tempfile
 from . import CACHE, CHECKOUT
 
 # The C library inside is what matters.
-RDKAFKA_SYS_VERSION = "4.10.0"
-LIBRDKAFKA_VERSION = "2.12.1"
+RDKAFKA_SYS_VERSION = "4.11.1"
+LIBRDKAFKA_VERSION = "2.16.0"
 
 MANIFEST = f"""[package]
 name = "fetch-rdkafka"

@@ -1,7 +1,5 @@
 """Fills a source's topics, and copies them with `corelog mirror` or MirrorMaker 2."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

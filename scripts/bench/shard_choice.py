@@ -1,7 +1,5 @@
 """The option --shards of scripts/versus-kafka."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import pathlib

@@ -1,7 +1,5 @@
 """The runs of scripts/bench-sizing. Each starts new brokers, and leaves a report.json in a folder of its own."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Gives an empty partition of a stopped broker a long history of small, valid segments, and damages records."""
 
-from __future__ import annotations
-
 import base64
 import dataclasses
 import functools

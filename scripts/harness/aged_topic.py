@@ -1,7 +1,5 @@
 """A partition with an aged log on every broker of a local cluster, and the steps that its tests and its benchmark share."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

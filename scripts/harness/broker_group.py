@@ -1,7 +1,5 @@
 """Several brokers of one kind that form a cluster, with the interface of a single broker."""
 
-from __future__ import annotations
-
 import pathlib
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Divides memory among the brokers of one machine. By default, each broker would take half of it for its cache."""
 
-from __future__ import annotations
-
 import os
 import pathlib
 from collections.abc import Iterable

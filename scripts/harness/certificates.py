@@ -10,8 +10,6 @@
 Without `purposes`, a certificate is valid for both server and client authentication.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import datetime
 import ipaddress

@@ -1,7 +1,5 @@
 """Counts the work that the brokers of a local cluster do for a load, less what they do while idle."""
 
-from __future__ import annotations
-
 import collections
 import concurrent.futures
 import contextlib

@@ -1,7 +1,5 @@
 """The clusters of one test. tests/conftest.py offers them as the fixture `start_cluster`."""
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Runs the `corelog` command against a local cluster, with stdout and stderr kept apart."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

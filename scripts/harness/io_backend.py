@@ -3,8 +3,6 @@
 They are read from /proc, because the metrics may need a login, and older releases name no backend.
 """
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 from collections.abc import Iterable

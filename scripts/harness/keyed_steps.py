@@ -4,8 +4,6 @@ A step has 150 records of 1 KiB with uniform keys over 100 partitions, which is 
 one request to each leader. Each consumer has a range of the partitions, and fetches again as soon as it has a response.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import random

@@ -3,8 +3,6 @@
 The shards share the real CPUs, so counts are meaningful and timings are not.
 """
 
-from __future__ import annotations
-
 import pathlib
 
 import confluent_kafka

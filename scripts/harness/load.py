@@ -1,7 +1,5 @@
 """An idempotent acks=all producer and a consumer group that run while a cluster changes, and the audit of what they saw."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -1,7 +1,5 @@
 """Makes a program see more CPUs than this machine has (tests/support/many_cpus.c). Unlike large_machine.py, it needs no Kafka client."""
 
-from __future__ import annotations
-
 import pathlib
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Runs a program in a memory cgroup of its own, so that the limit does not apply to the load generator."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pathlib

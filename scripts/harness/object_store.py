@@ -9,8 +9,6 @@ A broker without keys asks the cloud's metadata service, and one without an endp
 `store_configs`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import hashlib

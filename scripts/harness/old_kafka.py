@@ -5,8 +5,6 @@
         kafka.client_properties("mirror")    # a file for SASL_SSL, as a user without any ACL
 """
 
-from __future__ import annotations
-
 import pathlib
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """A producer in a thread that sends one record at a time with acks=all, and counts the failures that a client library would hide."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import contextlib
 import dataclasses

@@ -1,7 +1,5 @@
 """A node's schema registry over plain HTTP calls, and its topic."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

@@ -7,7 +7,6 @@ import subprocess
 import time
 
 from .group_wire import FETCH, METADATA, PRODUCE, Wire, array, blob, int16, int32, int64, string
-from .live_files import find
 from .local_cluster import until
 
 CREATE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH, ELECT_LEADERS = 19, 21, 22, 23, 43
@@ -157,7 +156,7 @@ class Replicated:
         return self.cluster.path(node, f"data/{self.topic}-0")
 
     def segments(self, node):
-        return sorted(find(self.directory(node), "*.log"))
+        return sorted(self.directory(node).glob("*.log"))
 
     def batches(self, node):
         """As `corelog log dump` shows them, from the segments and the journal. Empty while a file is replaced."""

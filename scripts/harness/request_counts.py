@@ -1,7 +1,5 @@
 """Counts what a broker does for each produce request of a steady load. The counts include the broker's background work."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import pathlib

@@ -1,7 +1,5 @@
 """Sends any request in any version, as dictionaries with the field names of Kafka's message schemas. Omitted fields get their defaults."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re

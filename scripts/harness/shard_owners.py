@@ -1,7 +1,5 @@
 """Asks a broker which shard owns each of its replicas. The owner does not follow from the ids, and may change at a restart."""
 
-from __future__ import annotations
-
 import re
 
 from .group_wire import Reader, Wire

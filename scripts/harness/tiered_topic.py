@@ -1,7 +1,5 @@
 """A tiered topic that librdkafka writes and reads, and that remembers what it must contain."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

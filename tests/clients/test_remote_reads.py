@@ -8,7 +8,6 @@ import time
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from harness import object_store
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.schema_wire import SchemaWire
 from harness.suite import CACHE
@@ -155,10 +154,10 @@ class TestBothTiers:
         assert topic.keys(isolation_level="read_uncommitted") == [numbers(0, 85)]
 
     def test_a_missing_object_is_named_and_no_consumer_passes_it(self, cluster, folder):
-        earlier = set(find(folder, "store/**/*.log"))
+        earlier = set(folder.glob("store/**/*.log"))
         topic = Topic(cluster, "damaged")
         topic.fill()
-        lost = sorted(set(find(folder, "store/**/*.log")) - earlier)[1]
+        lost = sorted(set(folder.glob("store/**/*.log")) - earlier)[1]
         offset, kept = int(lost.name[:20]), lost.rename(folder / "kept")
         assert topic.fetch(offset)[0]["ErrorCode"] == KAFKA_STORAGE_ERROR
         until("the log names the object", lambda: lost.name in cluster.path(1, "broker.log").read_text())

@@ -8,7 +8,6 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import requests
 from harness.group_wire import Wire
-from harness.live_files import find
 from harness.local_cluster import until
 from harness.partition import Partition
 from harness.replicated import Replicated
@@ -33,7 +32,7 @@ class Tiered(Replicated):
         self.replicas = replicas
 
     def _metadata_file(self):
-        return min(find(self.cluster.folder, f"node-*/data/{self.topic}-0/partition.metadata"), default=None)
+        return min(self.cluster.folder.glob(f"node-*/data/{self.topic}-0/partition.metadata"), default=None)
 
     @property
     def leader(self):
@@ -53,7 +52,7 @@ class Tiered(Replicated):
         return requests.list_offset(self.cluster.clients[self.leader], Partition(self.topic, 0), requests.EARLIEST)
 
     def objects(self, pattern="*"):
-        return find(self.store, f"*/{self.topic_id}/0/*/{pattern}")
+        return list(self.store.glob(f"*/{self.topic_id}/0/*/{pattern}"))
 
     def await_tiers(self, remote, local):
         def tiers():

@@ -5,7 +5,6 @@ import shutil
 
 import pytest
 from harness.command_line import REFUSED
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, until
 from harness.object_store import ENVIRONMENT, SeaweedFS, store_configs
 from harness.tiered_topic import QUICK, TieredTopic, directory_configs, log_of
@@ -33,12 +32,12 @@ def remove(path):
 
 
 def only_manifest(store):
-    return until("one manifest is left", lambda: len(found := find(store, "**/*.manifest")) == 1 and found[0])
+    return until("one manifest is left", lambda: len(found := list(store.glob("**/*.manifest"))) == 1 and found[0])
 
 
 def remove_mirrors(store):
     """The bucket is then like one of release 0.2.0."""
-    for mirror in find(store, "**/*.mirror"):
+    for mirror in list(store.glob("**/*.mirror")):
         mirror.unlink(missing_ok=True)
 
 
@@ -49,7 +48,7 @@ def fill(cluster, store, flags=""):
     topic.await_evicted(40)
     topic.corelog.run("topic delete-records orders:0 --before-offset 13 --yes")
     topic.forget(range(13))
-    until("the first segment is deleted", lambda: len(find(store, "**/*.log")) == 3)
+    until("the first segment is deleted", lambda: len(list(store.glob("**/*.log"))) == 3)
     only_manifest(store)
     return topic
 
@@ -112,7 +111,7 @@ def test_aborted_records_stay_hidden_after_an_index_is_lost(start_cluster, folde
         topic.write(1)
     topic.write(20)
     topic.await_evicted(40)
-    lost = sorted(find(store, "**/*.index"))[1::2]
+    lost = sorted(store.glob("**/*.index"))[1::2]
     for index in lost:
         remove(index)
     topic.expect_all()

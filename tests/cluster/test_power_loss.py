@@ -8,7 +8,6 @@ import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from harness.command_line import CommandLine
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
 from harness.schema_wire import SchemaWire, error_codes
@@ -31,7 +30,7 @@ def volume(folder):
 def expect_no_damage(cluster, volume):
     lines = cluster.path(1, "broker.log").read_text().splitlines()
     assert not [line for line in lines if "ERROR" in line or "damage" in line]
-    assert not find(volume.path, "**/__set_aside")
+    assert not any(volume.path.glob("**/__set_aside"))
 
 
 def read_committed(cluster, topic):
@@ -114,7 +113,7 @@ def begin_large_transfer(volume, producer):
     for _ in range(3):
         producer.produce("debit", 50_000 * b"d")
         assert producer.flush(WAIT_S) == 0
-        until("the partition defers its syncs", lambda: find(volume.path, "**/debit-0/deferring-*.loss"))
+        until("the partition defers its syncs", lambda: list(volume.path.glob("**/debit-0/deferring-*.loss")))
     return 3
 
 
@@ -210,7 +209,7 @@ def test_a_replica_whose_second_volume_was_remounted_is_not_eligible(volume, sta
     until("nobody leads", lambda: topic.state(1).leader == -1)
     restart(cluster, 2)
     assert topic.shown(topic.await_isr(1, 2)) == list("abc")
-    assert not find(volume.path, "**/__set_aside")
+    assert not any(volume.path.glob("**/__set_aside"))
 
 
 def expect_refusal(producer):
@@ -290,7 +289,7 @@ def test_a_transaction_commits_if_its_leader_has_copied_the_batch_that_it_had_lo
     overwrite_debit(cluster.path(3, "data"))
     restart(cluster, 3)
     debit.await_isr(2, 3)
-    until("the mark is removed", lambda: not find(cluster.path(3, "data"), "*/damage-*.loss"))
+    until("the mark is removed", lambda: not any(cluster.path(3, "data").glob("*/damage-*.loss")))
     await_preferred_leader(debit, 3)
     producer.commit_transaction(WAIT_S)
     expect_one_transfer(cluster)

@@ -12,7 +12,6 @@ import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from harness import group_wire
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, elect_preferred
 from harness.schema_wire import SchemaWire, error_codes
@@ -233,7 +232,7 @@ def start_producers(cluster, folder):
 
 
 def await_deferring(volume, topic, count=1):
-    until(f"{topic} defers its syncs", lambda: len(find(volume.path, f"**/{topic}-0/deferring-*.loss")) == count)
+    until(f"{topic} defers its syncs", lambda: len(list(volume.path.glob(f"**/{topic}-0/deferring-*.loss"))) == count)
 
 
 def reboot(volume, cluster, _topics):

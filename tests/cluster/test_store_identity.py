@@ -5,7 +5,6 @@ import time
 
 import pytest
 from harness.command_line import CommandLine
-from harness.live_files import find
 from harness.local_cluster import LocalCluster, run, until
 from harness.tiered_topic import TieredTopic, directory_configs
 
@@ -14,7 +13,7 @@ SWEEP_S = 8
 
 
 def objects_in(store, pattern="*"):
-    return {path for path in find(store, f"**/{pattern}") if path.is_file()}
+    return {path for path in store.glob(f"**/{pattern}") if path.is_file()}
 
 
 def await_problem(cluster, kind, node=1):

@@ -4,7 +4,6 @@ import shutil
 import time
 
 import pytest
-from harness.live_files import find
 from harness.local_cluster import until
 from harness.replicated import Replicated
 from harness.schema_wire import SchemaWire
@@ -23,7 +22,7 @@ def await_uploaded(topic, count):
 
 
 def segments_of(topic, node=1):
-    return sorted(find(topic.cluster.path(node, f"data/{topic.name}-0"), "*.log"))
+    return sorted(topic.cluster.path(node, f"data/{topic.name}-0").glob("*.log"))
 
 
 def list_offset(topic, node, timestamp, replica=-1):
@@ -57,7 +56,7 @@ def test_after_switching_off_the_leader_keeps_and_serves_what_a_follower_lacks(s
     # The ISR cannot spare the follower, so it stays short.
     topic.corelog.run("config alter --topic orders --set min.insync.replicas=3")
     topic.corelog.run("config alter --topic orders --set remote.storage.enable=false --set remote.log.delete.on.disable=true")
-    until("the objects are deleted", lambda: not find(folder, "store/**/*.log"))
+    until("the objects are deleted", lambda: not any(folder.glob("store/**/*.log")))
     assert topic.read([0], client_rack="rack-3") == topic.keys
     assert [int(segments_of(topic, node)[0].stem) for node in (1, 2, 3)] == [0, 0, 20]
     topic.cluster.script("stop", 3)
@@ -87,7 +86,7 @@ def test_with_the_copy_disabled_a_replica_that_resets_keeps_and_serves_the_whole
     until("the follower leads", lambda: topic.describe()["leader"] == 3)
     topic.write(10)
     topic.expect_all()
-    assert len(find(folder, "store/**/*.log")) == 2 and topic.describe()["local_start_offset"] == 20
+    assert len(list(folder.glob("store/**/*.log"))) == 2 and topic.describe()["local_start_offset"] == 20
     topic.corelog.run("config alter --topic orders --set remote.log.copy.disable=false --set local.retention.bytes=1")
     topic.await_evicted(50)
     topic.expect_all()

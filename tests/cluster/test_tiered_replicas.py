@@ -4,7 +4,6 @@ import shutil
 import time
 
 import pytest
-from harness.live_files import find
 from harness.local_cluster import until
 from harness.replicated import Replicated
 from harness.tiered_topic import CONFIGS, VALUE_BYTES, TieredTopic, directory_configs, log_of
@@ -29,7 +28,7 @@ class Orders(TieredTopic):
         self.corelog.run("config alter --topic orders " + " ".join(f"--set {config}" for config in configs))
 
     def segments(self, node):
-        return {int(path.stem): path for path in find(self.cluster.path(node, "data/orders-0"), "*.log")}
+        return {int(path.stem): path for path in self.cluster.path(node, "data/orders-0").glob("*.log")}
 
     def local_starts(self):
         return [min(self.segments(node), default=None) for node in self.cluster.clients]
@@ -195,7 +194,7 @@ def test_a_follower_drops_only_records_that_it_finds_in_the_store(cluster, folde
     topic, store = Orders(cluster, KEEP_ALL), folder / "store"
     topic.upload(25)
     cluster.script("stop", 3)
-    early_objects = find(store, "**/*.log")
+    early_objects = list(store.glob("**/*.log"))
     topic.alter("local.retention.bytes=1")
     topic.upload(20)
     topic.await_local_starts(40, 40, 0)

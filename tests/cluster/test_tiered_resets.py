@@ -4,7 +4,6 @@ import contextlib
 import shutil
 
 import pytest
-from harness.live_files import find
 from harness.local_cluster import until
 from harness.tiered_topic import TieredTopic, directory_configs
 
@@ -21,7 +20,7 @@ def outage(store):
 
 
 def segments_of(cluster, node, topic):
-    return sorted(find(cluster.path(node, f"data/{topic.name}-0"), "*.log"))
+    return sorted(cluster.path(node, f"data/{topic.name}-0").glob("*.log"))
 
 
 def test_an_uncleanly_elected_leader_continues_the_remote_log_and_accepts_nothing_before(start_cluster, folder):

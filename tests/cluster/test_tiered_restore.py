@@ -6,7 +6,6 @@ import shutil
 
 import pytest
 from harness.command_line import REFUSED, USAGE, CommandLine
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, run, until
 from harness.object_store import ENVIRONMENT, Proxy, SeaweedFS, store_configs
 from harness.tiered_topic import QUICK, TieredTopic, directory_configs
@@ -15,7 +14,7 @@ TRANSACTIONS = ["transaction.state.log.num.partitions=1"]
 
 
 def await_only_the_newest_manifests(store):
-    until("superseded manifests are deleted", lambda: all(len(find(path, "*")) == 1 for path in find(store, "*/*/*/manifests")))
+    until("superseded manifests are deleted", lambda: all(len(list(path.glob("*"))) == 1 for path in store.glob("*/*/*/manifests")))
 
 
 def files_of(folder):
@@ -47,7 +46,7 @@ def test_a_topic_is_restored_with_its_offsets_and_configs_and_without_deleted_or
     source.await_evicted(10, partition=1)
     source.corelog.run("topic delete-records orders:0 --before-offset 13 --yes")
     source.corelog.run("topic delete-records orders:1 --all --yes")
-    until("the deleted segments are gone", lambda: len(find(store, "**/*.log")) == 1)
+    until("the deleted segments are gone", lambda: len(list(store.glob("**/*.log"))) == 1)
     await_only_the_newest_manifests(store)
     old.script("kill", 1)
     (old_folder,) = store.iterdir()
@@ -77,7 +76,7 @@ def test_a_topic_is_restored_with_its_offsets_and_configs_and_without_deleted_or
     topic.cluster.script("restart", 1)
     topic.expect_all()
     topic.corelog.run("topic delete orders")
-    until("the copy is deleted", lambda: not find(store, f"*/{restored['topic_id']}"))
+    until("the copy is deleted", lambda: not any(store.glob(f"*/{restored['topic_id']}")))
     assert files_of(old_folder) == old_files
 
 

@@ -8,7 +8,6 @@ import time
 
 import pytest
 from confluent_kafka import TopicPartition
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, until
 from harness.object_store import ACCESS_KEY, BUCKET, ENVIRONMENT, SECRET_KEY, Proxy, SeaweedFS, store_configs
 from harness.schema_wire import SchemaWire
@@ -159,7 +158,7 @@ def test_a_replaced_replica_copies_only_the_local_tier_and_knows_the_producers(s
     cluster.script("restart", replaced)
     until("it has reset", lambda: cluster.of_shards(replaced, "remote_resets_total"))
     until("it is in sync", lambda: replaced in topic.describe()["in_sync"])
-    assert [int(path.stem) for path in find(cluster.path(replaced, "data/orders-0"), "*.log")] == [70]
+    assert [int(path.stem) for path in cluster.path(replaced, "data/orders-0").glob("*.log")] == [70]
     topic.corelog.run(f"partition move orders 0 --to {replaced} --yes")
     until("it leads", lambda: topic.describe()["leader"] == replaced)
     with SchemaWire(cluster.clients[replaced]) as wire:

@@ -66,7 +66,7 @@ class Site:
         command = ["scripts/reproduce", "--out", self.out] if action == "reproduce" else ["scripts/machines", action]
         command += ["--inventory", self.inventory(), *(["--package", package] if package else []), *arguments]
         with self.log.open("w") as log:
-            return subprocess.Popen([os.environ["SCRIPT_PYTHON"], *command], cwd=CHECKOUT, stdout=log, stderr=log, start_new_session=True)
+            return subprocess.Popen([sys.executable, *command], cwd=CHECKOUT, stdout=log, stderr=log, start_new_session=True)
 
     def finish(self, process, code):
         process.wait()

@@ -8,7 +8,6 @@ import sys
 import pytest
 from harness import releases
 from harness.suite import CHECKOUT
-from testkit import old_pythons
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 # When the first process of a pid namespace exits, the kernel ends all others, and with them the hosts' mounts and links.
@@ -27,9 +26,9 @@ def packages(optimized_binary, folder):
     return folder
 
 
-def check_rule(rule, site, packages, script_python):
+def check_rule(rule, site, packages):
     site.mkdir()
-    python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests'}", f"SCRIPT_PYTHON={script_python}", sys.executable, "-B"]
+    python = ["env", f"PYTHONPATH={CHECKOUT / 'scripts'}:{CHECKOUT / 'tests'}", sys.executable, "-B"]
     try:
         assert subprocess.run([*AS_ROOT, *NAMESPACES, *python, HERE / "machine_checks.py", rule, site, packages]).returncode == 0
     finally:
@@ -56,8 +55,4 @@ class TestMachines:
         ],
     )
     def test_on_ssh_hosts(self, rule, packages):
-        check_rule(rule, packages / rule, packages, sys.executable)
-
-    @pytest.mark.parametrize("version", old_pythons.VERSIONS)
-    def test_with_an_old_python(self, version, packages):
-        check_rule("a_reproduction_survives_its_kills_and_restores_the_hosts", packages / version, packages, old_pythons.install(version))
+        check_rule(rule, packages / rule, packages)

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 from installation import SHORT_RUN, SMALL_JOURNAL, WAIT_S, Installation, background, run, until
-from harness.live_files import find
 
 pytestmark = [pytest.mark.early, pytest.mark.xdist_group("packaging")]
 
@@ -28,7 +27,7 @@ def long_run(installed: Installation, home: Path) -> Iterator[subprocess.Popen[s
     """Yields once the run has created its topic."""
     command = local(installed, *"--rate 100msg/s --duration 10m --warmup 0s --baseline-seconds 0s --out report".split())
     with background(command, home / "output", **installed.as_user(home)) as perf:
-        until("the topic exists", lambda: perf.poll() is not None or find(home, "corelog-local-*/node-1/corelog-perf-*"))
+        until("the topic exists", lambda: perf.poll() is not None or list(home.glob("corelog-local-*/node-1/corelog-perf-*")))
         assert perf.poll() is None
         yield perf
 

@@ -8,7 +8,6 @@ import ssl
 
 import pytest
 from harness.command_line import REFUSED, CommandLine
-from harness.live_files import find
 from harness.local_cluster import LocalCluster, run, until
 from harness.object_store import ENVIRONMENT, Proxy, SeaweedFS, store_configs
 from harness.registry import ON, TOPIC, Registry, avro, create_topic, read_topic, schema_record, write_topic
@@ -23,11 +22,11 @@ def upload_a_segment(topic):
 
 
 def pages(store):
-    return sorted(find(store, "*/schemas/*/*/*.schemas"))
+    return sorted(store.glob("*/schemas/*/*/*.schemas"))
 
 
 def await_backup(store, end, history=1):
-    until(f"the backup ends at {end}", lambda: len(find(store, f"*/schemas/{history:06}/*/*-{end:020}.?.schemas")) == 2)
+    until(f"the backup ends at {end}", lambda: len(list(store.glob(f"*/schemas/{history:06}/*/*-{end:020}.?.schemas"))) == 2)
 
 
 def flip_a_bit(path):
@@ -105,10 +104,10 @@ class TestRestoredSchemas:
         cluster = start_cluster(1, [ON, *directory_configs(store)])
         corelog, registry = CommandLine(cluster), Registry(cluster)
         registry.register("refunds-value", REFUNDED)
-        before = read_topic(cluster), topic_names(corelog), set(find(store, "**/*"))
+        before = read_topic(cluster), topic_names(corelog), set(store.glob("**/*"))
         for flags in ("", "--allow-missing"):
             corelog.fails(f"topic restore orders {flags}", REFUSED, "schema id 1 was version 1 of 'orders-value'")
-        assert (read_topic(cluster), topic_names(corelog), set(find(store, "**/*"))) == before
+        assert (read_topic(cluster), topic_names(corelog), set(store.glob("**/*"))) == before
         assert corelog.json("topic restore audit --skip-schemas")["added_schema_versions"] is None
         for query in ("", "?permanent=true"):
             registry.call("DELETE", f"/subjects/refunds-value{query}")

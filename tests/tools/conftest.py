@@ -5,7 +5,6 @@ import subprocess
 
 import pytest
 from harness.suite import CACHE, CHECKOUT
-from testkit import old_pythons
 
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 
@@ -13,7 +12,7 @@ AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 class Checkout:
     """A checkout with its own results/ and target/, whose release build is the binaries under test."""
 
-    def __init__(self, path: pathlib.Path, binary: str, python: pathlib.Path) -> None:
+    def __init__(self, path: pathlib.Path, binary: str) -> None:
         self.path = path
         # A script finds its checkout by resolving its own path, so a link would not do.
         shutil.copytree(CHECKOUT / "scripts", path / "scripts")
@@ -24,12 +23,10 @@ class Checkout:
         (path / "target/release").mkdir(parents=True)
         for suffix in ("", "-perf"):
             (path / f"target/release/corelog{suffix}").symlink_to(binary + suffix)
-        (path / "bin").mkdir()
-        (path / "bin/python3").symlink_to(python)
 
     def run(self, line: str, *, codes: tuple[int, ...] = (0,), as_root: bool = False) -> str:
         """Runs a command line of scripts/, and returns stdout and stderr together."""
-        environment = ["env", f"PATH={self.path}/bin:{os.environ['PATH']}:/usr/sbin", *["PYTHONDONTWRITEBYTECODE=1"] * as_root]
+        environment = ["env", f"PATH={os.environ['PATH']}:/usr/sbin", *["PYTHONDONTWRITEBYTECODE=1"] * as_root]
         command = [*AS_ROOT * as_root, *environment, *f"scripts/{line}".split()]
         try:
             done = subprocess.run(command, cwd=self.path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
@@ -42,11 +39,5 @@ class Checkout:
 
 
 @pytest.fixture
-def python_version() -> str:
-    """The `python3` of `checkout`."""
-    return old_pythons.VERSIONS[0]
-
-
-@pytest.fixture
-def checkout(folder: pathlib.Path, optimized_binary: str, python_version: str) -> Checkout:
-    return Checkout(folder / "checkout", optimized_binary, old_pythons.install(python_version))
+def checkout(folder: pathlib.Path, optimized_binary: str) -> Checkout:
+    return Checkout(folder / "checkout", optimized_binary)

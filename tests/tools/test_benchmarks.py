@@ -1,4 +1,4 @@
-"""Each scripts/bench-* runs to its report, with its smallest options and the oldest Python. The results are not judged."""
+"""Each scripts/bench-* runs to its report, with its smallest options. The results are not judged."""
 
 import pytest
 from harness.suite import CHECKOUT

@@ -1,7 +1,5 @@
 """Lets a broker see another boot id, as after a reboot."""
 
-from __future__ import annotations
-
 import pathlib
 import shlex
 import uuid

@@ -4,8 +4,6 @@ Each kind has a function that writes it through the old release, and one that ch
 CONFIGS and a SASL listener. The archives in tests/releases hold this state, so never change what is written here.
 """
 
-from __future__ import annotations
-
 import json
 import pathlib
 import subprocess

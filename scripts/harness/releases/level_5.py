@@ -4,8 +4,6 @@ The cluster is that of features.py, with `configs` added.
 The archives in tests/releases hold this state, so never change what is written here.
 """
 
-from __future__ import annotations
-
 import json
 import pathlib
 
@@ -13,7 +11,6 @@ from confluent_kafka import Consumer, ConsumerGroupType, Producer, TopicPartitio
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from harness import registry, tiered_topic
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, LocalCluster, until
 
 from .features import NODES, as_super_user, await_all, consume, produce
@@ -79,7 +76,7 @@ def extend_tiered_topic(cluster: LocalCluster, round_number: int) -> None:
     assert producer.flush(WAIT_S) == 0
 
     def is_evicted(node: int) -> bool:
-        segments = find(cluster.path(node, ""), f"*/{TIERED}-0/*.log")
+        segments = list(cluster.path(node, "").glob(f"*/{TIERED}-0/*.log"))
         return min((int(segment.stem) for segment in segments), default=0) > len(values) - 2 * SEGMENT_RECORDS
 
     until("every replica has evicted its older segments", lambda: all(map(is_evicted, NODES)))

@@ -4,8 +4,6 @@ The cluster is that of level_5.py, with `configs` added.
 The archives in tests/releases hold this state, so never change what is written here.
 """
 
-from __future__ import annotations
-
 import json
 import pathlib
 import re

@@ -4,15 +4,12 @@ The cluster is that of level_6.py. `write` restarts a node, so call it before th
 The archives in tests/releases hold this state, so never change what is written here.
 """
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire
@@ -66,12 +63,12 @@ def expect_files(folder: pathlib.Path) -> None:
 
 
 def nodes_with_table(folder: pathlib.Path) -> set[int]:
-    return {node for node in NODES if find(folder, f"node-{node}/*/{LONG}-0/{SEGMENT_TABLE}")}
+    return {node for node in NODES if any(folder.glob(f"node-{node}/*/{LONG}-0/{SEGMENT_TABLE}"))}
 
 
 def mark_kinds(folder: pathlib.Path, topic: str) -> set[str]:
     """The kinds that 0.4.0 reads. Later releases add an `ordered` mark to damage, which 0.4.0 ignores."""
-    return {mark.name.partition("-")[0] for mark in find(folder, f"node-{LOSING_NODE}/*/{topic}-0/*.loss")} - {"ordered"}
+    return {mark.name.partition("-")[0] for mark in folder.glob(f"node-{LOSING_NODE}/*/{topic}-0/*.loss")} - {"ordered"}
 
 
 def send(producer: Producer, topic: str, value: str, timestamp_ms: int = 0) -> None:
@@ -144,7 +141,7 @@ def write_losses(cluster: LocalCluster, binary: str) -> None:
     commit(cluster, GROUP_WITH_EPOCH, TopicPartition(SHORTENED, 0, LOST_END, leader_epoch=0))
     begin_deferred_transaction(cluster, UNSYNCED)
     cluster.script("kill", LOSING_NODE)
-    (segment,) = find(cluster.path(LOSING_NODE, ""), f"*/{DAMAGED}-0/*.log")
+    (segment,) = cluster.path(LOSING_NODE, "").glob(f"*/{DAMAGED}-0/*.log")
     with segment.open("r+b") as file:
         file.seek(file.read(LARGE_BYTES).index(b"the victim"))
         file.write(b"garbage")

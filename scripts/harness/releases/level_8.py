@@ -4,15 +4,12 @@ The cluster is that of level_7.py. The mirror's source is a single broker in the
 The archives in tests/releases hold this state, so never change what is written here.
 """
 
-from __future__ import annotations
-
 import json
 import pathlib
 import subprocess
 
 from confluent_kafka import KafkaError, Producer, TopicPartition
 
-from harness.live_files import find
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 
 from .features import NODES, as_super_user, consume, produce
@@ -52,8 +49,8 @@ def write(cluster: LocalCluster, source: LocalCluster) -> None:
 def expect_files(binary: str, folder: pathlib.Path) -> None:
     """Each node has the copied batches and the state topic. The nodes are not running. `folder` is the cluster's."""
     for node in NODES:
-        assert find(folder, f"node-{node}/*/{STATE}-0/*.log"), f"node {node} lacks {STATE}"
-        (replica,) = find(folder, f"node-{node}/*/{MIRRORED}-0")
+        assert any(folder.glob(f"node-{node}/*/{STATE}-0/*.log")), f"node {node} lacks {STATE}"
+        (replica,) = folder.glob(f"node-{node}/*/{MIRRORED}-0")
         dump = subprocess.run([binary, "log", "dump", "--json", str(replica)], stdout=subprocess.PIPE, text=True, check=True).stdout
         epochs = [line["leader_epoch"] for line in map(json.loads, dump.splitlines()) if "base_offset" in line]
         assert [epoch in COPY_EPOCHS for epoch in epochs] == [True] * (FIRST_ROUND_OFFSET + 1), f"node {node} has no mirror topic: {dump}"

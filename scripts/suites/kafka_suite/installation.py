@@ -1,7 +1,5 @@
 """The jars of one Kafka version, and the test methods in them."""
 
-from __future__ import annotations
-
 import pathlib
 import subprocess
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Starts the JVM that runs the tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pathlib

@@ -1,7 +1,5 @@
 """The list of the tests that Corelog does not pass, from known-failures.txt."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Collection
 from dataclasses import dataclass

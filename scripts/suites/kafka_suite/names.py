@@ -4,8 +4,6 @@ A method is named `TopicCommandTest#testCreate`. JUnit may invoke it several tim
 and is named `TopicCommandTest#testCreate[1]`.
 """
 
-from __future__ import annotations
-
 import re
 
 from . import SuiteError

@@ -1,7 +1,5 @@
 """How one attempt at one test ended."""
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass
 

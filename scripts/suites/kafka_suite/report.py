@@ -1,7 +1,5 @@
 """What a run prints, and its report.md and report.json."""
 
-from __future__ import annotations
-
 import collections
 import json
 import pathlib

@@ -1,7 +1,5 @@
 """Runs the selected methods until each test has a verdict that counts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

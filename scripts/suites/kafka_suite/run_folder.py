@@ -8,8 +8,6 @@ logs/                 for each test that did not pass: its stack, and its nodes'
 console.log           the output of the tests and of the Java clients
 """
 
-from __future__ import annotations
-
 import fcntl
 import pathlib
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """The format of tests.txt and known-failures.txt: headings, each followed by indented patterns."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from . import SuiteError

@@ -1,7 +1,5 @@
 """Which test methods run, and with the jars of which Kafka version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Compares the outcomes with the list of known failures."""
 
-from __future__ import annotations
-
 import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -8,7 +8,7 @@ import time
 import pytest
 from confluent_kafka import OFFSET_STORED, KafkaException
 from harness.command_line import CHECK_FAILED, CommandLine
-from harness.live_files import copy_if_present, find
+from harness.live_files import copy_if_present
 from harness.local_cluster import WAIT_S, run, until
 from harness.suite import CHECKOUT
 from harness.tiered_topic import TieredTopic, log_of
@@ -82,9 +82,9 @@ class TestRemediesOnOneBroker:
 
     @pytest.mark.parametrize("remedy", ["restore it", "skip it", "delete the records"])
     def test_remote_store_a_missing_object_costs_what_the_runbook_says(self, cluster, folder, remedy):
-        earlier = set(find(folder, "store/**/*.log"))
+        earlier = set(folder.glob("store/**/*.log"))
         with audited(cluster, (1,)) as (_, tiered):
-            _, second = sorted(set(find(folder, "store/**/*.log")) - earlier)
+            _, second = sorted(set(folder.glob("store/**/*.log")) - earlier)
             backup = second.rename(folder / "backup")
             name = str(second.relative_to(folder / "store"))
             until("the log names the object", lambda: tiered.partition.fetch(1, 10) and name in log_of(cluster))

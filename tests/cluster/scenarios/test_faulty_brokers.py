@@ -9,7 +9,6 @@ import time
 
 from harness.client import Mismatch
 from harness.group_wire import Wire
-from harness.live_files import find
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_LEADER_OR_FOLLOWER, Replicated, batch, states
 from testkit.cluster import corelog
@@ -67,7 +66,7 @@ def test_a_broker_with_an_offline_log_directory_is_replaced_and_gets_no_new_part
         p0 = Replicated(cluster, "t", (1, 3))
         p0.confirm(1, "a")
         # Writes to an immutable file fail. The metadata log stays writable, so the process keeps running.
-        files = [path for path in find(disks[3].path / "data", "**/*") if path.is_file() and "__metadata" not in path.parts]
+        files = [path for path in disks[3].path.glob("data/**/*") if path.is_file() and "__metadata" not in path.parts]
         run(*AS_ROOT, "chattr", "+i", *(path for path in files if path.suffix != ".tmp"))
         until("the directory is offline", lambda: p0.produce(1, batch("b")) and cluster.of_shards(3, "log_directories_offline"))
         until("the replica is replaced", lambda: holders(cluster, "t") == {1, 2})

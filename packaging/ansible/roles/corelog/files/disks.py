@@ -1,6 +1,6 @@
 """Names the disks that would stay idle while the data is on the root volume: disks.py REQUEST, where REQUEST is JSON in base64.
 
-It only reads. Ansible's script module copies this one file, so it needs only the standard library of Python 3.8.
+It only reads. Ansible's script module copies this one file, so it needs only the standard library of Python 3.9.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The steps of the playbooks that run on a host, as root: host.py STEP REQUEST, where REQUEST is JSON in base64.
 
-Ansible's script module copies this one file, so it needs only the standard library of Python 3.8.
+Ansible's script module copies this one file, so it needs only the standard library of Python 3.9.
 Before a step creates anything, it adds that to the host's record. The clean-up reads only the record, so it also undoes half a step.
 """
 

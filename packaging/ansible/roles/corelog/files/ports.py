@@ -1,7 +1,7 @@
 """Finds the firewall rules that are missing between the hosts: ports.py STEP REQUEST, where REQUEST is JSON in base64.
 
 A firewall may reject a connection just as a closed port does. So until `release`, a process stands in for the broker and the worker.
-Ansible's script module copies this one file, so it needs only the standard library of Python 3.8.
+Ansible's script module copies this one file, so it needs only the standard library of Python 3.9.
 """
 
 from __future__ import annotations

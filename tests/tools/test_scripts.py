@@ -1,14 +1,13 @@
-"""The scripts work where `python3` is old. test_benchmarks.py and tests/machines run further scripts that way."""
+"""Each script works from start to end. test_benchmarks.py and tests/machines run further scripts."""
 
 import json
 
 import pytest
 from harness.local_cluster import run
 from harness.ports import reserve
-from testkit import old_pythons
 from testkit.sources import python_files
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("python_version", old_pythons.VERSIONS)]
+pytestmark = pytest.mark.long
 
 
 def report_of(checkout):

@@ -62,7 +62,7 @@ class Cases:
         self._other = Replicated(self._cluster, "other")
         for partition in (self._topic.partition, self._other):
             self._await_replicas(partition.topic)
-        for node, volume in zip(BROKERS, self._volumes):
+        for node, volume in zip(BROKERS, self._volumes, strict=False):
             self._topic.directories[node] = self._move(node, TOPIC, volume.path / "cluster/data")
             self._move(node, self._other.topic, volume.path / "cluster/data")
         self._topic.fill(reuse)

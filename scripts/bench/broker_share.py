@@ -104,7 +104,7 @@ def measure(cluster: LocalCluster, topics: Sequence[Topic], mb_per_s: float | No
         with (out / f"{topic.name}.txt").open("w") as text:
             loads.append(subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=text, stderr=text))
     steps, problems = [], []
-    for topic, load in zip(topics, loads):
+    for topic, load in zip(topics, loads, strict=True):
         load.wait()
         path = out / f"{topic.name}.json"
         report = json.loads(path.read_text()) if path.exists() else {}
@@ -113,11 +113,11 @@ def measure(cluster: LocalCluster, topics: Sequence[Topic], mb_per_s: float | No
         if report["audit"]["outcome"] != "passed":
             problems.append(f"{out.name}: the audit of {topic.name} is {report['audit']['outcome']}")
     took_s = time.monotonic() - began
-    verdicts = {topic.name: step["sustainability"] for topic, step in zip(topics, steps)}
+    verdicts = {topic.name: step["sustainability"] for topic, step in zip(topics, steps, strict=True)}
     return Measured(
         offered_mb_per_s=mb_per_s,
         seconds=seconds,
-        acked_mb_per_s={topic.name: step["acked_mb_per_s"] for topic, step in zip(topics, steps)},
+        acked_mb_per_s={topic.name: step["acked_mb_per_s"] for topic, step in zip(topics, steps, strict=True)},
         consumed_mb_per_s=steps[0].get("consumed_mb_per_s") or 0,
         publish_p99_ms=(steps[0].get("publish_latency") or {}).get("p99_ms"),
         machine_busy=steps[0]["cpu"]["machine"]["busy"],

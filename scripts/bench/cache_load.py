@@ -8,14 +8,14 @@ import statistics
 import subprocess
 import sys
 import urllib.request
-from typing import Any, Union
+from typing import Any
 
 from harness.apache_kafka import ApacheKafka
 from harness.broker import Corelog, is_running, log_tail
 
 from . import results
 
-Broker = Union[Corelog, ApacheKafka]
+Broker = Corelog | ApacheKafka
 Report = dict[str, Any]
 
 RECORD_BYTES = 1024

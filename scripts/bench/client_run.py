@@ -106,7 +106,7 @@ class Run:
             metrics["write-factor"] = (device_bytes - load.device_bytes) / replicated_bytes
         return metrics
 
-    def rounds(self, case: Case, rate: str, round_s: float) -> Generator[Metrics, None, None]:
+    def rounds(self, case: Case, rate: str, round_s: float) -> Generator[Metrics]:
         """Divides one run into rounds, so it needs no more disk space than `measure`."""
         with self.created_topic(case), self.loading(case, rate) as load:
             for _ in range(max(1, int(case.duration_s / round_s))):

@@ -20,7 +20,7 @@ class WarmUp:
     rounds: list[Metrics] = dataclasses.field(default_factory=list)
     is_steady: bool = False
 
-    def run(self, start_load: Callable[[], Generator[Metrics, None, None]], min_s: float, max_s: float) -> None:
+    def run(self, start_load: Callable[[], Generator[Metrics]], min_s: float, max_s: float) -> None:
         """Each load yields at least one round. The limits count only the rounds, and not the starts of the clients."""
         while True:
             with contextlib.closing(start_load()) as load:

@@ -87,7 +87,7 @@ def fit(points: Sequence[Point]) -> Costs:
         for name in costs_ns:
             slopes = [point.times_per_s[name] / point.measured for point in points]
             if any(slopes):
-                gradient = sum(slope * point.error(costs_ns) for slope, point in zip(slopes, points))
+                gradient = sum(slope * point.error(costs_ns) for slope, point in zip(slopes, points, strict=True))
                 costs_ns[name] = max(0, costs_ns[name] - gradient / sum(slope**2 for slope in slopes))
     return {name: float(f"{ns:.2g}") for name, ns in costs_ns.items()}
 

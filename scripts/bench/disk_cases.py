@@ -94,7 +94,7 @@ class Cases:
         failing = self.volumes[-1]
         # Only broker 1 has the volumes. The other brokers have as many directories on the plain disk.
         disks = [self.data / f"disk-{number}" for number in range(len(self.volumes))]
-        for disk, volume in zip(disks, self.volumes):
+        for disk, volume in zip(disks, self.volumes, strict=True):
             disk.mkdir()
             (disk / "1").symlink_to(volume)
         with self.cluster(3, disks) as cluster:
@@ -132,7 +132,7 @@ class Cases:
             if not directory.is_symlink():
                 shutil.rmtree(directory)
 
-    def load(self, cluster: LocalCluster, flags: str) -> "subprocess.Popen[bytes]":
+    def load(self, cluster: LocalCluster, flags: str) -> subprocess.Popen[bytes]:
         self.report.unlink(missing_ok=True)
         arguments = f"run {LOAD} {flags} --warmup {self.warmup_s:.1f}s --duration {self.seconds}s -b {cluster.bootstrap}".split()
         command = [str(self.binaries / "corelog-perf"), *arguments, "--json", str(self.report)]
@@ -145,7 +145,7 @@ class Cases:
         return step
 
 
-def longest_pause_s(partition: Replicated, load: "subprocess.Popen[bytes]") -> float:
+def longest_pause_s(partition: Replicated, load: subprocess.Popen[bytes]) -> float:
     """The longest time between two acknowledgements while the load runs, for a client that retries at once."""
     longest_s, last = 0.0, time.monotonic()
     while load.poll() is None:

@@ -123,7 +123,7 @@ def probe(bootstrap: str, pid: int, group: str, parent: Connection) -> None:
                 has_ended = parent.poll(PROBE_INTERVAL_S)
                 times_ms.append(round_trip_ms())
                 after = clocks_ms()
-                stall_ms = max(stall_ms, *(end - begin for begin, end in zip(before, after)))
+                stall_ms = max(stall_ms, *(end - begin for begin, end in zip(before, after, strict=True)))
                 before = after
             parent.recv()
             times_ms.sort()

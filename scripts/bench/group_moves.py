@@ -32,7 +32,7 @@ class Move:
 
 
 class Member(threading.Thread):
-    def __init__(self, group: "Group", start_delay_s: float) -> None:
+    def __init__(self, group: Group, start_delay_s: float) -> None:
         super().__init__(daemon=True)
         self.group, self.start_delay_s = group, start_delay_s
         self.owned: frozenset[int] = frozenset()

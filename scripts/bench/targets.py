@@ -2,12 +2,11 @@
 
 import pathlib
 from typing import Any
-from typing import Optional
 
 from . import results
 
 # A result's name, its values by broker, its target, and whether Corelog meets that.
-Row = tuple[str, dict[str, list[float]], str, Optional[bool]]
+Row = tuple[str, dict[str, list[float]], str, bool | None]
 
 
 def summary(rows: list[Row], peer: str = "Kafka") -> str:

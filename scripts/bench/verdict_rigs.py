@@ -130,7 +130,7 @@ class Rigs:
             return cluster.bootstrap, range(cluster.base_port + 1, cluster.base_port + 9, 3)
         ports, brokers = free_ports(9), []
         pairs, peer_ports = [(ports[node], ports[3 + node]) for node in range(3)], ports[6:]
-        for node, ((client, controller), peer) in enumerate(zip(pairs, peer_ports), 1):
+        for node, ((client, controller), peer) in enumerate(zip(pairs, peer_ports, strict=True), 1):
             (self.data / str(node)).mkdir()
             settings = [
                 f"listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller},PEER://127.0.0.1:{peer}",

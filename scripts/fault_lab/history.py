@@ -2,11 +2,9 @@
 
 import dataclasses
 import zlib
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from harness.partition import Partition as Partition
-
-E = TypeVar("E")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -226,5 +224,5 @@ class History:
     def add(self, event: Event) -> None:
         self._events.setdefault(type(event), []).append(event)
 
-    def all(self, kind: type[E]) -> list[E]:
+    def all[E](self, kind: type[E]) -> list[E]:
         return cast(list[E], list(self._events.get(kind, ())))

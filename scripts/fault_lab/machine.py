@@ -94,7 +94,7 @@ class Claim:
             file.write(json.dumps(dataclasses.asdict(self), default=str) + "\n")
 
     @classmethod
-    def parse(cls, line: str) -> "Claim":
+    def parse(cls, line: str) -> Claim:
         fields = json.loads(line)
         groups, mounts = [pathlib.Path(group) for group in fields["groups"]], [LoopMount(**mount) for mount in fields["mounts"]]
         return cls(fields["name"], pathlib.Path(fields["folder"]), groups, mounts)

@@ -78,7 +78,7 @@ class Report:
     timeline: list[Step] = dataclasses.field(default_factory=list)
 
     @classmethod
-    def load(cls, folder: pathlib.Path) -> "Report":
+    def load(cls, folder: pathlib.Path) -> Report:
         fields = json.loads((folder / "report.json").read_text())
         timeline = [Step(**step) for step in fields["timeline"]]
         return cls(fields["command"], fields["seed"], fields["provenance"], fields["duration_s"], fields["interruption"], timeline)

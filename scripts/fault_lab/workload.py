@@ -50,7 +50,7 @@ class Topics(NamedTuple):
     expiring: Topic
 
     @classmethod
-    def named(cls, name: str) -> "Topics":
+    def named(cls, name: str) -> Topics:
         compaction = {"cleanup.policy": "compact", "segment.ms": 4000, "delete.retention.ms": 3000, "min.cleanable.dirty.ratio": 0.01}
         return cls(
             Topic(f"{name}-plain", 4, {"segment.ms": 15_000}),

@@ -99,7 +99,7 @@ class AgedLog:
             for base_offset in range(0, self.end_offset, RECORDS_PER_SEGMENT):
                 batches = b"".join(map(self._batch, range(base_offset, base_offset + RECORDS_PER_SEGMENT)))
                 time_index = struct.pack(">qi", self.timestamp_ms(base_offset + last), last)
-                for suffix, content in zip(SUFFIXES, (batches, index, time_index)):
+                for suffix, content in zip(SUFFIXES, (batches, index, time_index), strict=True):
                     file = os.open(segment_file(base_offset, suffix), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644, dir_fd=parent)
                     try:
                         os.write(file, content)

@@ -13,7 +13,7 @@ class BrokerGroup:
     def __init__(self, folder: pathlib.Path, count: int, settings: Sequence[str], binary: str | None, kafka_libs: pathlib.Path) -> None:
         """Without a `binary`, the brokers are Apache Kafka's."""
         spare = free_ports(2 * count)
-        ports = list(zip(spare[:count], spare[count:]))
+        ports = list(zip(spare[:count], spare[count:], strict=True))
         voters = ",".join(f"{node}@127.0.0.1:{port}" for node, (_, port) in enumerate(ports, 1))
         self.members: list[ApacheKafka | Corelog] = []
         for node, (_, peer_port) in enumerate(ports, 1):

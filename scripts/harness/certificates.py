@@ -119,7 +119,7 @@ class Authority:
         if hosts:
             lines.append("subjectAltName=" + ",".join(map(alternative_name, hosts)))
         extensions.write_text("\n".join(lines) + "\n")
-        now = datetime.datetime.now(datetime.timezone.utc)
+        now = datetime.datetime.now(datetime.UTC)
         start, end = (f"{now + datetime.timedelta(days):%Y%m%d%H%M%SZ}" for days in ((-30, -1) if expired else (-1, VALID_DAYS)))
         new_key = [*KEY_OPTIONS[key_type], "-nodes", "-subj", subject or f"/CN={name}"]
         openssl(self.folder, "req", "-new", *new_key, "-keyout", key, "-out", request)

@@ -32,7 +32,7 @@ class LoopMount:
     sequence: str
 
     @classmethod
-    def create(cls, file: pathlib.Path, path: pathlib.Path) -> "LoopMount":
+    def create(cls, file: pathlib.Path, path: pathlib.Path) -> LoopMount:
         run("mount", "-t", "ext4", "-o", "loop,noatime", file, path)
         number = path.stat().st_dev
         device = pathlib.Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}").resolve().name

@@ -71,11 +71,11 @@ class SeaweedFS:
         ports = reserve(len(names))
         self.port = ports[0]
         # No option moves these.
-        self._sockets = [pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{port}.sock") for part, port in zip(parts, ports[1::2])]
+        self._sockets = [pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{port}.sock") for part, port in zip(parts, ports[1::2], strict=True)]
         command = [program, "server", "-dir=.", f"-ip={HOST}", f"-ip.bind={HOST}", "-master.telemetry=false", "-master.peers=none"]
         command += ["-filer", "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=1000"]
         command += [f"-volume.max={volume_count}", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock"]
-        command += [f"-{name}={port}" for name, port in zip(names, ports)]
+        command += [f"-{name}={port}" for name, port in zip(names, ports, strict=True)]
         self._log = folder / "seaweedfs.log"
         with self._log.open("wb") as log:
             self.process = subprocess.Popen(command, cwd=folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -113,7 +113,7 @@ class SeaweedFS:
         """The status and the body of the response to a request with AWS Signature Version 4."""
         path = urllib.parse.quote(f"/{BUCKET}/{key}".rstrip("/"))
         parameters = urllib.parse.urlencode(sorted((query or {}).items()), quote_via=urllib.parse.quote)
-        now = datetime.datetime.now(datetime.timezone.utc).strftime("%Y%m%dT%H%M%SZ")
+        now = datetime.datetime.now(datetime.UTC).strftime("%Y%m%dT%H%M%SZ")
         headers = {"host": f"{HOST}:{self.port}", "x-amz-content-sha256": "UNSIGNED-PAYLOAD", "x-amz-date": now}
         signed, scope = ";".join(headers), f"{now[:8]}/{REGION}/s3/aws4_request"
         lines = [method, path, parameters, *(f"{name}:{value}" for name, value in headers.items()), "", signed, "UNSIGNED-PAYLOAD"]

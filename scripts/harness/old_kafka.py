@@ -99,7 +99,7 @@ class OldKafka:
         folder.mkdir(parents=True, exist_ok=True)
         (folder / "log4j.properties").write_text(LOGGING)
         nodes = range(1, brokers + 1)
-        self.ports, self.secure_ports, self.controller_ports = (dict(zip(nodes, free_ports(brokers))) for _ in range(3))
+        self.ports, self.secure_ports, self.controller_ports = (dict(zip(nodes, free_ports(brokers), strict=True)) for _ in range(3))
         self.zookeeper = self.configure_zookeeper() if zookeeper or version != "3.9" else None
         self.authority = Authority(folder / "ca") if users else None
         shared = [*self.defaults(), *self.security(users), *settings]

@@ -68,7 +68,7 @@ class TokenIssuer:
 class SecuredBroker(Corelog):
     """The SSL listener requires a client certificate. USER has the same password for PLAIN and SCRAM."""
 
-    def __init__(self, binary: str, folder: pathlib.Path, settings: Sequence[str] = (), like: "SecuredBroker | None" = None) -> None:
+    def __init__(self, binary: str, folder: pathlib.Path, settings: Sequence[str] = (), like: SecuredBroker | None = None) -> None:
         """With `like`, it has the same CA and token issuer as that broker."""
         self.folder = folder
         self.authority: Authority = like.authority if like else Authority(folder / "ca")
@@ -91,11 +91,11 @@ class SecuredBroker(Corelog):
         super().__init__(binary, folder, [*security, *settings])
         self.port, self.admin_port, *ports = free_ports(5)
         protocols = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
-        self.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(protocols, [self.port, *ports])}
+        self.addresses = {name: f"127.0.0.1:{port}" for name, port in zip(protocols, [self.port, *ports], strict=True)}
         listeners = ",".join(f"{name}://{address}" for name, address in self.addresses.items())
         self.settings[:2] = [f"listeners={listeners}", f"admin.listener=127.0.0.1:{self.admin_port}"]
 
-    def __enter__(self) -> "SecuredBroker":
+    def __enter__(self) -> SecuredBroker:
         self.start()
         return self
 

@@ -60,7 +60,7 @@ class Item:
     def has_attribute(self, text: str) -> bool:
         return any(text in str(attribute) for attribute in self.json["attrs"])
 
-    def children(self, numbers: list[int | None]) -> list["Item"]:
+    def children(self, numbers: list[int | None]) -> list[Item]:
         """Skips blanket implementations, and the private fields of a tuple, which are None."""
         return [Item(self.crate, number) for number in numbers if number is not None and str(number) in self.crate.index]
 

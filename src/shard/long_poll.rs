@@ -51,7 +51,7 @@ impl LongPoll {
     fn count(&self, bytes: u64) -> bool {
         let before = self
             .missing_bytes
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |missing| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |missing| {
                 Some(missing.saturating_sub(bytes))
             })
             .expect("the update closure always returns Some");

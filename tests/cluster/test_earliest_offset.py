@@ -64,7 +64,7 @@ class Reader:
     def _count_lookups(self, statistics: str) -> None:
         self.lookup_count = sum(broker["req"]["ListOffsets"] for broker in json.loads(statistics)["brokers"].values())
 
-    def poll(self) -> "Reader":
+    def poll(self) -> Reader:
         for message in self._consumer.consume(100, POLL_S):
             assert not message.error(), message.error()
             self.records.append((message.offset(), message.value().decode()))

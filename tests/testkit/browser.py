@@ -51,7 +51,7 @@ class Browser:
         self.unread, self.last_id = b"", 0
         self.session: dict[str, str] = {}
 
-    def __enter__(self) -> "Browser":
+    def __enter__(self) -> Browser:
         target = self.call("Target.createTarget", url="about:blank")["targetId"]
         self.session = {"sessionId": self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]}
         for domain in ("Page", "Network", "Log"):

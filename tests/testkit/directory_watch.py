@@ -21,14 +21,14 @@ class DirectoryWatch:
         self._events = open(descriptor, "rb", buffering=0)
         assert libc.inotify_add_watch(descriptor, bytes(directory), IN_ACCESS | IN_OPEN) >= 0, os.strerror(ctypes.get_errno())
 
-    def __enter__(self) -> "DirectoryWatch":
+    def __enter__(self) -> DirectoryWatch:
         return self
 
     def __exit__(self, *_: object) -> None:
         with self._events:
             self.poll()
 
-    def poll(self) -> "DirectoryWatch":
+    def poll(self) -> DirectoryWatch:
         while events := self._events.read(1 << 16):
             end = 0
             while end < len(events):

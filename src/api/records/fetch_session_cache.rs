@@ -148,7 +148,7 @@ impl Reservation {
         let take = |count| (count < slots.count_max).then_some(count + 1);
         let used_count = &slots.used_count;
         used_count
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
             .ok()?;
         budget.metrics.raise_gauge(Gauge::FetchSessions, 1);
         Some(Self {
@@ -319,7 +319,7 @@ impl ConnectionSession {
                 Some(used_bytes - sessionless.bytes + bytes).filter(|sum| *sum <= bytes_max / 2)
             };
             let used_bytes = &slots.0.used_bytes;
-            (used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resize)).ok()?;
+            (used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, resize)).ok()?;
             sessionless.bytes = bytes;
         }
         sessionless.watches.select(items, now);

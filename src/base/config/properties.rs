@@ -27,7 +27,7 @@ pub struct PropertiesEntry {
 /// ISO 8859-1. A byte order mark selects UTF-16, which Windows tools write.
 pub fn decode(bytes: &[u8]) -> String {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let units = rest.as_chunks().0.iter().copied().map(unit);
         String::from_utf16_lossy(&units.collect::<Vec<_>>())
     };
     match bytes {

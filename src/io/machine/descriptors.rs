@@ -84,7 +84,7 @@ impl DescriptorShare {
         let count_max = self.count_max.min(narrower_max);
         let one_more = |taken| (taken < count_max).then_some(taken + 1);
         self.taken
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, one_more)
             .ok()?;
         Some(DescriptorPermit {
             taken: self.taken.clone(),

@@ -218,7 +218,7 @@ fn print_run_and_sizing(finished: &Finished) -> Result<ExitCode, LocalError> {
         return Ok(exit);
     };
     let summary = local::size_and_summarize(report, directory).inspect_err(|_| {
-        print_run(finished);
+        let _ = print_run(finished);
     })?;
     print!("\n{summary}");
     Ok(ExitCode::SUCCESS)

@@ -49,7 +49,7 @@ fn parse_time_at(text: &str, now: Timestamp) -> Result<TimestampMs, String> {
     }
     if let Ok(civil) = text.parse::<DateTime>() {
         let moment = civil
-            .to_zoned(TimeZone::UTC)
+            .to_zoned_datetime(TimeZone::UTC)
             .map_err(|error| error.to_string())?;
         return Ok(TimestampMs(moment.timestamp().as_millisecond()));
     }

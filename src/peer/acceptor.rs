@@ -85,7 +85,7 @@ impl Acceptor {
 
     /// Accepts connections on `listener` for as long as the executor runs.
     pub async fn run(self: Rc<Self>, listener: Listener) {
-        for number in 0.. {
+        for number in 0..u64::MAX {
             let Ok(accepted) = listener.accept().await else {
                 executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
                 continue;

@@ -79,9 +79,7 @@ impl Transport for TlsTransport {
     fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), ureq::Error> {
         self.stream.sock.set_timeout(timeout);
         let output = &self.buffers.output()[..amount];
-        self.stream.write_all(output).map_err(explained)?;
-        // rustls reports a failed write to the socket only at the next call.
-        self.stream.flush().map_err(explained)
+        self.stream.write_all(output).map_err(explained)
     }
 
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, ureq::Error> {

@@ -42,7 +42,7 @@ impl DiskWatch {
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let (healing, log_dirs) = (self.context.cluster().healing(), self.context.log_dirs());
         let reporter = LogDirReporter::new(&self.context);
-        for round in 0_u64.. {
+        for round in 0..u64::MAX {
             let spaces = self.measure().await;
             self.publish();
             reporter.report_if_due();

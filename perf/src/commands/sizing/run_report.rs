@@ -387,10 +387,10 @@ impl RunReport {
 
     /// The MB/s that one broker stored. None unless the run saturated the broker.
     fn reached_mb_per_s(&self) -> Option<f64> {
-        let step = self.busiest_step()?;
+        let is_saturated = self.limit.as_ref().is_some_and(Limit::saturates_broker);
+        let step = self.busiest_step().filter(|_| is_saturated)?;
         let highest = MoreLoad::plateau_mb_per_s(step.acked_mb_per_s, &step.more_load);
         Some(self.stored_mb_per_s()? * highest.map_or(1.0, |rate| rate / step.acked_mb_per_s))
-            .filter(|_| self.limit.as_ref().is_some_and(Limit::saturates_broker))
     }
 
     /// The write rate of a broker's disks: their baseline (measured without a broker), or the rate that the broker wrote if that is higher.

@@ -21,8 +21,10 @@ impl Hidden {
             .map(|bytes| i64::from_be_bytes(*bytes))
             .collect();
         let mut ahead: Vec<_> = numbers
-            .chunks_exact(2)
-            .map(|pair| (pair[1], pair[0]))
+            .as_chunks()
+            .0
+            .iter()
+            .map(|&[producer_id, first_offset]| (first_offset, producer_id))
             .collect();
         ahead.sort_unstable_by(|a, b| b.cmp(a));
         Self {

@@ -28,13 +28,10 @@ restore_dependencies() {
 }
 
 copy_dependencies() { # ENTRY
-    local folder
-    for folder in .fingerprint build deps; do
-        mkdir -p "$1/debug/$folder"
-        # The lock keeps cargo from writing meanwhile. In deps/, the files without the prefix lib are test programs.
-        flock target/debug/.cargo-lock find target/debug/$folder -mindepth 1 -maxdepth 1 ! -name '*corelog*' \( -type d -o -name 'lib*' \) \
-            -exec cp -a --reflink=auto -t "$1/debug/$folder" {} + || return
-    done
+    mkdir -p "$1/debug/build"
+    # build/ has one folder for each package. The lock keeps cargo from writing meanwhile.
+    flock target/debug/.cargo-build-lock find target/debug/build -mindepth 1 -maxdepth 1 ! -name 'corelog*' \
+        -exec cp -a --reflink=auto -t "$1/debug/build" {} +
 }
 
 # A cache that cannot be written fails no test.

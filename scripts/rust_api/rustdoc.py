@@ -18,7 +18,7 @@ from typing import Any
 Json = Any
 
 # The formats on which the tests have run.
-KNOWN_FORMATS = (57,)
+KNOWN_FORMATS = (61,)
 
 
 class UnreadableApi(Exception):

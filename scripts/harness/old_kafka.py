@@ -137,7 +137,7 @@ class OldKafka:
         options = [f"-Xmx{heap_mb}m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
         options += [f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in OPENED_PACKAGES]
         options += [f"-Dlog4j.configuration=file:{self.folder}/log4j.properties", "-Dzookeeper.jmx.log4j.disable=true"]
-        return ["java", *options, "-cp", f"{self.libs}/*", main, *map(str, arguments)]
+        return [f"{CACHE}/jdk-17/bin/java", *options, "-cp", f"{self.libs}/*", main, *map(str, arguments)]
 
     def tool(self, main: str, *arguments: object) -> str:
         done = subprocess.run(self.java(main, *arguments), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180)

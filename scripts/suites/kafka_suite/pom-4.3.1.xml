@@ -71,15 +71,16 @@
       <version>${kafka}</version>
       <classifier>test</classifier>
     </dependency>
+    <!-- JUnit and Log4j have the versions that Kafka's jars depend on. -->
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>6.1.3</version>
+      <version>5.14.4</version>
     </dependency>
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-launcher</artifactId>
-      <version>6.1.3</version>
+      <version>1.14.4</version>
     </dependency>
     <dependency>
       <groupId>org.mockito</groupId>
@@ -104,17 +105,17 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-slf4j-impl</artifactId>
-      <version>2.26.1</version>
+      <version>2.25.5</version>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>6.1.3</version>
+      <version>5.14.4</version>
     </dependency>
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-commons</artifactId>
-      <version>6.1.3</version>
+      <version>1.14.4</version>
     </dependency>
   </dependencies>
 </project>

@@ -122,19 +122,21 @@ need() { # COMMAND DEBIAN_PACKAGE...
 }
 
 # Prints the home of a JDK of at least Java 17, which Kafka's jars need. A distribution's default may be an older one beside it.
-find_jdk() { # [VERSION_MAX]
+find_jdk_up_to() { # VERSION_MAX
     local javac home on_path
     # scripts/test puts the link to the last run's JDK first on PATH, where it would hide another choice.
     mapfile -t on_path < <(type -aP javac | sed '\|/\.cache/jdk/bin/javac$|d')
     for javac in "${JAVA_HOME:+$JAVA_HOME/bin/javac}" "${on_path[@]}" "${JVM_DIRECTORY:-/usr/lib}"{,64}/jvm/*/bin/javac; do
         [[ -x $javac && $("$javac" -version 2>&1) =~ javac\ ([0-9]+) ]] || continue
-        ((BASH_REMATCH[1] >= 17 && BASH_REMATCH[1] <= ${1:-BASH_REMATCH[1]})) || continue
+        ((BASH_REMATCH[1] >= 17 && BASH_REMATCH[1] <= $1)) || continue
         # On PATH there may be only a version manager's script.
         home=$("$javac" -J-XshowSettings:properties -version 2>&1 | sed -n 's/^ *java\.home = //p')
         [ -x "$home/bin/java" ] && echo "$home" && return
     done
     return 1
 }
+
+find_jdk() { find_jdk_up_to 999; }
 
 # No version is in all distributions, and the default of some is too old.
 install_any_jdk() {

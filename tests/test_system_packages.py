@@ -62,7 +62,7 @@ def test_any_installed_jdk_from_17_on_is_enough(folder, version, code):
 def test_old_kafka_gets_java_17_although_the_default_is_newer(folder):
     make_jdk(folder / "default", "25.0.1", folder / "default")
     make_jdk(folder / "offered", "17.0.15", folder / "lib/jvm/old")
-    done = shell(folder, "dnf", "false", "find_jdk 17 || echo none; mv offered lib/jvm/old; find_jdk 17; find_jdk")
+    done = shell(folder, "dnf", "false", "find_jdk_up_to 17 || echo none; mv offered lib/jvm/old; find_jdk_up_to 17; find_jdk")
     assert done.stdout.split() == ["none", f"{folder}/lib/jvm/old", f"{folder}/default"], done.stderr
 
 

@@ -107,6 +107,8 @@ impl Dump {
             .map(|path| path.display().to_string())
             .collect();
         let output = Command::new("java")
+            // Otherwise Java 25 warns when a codec loads its native library.
+            .arg("--enable-native-access=ALL-UNNAMED")
             .args([
                 "-cp",
                 &format!("{libs}/*"),

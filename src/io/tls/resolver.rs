@@ -1,4 +1,4 @@
-//! Resolves the host names of the HTTP client. The resolver of `ureq` panics if the system refuses
+//! Resolves the host names of the HTTP client. The resolver of `ureq` fails if the system refuses
 //! the thread that gives a lookup its timeout.
 
 use std::sync::mpsc::sync_channel;

@@ -9,10 +9,10 @@ import subprocess
 import tempfile
 import time
 
-# The suite asks for a version, to skip what an older broker has not got.
+# The suite asks for a version, to skip what an older broker has not got. With the flag -V, it would crash at exit by freeing that argument.
 BROKER_VERSION = "4.0.0.0"
 # -L and -E leave out what reaches no broker and what stands in its way.
-ARGUMENTS = ["-p1", "-L", "-E", "-V", BROKER_VERSION]
+ARGUMENTS = ["-p1", "-L", "-E"]
 # Fewer messages, and only those parts of a test that are marked as quick.
 QUICK = "-Q"
 # No part of these is marked as quick: with -Q they would pass without having done anything against the broker.
@@ -112,6 +112,7 @@ class TestRunner:
         environment = {
             **os.environ,
             "TESTS": number,
+            "TEST_KAFKA_VERSION": BROKER_VERSION,
             "RDKAFKA_TEST_CONF": str(self.config),
             "LD_LIBRARY_PATH": str(self.binary.parent),
             "KAFKA_PATH": str(self.kafka),

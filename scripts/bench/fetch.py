@@ -78,6 +78,8 @@ def rdkafka_test_runner():
         return folder / "test-runner"
     print("building librdkafka's test suite ...", flush=True)
     features = ["--enable-zlib", "--enable-zstd", "--enable-ssl", "--disable-lz4-ext", "--disable-sasl", "--disable-curl"]
+    # RapidJSON 1.1.0 has an error in a template that nothing uses.
+    features.append("--CXXFLAGS=-Wno-template-body")
     with rdkafka_source() as source:
         make = ["make", f"-j{os.cpu_count()}"]
         run(["./configure", "--disable-debug-symbols", *features], cwd=source)

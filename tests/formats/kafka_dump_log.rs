@@ -107,8 +107,9 @@ impl Dump {
             .map(|path| path.display().to_string())
             .collect();
         let output = Command::new("java")
-            // Otherwise Java 25 warns when a codec loads its native library.
+            // Otherwise Java 25 warns when a codec loads its native library, and when Kafka unmaps an index.
             .arg("--enable-native-access=ALL-UNNAMED")
+            .arg("-Dsun.misc.unsafe.memory.access=allow")
             .args([
                 "-cp",
                 &format!("{libs}/*"),

@@ -10,7 +10,7 @@ import tempfile
 import time
 
 # The suite asks for a version, to skip what an older broker has not got. With the flag -V, it would crash at exit by freeing that argument.
-BROKER_VERSION = "4.0.0.0"
+BROKER_VERSION = "4.4.0.0"
 # -L and -E leave out what reaches no broker and what stands in its way.
 ARGUMENTS = ["-p1", "-L", "-E"]
 # Fewer messages, and only those parts of a test that are marked as quick.

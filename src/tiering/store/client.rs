@@ -230,7 +230,8 @@ impl Environment {
             };
             Form::Url.check(url).map_err(unusable)?;
         }
-        let mut builder = GoogleCloudStorageBuilder::new();
+        // Not every compatible store has the batch endpoint, which the client would use even for one object.
+        let mut builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
         for (name, value) in configs {
             builder = builder.with_config(name, value);
         }

@@ -18,6 +18,7 @@ QUICK = "-Q"
 # No part of these is marked as quick: with -Q they would pass without having done anything against the broker.
 # 0098 and 0103 would run only a few of their parts.
 WHOLE = set("0018 0019 0026 0045 0050 0061 0089 0098 0102 0103 0122 0127 0129 0132 0137 0150".split())
+WHOLE |= {f"{number:04}" for number in range(170, 186)}  # share groups
 # Of 0127, only the part that allows a read of 10 KB half a second. The other part allows 30 ms, which Kafka too exceeds on two busy cores.
 PARTS = {"0127": "backoff_ms = 500"}
 # After each of its up to ten seeks, 0059's consumer pauses for the default of 1 s, and the test has a limit of 10 s.

@@ -103,6 +103,8 @@ class GoogleMock(http.server.ThreadingHTTPServer):
 
         self.url = f"gs://{BUCKET}"
         self.environment = {"GOOGLE_BASE_URL": f"http://{HOST}:{self.server_port}", **credentials(self.KEY_ID)}
+        # This mock has no batch endpoint, and the broker must not use one even if the environment asks for it.
+        self.environment["GOOGLE_DISABLE_BULK_DELETE"] = "false"
         self.wrong_credentials = credentials("revoked")
         # A token begins with the base64 form of '{"typ"'.
         self.secrets = [key.splitlines()[5], "eyJ0eXAi"]

@@ -230,12 +230,14 @@ impl Environment {
             };
             Form::Url.check(url).map_err(unusable)?;
         }
-        // Not every compatible store has the batch endpoint, which the client would use even for one object.
-        let mut builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
+        let mut builder = GoogleCloudStorageBuilder::new();
         for (name, value) in configs {
             builder = builder.with_config(name, value);
         }
-        Ok(builder.with_config(Name::Client(ClientConfigKey::Timeout), CLIENT_TIMEOUT))
+        // Not every compatible store has the batch endpoint, which the client would use even for one object.
+        Ok(builder
+            .with_disable_bulk_delete(true)
+            .with_config(Name::Client(ClientConfigKey::Timeout), CLIENT_TIMEOUT))
     }
 
     fn azure(&self) -> Result<MicrosoftAzureBuilder, OpenError> {

@@ -121,7 +121,7 @@ need() { # COMMAND DEBIAN_PACKAGE...
     PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null || fail "$1 is still missing after installing ${*:2}"
 }
 
-# Prints the home of a JDK of at least Java 17, which Kafka's jars need. A distribution's default may be an older one beside it.
+# Prints the home of a JDK up to that version, and of at least Java 17, which Kafka's jars need. A distribution's default may be an older one beside it.
 find_jdk_up_to() { # VERSION_MAX
     local javac home on_path
     # scripts/test puts the link to the last run's JDK first on PATH, where it would hide another choice.

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import tempfile
 
 from confluent_kafka import ConsumerGroupState, ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -164,22 +165,21 @@ def other_admin(scene, client, command):
     member = scene.member(client, [topic])
     topic.wait_until_handled([member])
     eventually(lambda: committed(scene, topic) == [20, 20], "its commits", member.story)
-    process = subprocess.Popen(
-        [*map(str, command), scene.bootstrap, scene.name, topic.name],
-        cwd=HERE,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    )
-    try:
-        # It looks at the group while it has its member, says so, and goes on once the member has left.
-        said = process.stdout.readline()
-        member.leave()
-        rest, _ = process.communicate("\n", timeout=TIMEOUT_S)
-    finally:
-        process.kill()
-    expect(process.returncode, 0, f"its end; it said: {said}{rest}")
+    command = [*map(str, command), scene.bootstrap, scene.name, topic.name]
+    # A runtime's warnings go to stderr, and must not pass for the program's first line.
+    with (
+        tempfile.TemporaryFile("w+") as errors,
+        subprocess.Popen(command, cwd=HERE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True) as process,
+    ):
+        try:
+            # It looks at the group while it has its member, says so, and goes on once the member has left.
+            said = process.stdout.readline()
+            member.leave()
+            rest, _ = process.communicate("\n", timeout=TIMEOUT_S)
+        finally:
+            process.kill()
+        errors.seek(0)
+        expect((said, process.returncode), ("seen with its member\n", 0), f"its first line and end; it said: {rest}{errors.read()}")
 
 
 def dump_offsets(broker, process):

@@ -5,6 +5,8 @@ import time
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
+from .commits import fetch_commits
+
 RECORDS_PER_SECOND = 2_000
 RECORD_BYTES = 1_000
 WAIT_S = 60
@@ -103,6 +105,6 @@ class Load:
         expected = {(number % self.partition_count, number // self.partition_count): number for number in range(self.sent_count)}
         assert stored == expected, f"records are lost, duplicated or reordered: {len(stored)} stored, {self.sent_count} acknowledged"
         assert self.consumed.items() <= stored.items(), "the group consumed a record that is not stored"
-        for found in consumer.committed([TopicPartition(self.topic, partition) for partition in self.committed], WAIT_S):
+        for found in fetch_commits(consumer, [TopicPartition(self.topic, partition) for partition in self.committed]):
             assert found.offset >= self.committed[found.partition], f"an acknowledged commit is lost: {found}"
         consumer.close()

@@ -3,7 +3,8 @@
 import time
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
+from confluent_kafka import Consumer
+from harness.commits import fetch_commit
 from harness.local_cluster import run, until
 from testkit.line_program import GO_CLIENTS, LineProgram
 
@@ -55,7 +56,7 @@ class TestGoClients:
         member = LineProgram(folder, GO_CLIENTS, client, "member", cluster.bootstrap, topic, topic)
         assert member.printed(len(written)) == [f"{offset} {writer} {codec}" for offset, (writer, codec) in enumerate(written)]
         committed = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": topic})
-        assert committed.committed([TopicPartition(topic, 0)], timeout=60)[0].offset == len(written)
+        assert fetch_commit(committed, topic).offset == len(written)
         committed.close()
         member.kill()
 

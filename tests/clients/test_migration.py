@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.commits import fetch_commits
 from harness.apache_kafka import ApacheKafka
 from harness.ports import reserve
 from harness.schema_wire import SchemaWire
@@ -133,7 +134,7 @@ class Application:
 
 def committed(bootstrap, group):
     with contextlib.closing(Consumer({"bootstrap.servers": bootstrap, "group.id": group})) as consumer:
-        return [partition.offset for partition in consumer.committed([TopicPartition("orders", 0), TopicPartition("orders", 1)], WAIT_S)]
+        return [partition.offset for partition in fetch_commits(consumer, [TopicPartition("orders", 0), TopicPartition("orders", 1)])]
 
 
 def own_configs(shell, topic):

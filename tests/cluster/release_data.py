@@ -11,6 +11,7 @@ import subprocess
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
+from harness.commits import fetch_commits
 from harness import releases
 from harness.local_cluster import WAIT_S
 from harness.releases import features, level_5, level_6, level_7, level_8
@@ -146,7 +147,7 @@ def check(bootstrap, node_count, other_topics):
             check_partition(bootstrap, topic, partition)
     for group, commits in COMMITS.items():
         consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group})
-        committed = consumer.committed([TopicPartition(*place) for place in commits], WAIT_S)
+        committed = fetch_commits(consumer, [TopicPartition(*place) for place in commits])
         consumer.close()
         assert {(it.topic, it.partition): (it.offset, it.metadata or None) for it in committed} == commits, committed
 

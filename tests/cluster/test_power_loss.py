@@ -7,6 +7,7 @@ import time
 import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.commits import fetch_commit
 from harness.command_line import CommandLine
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, batch, elect_preferred, states
@@ -49,7 +50,7 @@ def commit(cluster, group, offset, epoch=-1):
 
 def committed(cluster, group):
     consumer = group_of(cluster, group)
-    (found,) = consumer.committed([TopicPartition("t", 0)], WAIT_S)
+    found = fetch_commit(consumer, "t")
     consumer.close()
     return found.offset
 

@@ -11,6 +11,7 @@ import time
 import pytest
 import release_data
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.commits import fetch_commit
 from harness import group_wire
 from harness.local_cluster import WAIT_S, run, until
 from harness.replicated import Replicated, elect_preferred
@@ -113,7 +114,7 @@ def commit_in_all_groups(cluster, offset):
         offsets = [TopicPartition("t", 0, offset, leader_epoch=epoch)]
         with consumer_of(cluster, group) as consumer:
             # Waits until the coordinator has loaded.
-            consumer.committed([TopicPartition("t", 0)], WAIT_S)
+            fetch_commit(consumer, "t")
             if way == "plain":
                 consumer.commit(offsets=offsets, asynchronous=False)
             elif way == "transactional":
@@ -131,7 +132,7 @@ def expect_in_all_groups(cluster, offset):
     found = {}
     for group in GROUPS:
         with consumer_of(cluster, group) as consumer:
-            found[group] = consumer.committed([TopicPartition("t", 0)], WAIT_S)[0].offset
+            found[group] = fetch_commit(consumer, "t").offset
     assert found == dict.fromkeys(GROUPS, offset)
 
 
@@ -339,7 +340,7 @@ def commit_request(group, offset, epoch, generation=-1, member=""):
 def fetched_offset(cluster, group):
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "log_level": 0})
     with contextlib.closing(consumer):
-        return consumer.committed([TopicPartition("t", 0)], WAIT_S)[0].offset
+        return fetch_commit(consumer, "t").offset
 
 
 def test_a_leave_does_not_overtake_the_commit_before_it(start_cluster):

@@ -9,6 +9,7 @@ import struct
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.commits import fetch_commit
 from harness.command_line import CommandLine, kinds
 from harness.local_cluster import run, until
 from harness.replicated import Replicated, batch
@@ -276,7 +277,7 @@ def test_a_coordinator_waits_at_a_bad_sector_until_that_reads_or_is_salvaged(sta
         rig.restart()
     rig.cli.run("cluster health --wait")
     with rig.consumer("victim") as consumer:
-        assert consumer.committed([TopicPartition(TOPIC, 0)], 20)[0].offset == (900 if error == "passes" else 10)
+        assert fetch_commit(consumer, TOPIC).offset == (900 if error == "passes" else 10)
 
 
 @pytest.mark.long

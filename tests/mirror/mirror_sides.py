@@ -6,7 +6,8 @@ import json
 import struct
 import subprocess
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.commits import fetch_commit
 from harness.local_cluster import WAIT_S, until
 from harness.schema_wire import SchemaWire
 
@@ -108,18 +109,6 @@ class Side:
             batches += [rest[:12] + rest[16:size]] if any(rest[57:61]) else []
             rest = rest[size:]
         return batches
-
-
-def fetch_commit(consumer, topic):
-    def fetch():
-        try:
-            return consumer.committed([TopicPartition(topic, 0)], WAIT_S)
-        except KafkaException as error:
-            # librdkafka does not retry this, which a new `__consumer_offsets` can cause.
-            assert error.args[0].code() == KafkaError.NOT_COORDINATOR
-            return None
-
-    return until("the group has a coordinator", fetch)[0]
 
 
 def send(producer, topic, values, **fields):

@@ -10,6 +10,7 @@ import pathlib
 from confluent_kafka import Consumer, ConsumerGroupType, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from ..commits import fetch_commit
 from harness import registry, tiered_topic
 from harness.local_cluster import WAIT_S, LocalCluster, until
 
@@ -61,7 +62,7 @@ def check(cluster: LocalCluster, member: Consumer | None, round_number: int = 1)
     members = [(stored.group_instance_id, stored.assignment.topic_partitions) for stored in group.members]
     assert members == [(INSTANCE, [TopicPartition(EVENTS, 0)])], members
     reader = join_group(cluster) if member is None else member
-    assert reader.committed([TopicPartition(EVENTS, 0)], WAIT_S)[0].offset == round_number
+    assert fetch_commit(reader, EVENTS).offset == round_number
     read_new_event(cluster, reader, round_number)
     if member is None:
         reader.close()

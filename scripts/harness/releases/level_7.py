@@ -7,9 +7,10 @@ The archives in tests/releases hold this state, so never change what is written 
 import contextlib
 import pathlib
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from ..commits import fetch_commit
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import states
 from harness.schema_wire import SchemaWire
@@ -163,17 +164,8 @@ def commit(cluster: LocalCluster, group: str, offset: TopicPartition) -> None:
 
 
 def committed_offset(cluster: LocalCluster, group: str, topic: str) -> int:
-    def fetch() -> list[TopicPartition]:
-        with contextlib.closing(Consumer(as_super_user(cluster) | {"group.id": group})) as consumer:
-            try:
-                return consumer.committed([TopicPartition(topic, 0)], WAIT_S)
-            except KafkaException as error:
-                # librdkafka does not retry this, which a new or moving coordinator can cause.
-                if error.args[0].code() != KafkaError.NOT_COORDINATOR:
-                    raise
-                return []
-
-    return int(until(f"{group} has a coordinator", fetch)[0].offset)
+    with contextlib.closing(Consumer(as_super_user(cluster) | {"group.id": group})) as consumer:
+        return int(fetch_commit(consumer, topic).offset)
 
 
 def check_groups(cluster: LocalCluster) -> None:

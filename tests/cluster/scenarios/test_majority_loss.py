@@ -6,6 +6,7 @@ import struct
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.commits import fetch_commit
 from harness.group_wire import FETCH, PRODUCE, Wire, array, commit, find_coordinator, int16, int32, string
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import NOT_LEADER_OR_FOLLOWER, Replicated, batch
@@ -45,7 +46,7 @@ def expect_stock_clients_work(cluster: LocalCluster, topic: str, node: int) -> N
         assert producer.flush(WAIT_S) == 0 and not any(errors), errors
     expect_consumed(cluster, topic, "readers", values)
     consumer = Consumer({"bootstrap.servers": cluster.clients[node], "group.id": "readers", **QUIET})
-    assert consumer.committed([TopicPartition(topic, 0)], WAIT_S)[0].offset == len(values)
+    assert fetch_commit(consumer, topic).offset == len(values)
     assert consumer.get_watermark_offsets(TopicPartition(topic, 0), WAIT_S) == (0, len(values))
     consumer.close()
 

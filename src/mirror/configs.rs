@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use corelog_base::config::check_topic_overrides;
+use corelog_base::model::TimestampMs;
 use corelog_base::model::mirror::{MIRROR_CONFIG, MirrorConfig, MirrorState};
 use corelog_client::configs::ConfigChange;
+use corelog_client::time::now;
 
 use crate::durability::{self, MIN_IN_SYNC};
-use crate::identity::{self, Evidence};
+use crate::identity::{self, Evidence, Trust};
 use crate::inventory::MirrorTopic;
 use crate::state::{Problem, TopicHistory};
 use crate::wire::topics::{self, Configs, Origin, Refusals, TOPICS_PER_REQUEST_MAX};
@@ -113,12 +115,23 @@ pub(crate) fn tombstone_retention_ms(source: &Configs) -> Option<i64> {
     source.get("delete.retention.ms")?.0.parse().ok()
 }
 
+/// The time before which the topic's retention deletes records, if it deletes any by age.
+fn expiry(configs: &Configs, now: TimestampMs) -> Option<TimestampMs> {
+    configs
+        .get("cleanup.policy")
+        .filter(|(policy, _)| policy.contains("delete"))?;
+    let retention_ms: i64 = configs.get("retention.ms")?.0.parse().ok()?;
+    (retention_ms >= 0).then(|| TimestampMs(now.0 - retention_ms))
+}
+
 /// A mirror topic, and what the caller knows about its source.
 pub(crate) struct Subject {
     pub(crate) topic: MirrorTopic,
     pub(crate) history: TopicHistory,
     /// Whether a partition differs from the source. The configs then stay as they are.
     pub(crate) has_diverged: bool,
+    /// Whether a worker is following the source without a gap.
+    pub(crate) is_watched: bool,
     /// Whether the caller needs the topic in `Synced::confirmed`.
     pub(crate) needs_check: bool,
     /// The replication factor that the user has asked for.
@@ -150,6 +163,7 @@ pub(crate) fn sync(
     subjects: &mut Subjects,
 ) -> Result<Synced, Failure> {
     let (mut synced, mut pending, mut seen) = (Synced::default(), Changes::new(), BTreeMap::new());
+    let mut expired_before = BTreeMap::new();
     let layout = target.layout()?;
     for names in Vec::from_iter(subjects.keys()).chunks(TOPICS_PER_REQUEST_MAX) {
         let (originals, unread) = topics::describe(source, names, None)?;
@@ -173,6 +187,7 @@ pub(crate) fn sync(
             ) else {
                 continue;
             };
+            expired_before.extend(expiry(copy, now()).map(|time| (name.clone(), time)));
             if is_copying(copy) && !subject.has_diverged {
                 let mut changes = changes(&original, &wanted, copy);
                 let (replicas, last) = (topic.replication_factor(), subject.history.min_in_sync);
@@ -205,9 +220,12 @@ pub(crate) fn sync(
             )
         }));
     }
-    for (name, evidence) in
-        identity::examine((source, &originals), (target, &layout), &unidentified)
-    {
+    for (name, evidence) in identity::examine(
+        (source, &originals),
+        (target, &layout),
+        &unidentified,
+        &expired_before,
+    ) {
         let subject = subjects.get_mut(&name).expect("only subjects are examined");
         let changes = pending.get(&name).map_or(&[][..], Vec::as_slice);
         synced.note(name, subject, evidence, changes);
@@ -249,7 +267,12 @@ impl Synced {
             _ => None,
         });
         let history = &mut subject.history;
-        match evidence.judge(history.is_suspect, &Vec::from_iter(deleting)) {
+        let trust = match (history.is_suspect, subject.is_watched) {
+            (true, _) => Trust::Suspect,
+            (false, false) => Trust::Unwatched,
+            (false, true) => Trust::Watched,
+        };
+        match evidence.judge(trust, &Vec::from_iter(deleting)) {
             Ok(()) => {
                 history.is_suspect = false;
                 self.confirmed.insert(name);
@@ -298,6 +321,22 @@ mod tests {
             wanted.skipped,
             ["remote.storage.enable=true", "segment.bytes=100"]
         );
+    }
+
+    #[test]
+    fn records_expire_only_under_the_delete_policy_with_a_limited_retention() {
+        for (policy, retention_ms, expected) in [
+            ("delete", "300", Some(TimestampMs(700))),
+            ("compact,delete", "300", Some(TimestampMs(700))),
+            ("compact", "300", None),
+            ("delete", "-1", None),
+        ] {
+            let configs = configs(&[
+                ("cleanup.policy", policy, Origin::Topic),
+                ("retention.ms", retention_ms, Origin::Topic),
+            ]);
+            assert_eq!(expiry(&configs, TimestampMs(1_000)), expected);
+        }
     }
 
     #[test]

@@ -1,39 +1,50 @@
 //! Decides from the logs whether a source topic without an id is still the one that was copied.
 //!
 //! One batch that both clusters have proves it. Without such a batch, one partition that
-//! contradicts the copy is enough to stop the whole topic.
+//! contradicts the copy is enough to stop the whole topic. A source that has deleted every copied
+//! batch looks like a recreated topic that has deleted its own, so only a mirror that has watched
+//! the deletion may follow it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use corelog_base::model::Offset;
+use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
 use corelog_client::metadata::TopicPartition;
 
-use crate::copy::{Comparison, compare, is_same_batch};
+use crate::copy::{Comparison, compare, is_filler, is_same_batch};
 use crate::state::{Problem, ProblemKind};
 use crate::wire::partitions::{self, Mark, Offsets, Results};
 use crate::wire::{Failure, Layout, Link};
+
+/// The most batches that one search reads of a partition. A search that reaches this limit has
+/// shown nothing, so the copy is kept.
+const SEARCHED_BATCHES_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
     Same,
     /// Says what contradicts the copy.
     Different(String),
-    /// The copy has no records to compare.
-    EmptyCopy,
+    /// The copy has no records, or its retention deletes them all anyway.
+    NothingToKeep,
     /// The source has deleted every batch that could be compared.
     Deleted,
 }
 
+/// What a mirror knows about a source topic besides its logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trust {
+    /// The topic was missing or different before.
+    Suspect,
+    Unwatched,
+    /// A worker has followed the topic without a gap since it was known to be the same.
+    Watched,
+}
+
 impl Evidence {
-    /// `is_suspect`: the topic was missing or different before. `retention_changes`: the source's
-    /// configs that delete records and differ from the copy's.
-    pub(crate) fn judge(
-        &self,
-        is_suspect: bool,
-        retention_changes: &[String],
-    ) -> Result<(), Problem> {
+    /// `retention_changes`: the source's configs that delete records and differ from the copy's.
+    pub(crate) fn judge(&self, trust: Trust, retention_changes: &[String]) -> Result<(), Problem> {
         let remedy = "promote it with --force, or delete it to copy the topic again";
         let message = match self {
             Self::Same => return Ok(()),
@@ -42,17 +53,21 @@ impl Evidence {
                     "the source topic was recreated or truncated: {evidence}; the copy is kept: {remedy}"
                 )
             }
-            _ if is_suspect => format!(
+            _ if trust == Trust::Suspect => format!(
                 "the source topic seems to be recreated: it was missing or different, and has none \
                  of the copied batches; the copy is kept: {remedy}"
             ),
+            Self::Deleted if trust == Trust::Unwatched => format!(
+                "the source topic may be recreated: it has no topic id, and after a pause of the \
+                 mirror it has none of the copied batches; the copy is kept: {remedy}"
+            ),
+            // After a pause of the whole process, a worker may not have noticed its gap yet.
             Self::Deleted if !retention_changes.is_empty() => format!(
                 "the source topic may be recreated: it has none of the copied batches, and now has \
-                 {}; the copy is kept: if it is the same topic, set that on the target, and \
-                 otherwise {remedy}",
+                 {}; the copy is kept: {remedy}",
                 retention_changes.join(", ")
             ),
-            Self::Deleted | Self::EmptyCopy => return Ok(()),
+            Self::Deleted | Self::NothingToKeep => return Ok(()),
         };
         Err(Problem::new(ProblemKind::SourceRecreated, message))
     }
@@ -87,20 +102,62 @@ impl<'a> Side<'a> {
         let found = partitions::batches_at(self.link, &[self.layout.route(name)], &wanted);
         partitions::take_result(&mut Ok(found), name)
     }
+
+    fn has_only_fillers(&mut self, name: &TopicPartition) -> Result<bool, Failure> {
+        let mut rest = self.logs[name].clone()?;
+        for _ in 0..SEARCHED_BATCHES_MAX {
+            if rest.is_empty() {
+                break;
+            }
+            let Some(filler) = self.batch_at(name, rest.start)?.filter(is_filler) else {
+                break;
+            };
+            rest.start = filler.next_offset();
+        }
+        Ok(rest.is_empty())
+    }
+
+    /// Whether the topic has a record that its retention does not delete.
+    fn keeps_records(
+        &mut self,
+        topic: &String,
+        expired_before: Option<TimestampMs>,
+    ) -> Result<bool, Failure> {
+        let mut routes = Vec::new();
+        for route in self.layout.routes([topic]) {
+            if !self.has_only_fillers(&route.0)? {
+                routes.push(route);
+            }
+        }
+        let Some(time) = expired_before else {
+            return Ok(!routes.is_empty());
+        };
+        let newest = partitions::all(partitions::max_timestamps(self.link, &routes))?;
+        let past = TimestampMs(0)..time;
+        Ok(newest.values().any(|timestamp| !past.contains(timestamp)))
+    }
 }
 
 /// What this finds also holds for everything that was read from the source before the call.
+/// `expired_before` has the time before which retention deletes a copy's records, if it does.
 pub(crate) fn examine(
     (source, originals): (&mut Link, &Layout),
     (target, copies): (&mut Link, &Layout),
     names: &[&String],
+    expired_before: &BTreeMap<String, TimestampMs>,
 ) -> BTreeMap<String, Result<Evidence, Failure>> {
     // The copy comes first, because it must not have grown beyond the source's ends.
     let mut target = Side::read(target, copies, names);
     let mut source = Side::read(source, originals, names);
-    let examined = names
-        .iter()
-        .map(|&name| (name.clone(), of_topic(&mut source, &mut target, name)));
+    let mut evidence_of = |name: &String| {
+        let evidence = of_topic(&mut source, &mut target, name)?;
+        let expired_before = expired_before.get(name).copied();
+        if evidence == Evidence::Deleted && !target.keeps_records(name, expired_before)? {
+            return Ok(Evidence::NothingToKeep);
+        }
+        Ok(evidence)
+    };
+    let examined = names.iter().map(|&name| (name.clone(), evidence_of(name)));
     examined.collect()
 }
 
@@ -136,7 +193,7 @@ fn of_topic(
         (None, Some(evidence)) => Evidence::Different(evidence),
         _ if has_records => Evidence::Deleted,
         _ if has_equal_ends => Evidence::Same,
-        _ => Evidence::EmptyCopy,
+        _ => Evidence::NothingToKeep,
     })
 }
 
@@ -156,22 +213,46 @@ fn of_partition(
         );
         return Ok(Evidence::Different(evidence));
     }
-    let last = copy.end.plus(-1);
-    if last < copy.start.max(original.start) {
+    let (first, last) = (copy.start.max(original.start), copy.end.plus(-1));
+    if last < first {
         return Ok(Evidence::Deleted);
     }
-    Ok(
-        match target
-            .batch_at(name, last)?
-            .zip(source.batch_at(name, last)?)
-        {
-            Some((copy, original)) if compare(&copy, &original) == Comparison::Different => {
-                Evidence::Different(format!("{name} has another batch at offset {last}"))
-            }
-            Some((copy, original)) if is_same_batch(&copy, &original) => Evidence::Same,
-            _ => Evidence::Deleted,
-        },
-    )
+    let lasts = target
+        .batch_at(name, last)?
+        .zip(source.batch_at(name, last)?);
+    if let Some((copy, original)) = lasts {
+        if compare(&copy, &original) == Comparison::Different {
+            let evidence = format!("{name} has another batch at offset {last}");
+            return Ok(Evidence::Different(evidence));
+        }
+        if is_same_batch(&copy, &original) {
+            return Ok(Evidence::Same);
+        }
+    }
+    // Compaction has removed the last batch. Each side compacts alone, so each skips to the
+    // other's next batch.
+    let mut offset = first;
+    for _ in 0..SEARCHED_BATCHES_MAX {
+        let original = source.batch_at(name, offset)?;
+        let Some(original) = original.filter(|original| original.base_offset <= last) else {
+            break;
+        };
+        let Some(copy) = target.batch_at(name, original.base_offset.max(offset))? else {
+            break;
+        };
+        if is_same_batch(&copy, &original) {
+            return Ok(Evidence::Same);
+        }
+        offset = original.next_offset().max(if is_filler(&copy) {
+            copy.next_offset()
+        } else {
+            copy.base_offset
+        });
+        if offset > last {
+            break;
+        }
+    }
+    Ok(Evidence::Deleted)
 }
 
 #[cfg(test)]
@@ -179,18 +260,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_common_batch_only_an_unsuspected_topic_with_the_same_retention_continues() {
-        let shorter = ["retention.ms=5000".to_owned()];
-        assert!(Evidence::Same.judge(true, &shorter).is_ok());
-        assert!(Evidence::Deleted.judge(false, &[]).is_ok());
-        assert!(Evidence::Deleted.judge(true, &[]).is_err());
-        assert!(Evidence::Deleted.judge(false, &shorter).is_err());
-        assert!(Evidence::EmptyCopy.judge(false, &shorter).is_ok());
-        assert!(Evidence::EmptyCopy.judge(true, &[]).is_err());
-        assert!(
-            Evidence::Different(String::new())
-                .judge(false, &[])
-                .is_err()
-        );
+    fn without_a_common_batch_only_a_watched_topic_with_the_same_retention_deletes_records() {
+        use Trust::{Suspect, Unwatched, Watched};
+        let (same, shorter) = (&[][..], &["retention.ms=5000".to_owned()][..]);
+        for (evidence, trust, changes, continues) in [
+            (Evidence::Same, Suspect, shorter, true),
+            (Evidence::Deleted, Watched, same, true),
+            (Evidence::Deleted, Watched, shorter, false),
+            (Evidence::Deleted, Unwatched, same, false),
+            (Evidence::Deleted, Suspect, same, false),
+            (Evidence::NothingToKeep, Unwatched, shorter, true),
+            (Evidence::NothingToKeep, Suspect, same, false),
+            (Evidence::Different(String::new()), Watched, same, false),
+        ] {
+            let verdict = evidence.judge(trust, changes);
+            assert_eq!(verdict.is_ok(), continues, "{evidence:?}, {trust:?}");
+        }
     }
 }

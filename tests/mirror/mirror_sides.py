@@ -126,11 +126,11 @@ def transact(producer, topic, values, end="commit"):
         getattr(producer, f"{end}_transaction")(WAIT_S)
 
 
-def compact(side, topic, is_done):
+def compact(side, topic, is_done, flags=""):
     """Appends to a compacted topic, which rolls its segments, until its keys satisfy `is_done`."""
 
     def keys():
-        side.write(topic, ["roll:x"], "-k :")
+        side.write(topic, ["roll:x"], f"-k : {flags}")
         return [record["key"] for record in side.records(topic)]
 
     until(f"{topic} is compacted", lambda: is_done(keys()))

@@ -9,7 +9,8 @@ import time
 import pytest
 from harness.local_cluster import WAIT_S, until
 from harness.old_kafka import OldKafka
-from mirror_sides import CORELOG, Pair, Side, send
+from mirror_sides import COMPACTED, CORELOG, Pair, Side, compact, send
+from request_gate import RequestGate
 
 pytestmark = pytest.mark.long
 
@@ -37,9 +38,17 @@ def create(side, topic, *configs, partitions=1):
 class TestOneBroker:
     @pytest.fixture(scope="class")
     @classmethod
-    def kafka(cls, folder):
+    def gate(cls):
+        return RequestGate()
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def kafka(cls, folder, gate):
         # The first check of the retention comes 30 s after the start.
-        with OldKafka("2.3", folder / "kafka", settings=[EAGER]) as kafka:
+        settings = [EAGER, "log.cleaner.backoff.ms=200", f"advertised.listeners=PLAINTEXT://{gate.address}"]
+        kafka = OldKafka("2.3", folder / "kafka", settings=settings)
+        gate.forward_to(kafka.ports[1])
+        with kafka:
             yield kafka
 
     @pytest.fixture(scope="class")
@@ -109,7 +118,141 @@ class TestOneBroker:
                     pair.source.write("paused", range(10), "-p 0")
             self.expect_kept(pair, "paused")
 
-    def test_the_same_topic_takes_new_configs_and_partitions_and_continues_after_a_lost_range(self, pair):
+    def replace_and_empty(self, pair, topic, count):
+        self.recreate(pair, topic)
+        pair.source.write(topic, range(count), "-p 0")
+        pair.source.run(f"topic delete-records {topic} --all --yes")
+
+    def test_a_recreated_topic_that_starts_after_the_copy_deletes_nothing(self, pair):
+        for topic in ("beyond", "level"):
+            self.fill(pair, topic)
+        pair.copy("beyond|level", 4)
+        self.replace_and_empty(pair, "level", 10)
+        self.replace_and_empty(pair, "beyond", 20)
+        pair.source.write("beyond", ["new"], "-p 0")
+        with pair.mirroring("beyond|level"):
+            for topic in ("beyond", "level"):
+                self.expect_kept(pair, topic)
+            pair.target.run("topic delete beyond")
+            until("the new topic is copied", lambda: pair.target.run("consume beyond --until-end", code=None).stdout == "new\n")
+
+    def test_a_promotion_deletes_no_record_of_a_topic_that_may_be_recreated(self, pair):
+        for topic in ("last-killed", "last-stopped", "last-trimmed"):
+            self.fill(pair, topic)
+        pair.copy("last-(stopped|trimmed)", 4)
+        self.replace_and_empty(pair, "last-stopped", 10)
+        pair.source.run("topic delete-records last-trimmed:0 --before-offset 9 --yes")
+        with pair.start("last-killed") as mirror:
+            try:
+                pair.await_copy("last-killed", 2)
+            finally:
+                mirror.kill()
+        self.replace_and_empty(pair, "last-killed", 10)
+        assert "last-stopped-0" in str(pair.promote("last-.*")["warnings"])
+        assert [pair.target.values(f"last-{name}") for name in ("killed", "stopped", "trimmed")] == [OLD_VALUES, OLD_VALUES, ["old-9"]]
+
+    def test_a_topic_that_is_recreated_while_a_fetch_is_delayed_changes_nothing_of_the_copy(self, pair, gate):
+        for topic in ("delayed-empty", "delayed-longer"):
+            self.fill(pair, topic)
+        with pair.mirroring("delayed-.*"):
+            pair.await_copy("delayed-.*", 4)
+            with gate.closed():
+                # The fetch in flight ends without an error, and the delay exceeds the mirror's limit.
+                time.sleep(3)
+                self.replace_and_empty(pair, "delayed-empty", 10)
+                self.recreate(pair, "delayed-longer", "retention.ms=600000")
+                for _ in range(2):
+                    pair.source.write("delayed-longer", range(10), "-p 0")
+            for topic in ("delayed-empty", "delayed-longer"):
+                self.expect_kept(pair, topic)
+
+    def test_a_topic_that_is_recreated_during_a_wait_for_the_rate_limit_deletes_nothing(self, pair):
+        for topic in ("limited", "limited-large"):
+            self.fill(pair, topic)
+        with pair.mirroring("limited.*", "--rate 100kB/s"):
+            pair.await_copy("limited.*", 4)
+            send(pair.source.producer(), "limited-large", ["x" * 900_000], partition=0)
+            until("the record is fetched", lambda: any(row["lag"] for row in pair.status("limited-large")["partitions"]))
+            self.replace_and_empty(pair, "limited", 10)
+            until("the wait ends", lambda: pair.target.bounds("limited-large") == (0, 11))
+            self.expect_kept(pair, "limited")
+
+    def test_a_compacted_batch_at_the_same_offsets_does_not_pass_for_a_copied_one(self, pair):
+        source = pair.source
+        create(source, "alike", partitions=2)
+        producer = source.producer(enable_idempotence=False, linger_ms=60_000)
+        for values in (OLD_VALUES[:2], OLD_VALUES[2:9], OLD_VALUES[9:]):
+            send(producer, "alike", values, key="old", partition=0)
+        pair.copy("alike", 2)
+        self.recreate(pair, "alike", *COMPACTED, "retention.ms=600000")
+        producer = source.producer(enable_idempotence=False, linger_ms=60_000)
+        producer.list_topics("alike", WAIT_S)
+        producer.produce("alike", "new", "stays", partition=0)
+        for values in (["new"], range(10)):
+            send(producer, "alike", values, key="changes", partition=0)
+        send(producer, "alike", ["new"], key="changes", partition=0)
+        compact(source, "alike", lambda keys: keys.count("changes") == 1, "-p 0")
+        with pair.mirroring("alike"):
+            self.expect_kept(pair, "alike")
+
+    def test_a_copy_of_only_fillers_continues(self, pair):
+        create(pair.source, "filled")
+        pair.source.write("filled", OLD_VALUES)
+        pair.source.run("topic delete-records filled --all --yes")
+        with pair.mirroring("filled"):
+            # The mirror follows the log start up to a second later.
+            until("the gap is filled", lambda: pair.target.bounds("filled")[1] == 10)
+        pair.source.write("filled", ["new"])
+        pair.copy("filled")
+        assert pair.target.values("filled") == ["new"]
+
+    def test_a_running_mirror_continues_after_a_lost_range(self, pair):
+        source = pair.source
+        self.fill(pair, "overtaken")
+        with pair.mirroring("overtaken", "--rate 100kB/s"):
+            pair.await_copy("overtaken", 2)
+            send(source.producer(batch_size=20_000), "overtaken", ["x" * 10_000] * 2_000, partition=0)
+            source.run("topic delete-records overtaken:0 --before-offset 2009 --yes")
+            pair.await_rows("overtaken", "the loss is reported", lambda row: row["partition"] == 1 or row["lost_range"], 2)
+            until("the start follows", lambda: pair.target.bounds("overtaken") == (2009, 2010))
+
+    def test_a_copy_whose_records_have_expired_continues_after_a_lost_range(self, pair, binary, folder, start_cluster):
+        # With the default interval, the target does not delete the expired records during the test.
+        source, target = pair.source, Side(binary, start_cluster(1, CORELOG).bootstrap)
+        pair = Pair(folder, source, target)
+        create(source, "expired", "retention.ms=10000")
+        with pair.mirroring("expired"):
+            pair.await_copy("expired")
+            source.write("expired", OLD_VALUES)
+            until("the records are copied", lambda: target.bounds("expired") == (0, 10))
+        source.write("expired", "ab")
+        until("Kafka deletes all records", lambda: source.bounds("expired") == (12, 12))
+        assert target.values("expired") == OLD_VALUES
+        with pair.mirroring("expired"):
+            pair.await_rows("expired", "the loss is reported", lambda row: (row["lost_range"], row["lag"]) == ([10, 12], 0))
+
+    def test_a_compacted_topic_continues_although_its_last_copied_batch_is_gone(self, pair):
+        source = pair.source
+        create(source, "compacted", *COMPACTED)
+        # Kafka keeps an idempotent producer's last batch without its records, and Corelog drops it.
+        send(source.producer(), "compacted", [0], key="changes")
+        producer = source.producer(enable_idempotence=False)
+        for key in ("stays", "changes"):
+            send(producer, "compacted", [1], key=key)
+        with pair.mirroring("compacted"):
+            pair.await_copy("compacted")
+
+            def lacks_first_record():
+                send(producer, "compacted", [2], key="changes")
+                return pair.target.values("compacted")[0] == "1"
+
+            until("the copy is compacted", lacks_first_record)
+        send(producer, "compacted", ["last"], key="changes")
+        compact(source, "compacted", lambda keys: keys.count("changes") == 1)
+        pair.copy("compacted")
+        assert {record["key"]: record["value"] for record in pair.target.records("compacted")}["changes"] == "last"
+
+    def test_the_same_topic_takes_new_configs_and_partitions_and_continues_once_the_copy_is_emptied(self, pair):
         source, target = pair.source, pair.target
         self.fill(pair, "same")
         with pair.mirroring("same"):
@@ -122,10 +265,29 @@ class TestOneBroker:
         source.run("topic delete-records same:0 --before-offset 12 --yes")
         source.run("config alter --topic same --set retention.ms=8888888")
         with pair.mirroring("same"):
-            pair.await_rows("same", "the remedy is named", lambda row: "retention.ms=8888888" in str(row["problem"]), 3)
-            target.run("config alter --topic same --set retention.ms=8888888")
+            pair.await_rows("same", "the topic stops", lambda row: "may be recreated" in str(row["problem"]), 3)
+            assert (target.configs("same")["retention.ms"], target.values("same")) == ("7777777", OLD_VALUES)
+            target.run("topic delete-records same --all --yes")
             assert pair.await_copy("same", 3)[0]["lost_range"] == [10, 12]
             until("the start follows", lambda: target.values("same") == ["c"])
+            assert target.configs("same")["retention.ms"] == "8888888"
+
+    def test_a_topic_that_is_recreated_during_a_wait_for_a_quota_deletes_nothing(self, pair, kafka):
+        for topic in ("throttled", "throttled-large"):
+            self.fill(pair, topic)
+        with pair.mirroring("throttled.*"):
+            pair.await_copy("throttled.*", 4)
+            kafka.set_quota("consumer_byte_rate=30000", "clients", "corelog-mirror")
+            send(pair.source.producer(), "throttled-large", ["x" * 900_000], partition=0)
+            pair.await_rows("throttled-large", "it waits", lambda row: "consumer_byte_rate" in str(row["problem"]), 2)
+            self.recreate(pair, "throttled")
+            # The new topic is shorter than the copy for longer than the mirror's limit, but not until the wait ends.
+            time.sleep(3)
+            pair.source.write("throttled", range(10), "-p 0")
+            pair.source.run("topic delete-records throttled --all --yes")
+            kafka.set_quota("consumer_byte_rate=100000000", "clients", "corelog-mirror")
+            pair.await_copy("throttled-large", 2)
+            self.expect_kept(pair, "throttled")
 
     def test_a_quota_slows_the_copy_and_the_status_says_if_it_lets_nothing_through(self, pair, kafka):
         source = pair.source

@@ -1,5 +1,6 @@
 //! Compares the last batch of a copy with the batch that the source has at its last offset.
 
+use corelog_base::model::TimestampMs;
 use corelog_base::record::RecordBatchHeader;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,7 +11,7 @@ pub(crate) enum Comparison {
     Different,
 }
 
-pub(super) fn is_filler(header: &RecordBatchHeader) -> bool {
+pub(crate) fn is_filler(header: &RecordBatchHeader) -> bool {
     header.record_count == 0 && !header.producer_id.is_some()
 }
 
@@ -18,9 +19,14 @@ pub(super) fn has_holes(header: &RecordBatchHeader) -> bool {
     header.record_count <= header.last_offset_delta
 }
 
-/// Whether both are one batch, also if compaction has removed some of its records.
+/// Whether both are one batch, also if compaction has removed some of its records. Equal offsets
+/// alone prove nothing, because a recreated topic starts at offset 0 again.
 pub(crate) fn is_same_batch(copy: &RecordBatchHeader, original: &RecordBatchHeader) -> bool {
-    !is_filler(copy)
+    let has_proof = copy.crc == original.crc
+        || copy.producer_id.is_some()
+        || copy.max_timestamp == original.max_timestamp && copy.max_timestamp != TimestampMs::NONE;
+    has_proof
+        && !is_filler(copy)
         && !is_filler(original)
         && copy.base_offset == original.base_offset
         && compare(copy, original) != Comparison::Different

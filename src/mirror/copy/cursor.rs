@@ -74,6 +74,12 @@ pub(super) struct Cursor {
     tombstones: TombstoneClock,
 }
 
+impl Drop for Cursor {
+    fn drop(&mut self) {
+        lock(&self.task.report).is_watched = false;
+    }
+}
+
 impl Cursor {
     pub(super) fn new(task: Task) -> Self {
         Self {
@@ -102,6 +108,7 @@ impl Cursor {
     /// Takes the partition's newer task. A new leader on either side may have a shorter log.
     pub(super) fn update(&mut self, task: Task) {
         if (&task.source, &task.target) != (&self.task.source, &self.task.target) {
+            lock(&self.task.report).is_watched = false;
             (self.phase, self.delay) = (
                 Phase::Unplaced {
                     due: Instant::now(),
@@ -114,6 +121,7 @@ impl Cursor {
 
     /// Notes that the source may have changed without an error. No run may be in flight.
     pub(super) fn compare_again(&mut self) {
+        lock(&self.task.report).is_watched = false;
         // The compared batch can fill a response. If every fetch is slow, a partition that lags
         // would then be compared for ever, so it first copies something.
         let may_lag = self.is_just_placed || self.source_end > Some(self.copied.end);
@@ -160,7 +168,7 @@ impl Cursor {
         let mut report = lock(&self.task.report);
         report.set_problem(Some(problem));
         // The source may return with another log, to which its groups' commits then refer.
-        report.is_compared = false;
+        (report.is_compared, report.is_watched) = (false, false);
         report.identity_check = IdentityCheck::Unasked;
         drop(report);
         self.start_over();
@@ -370,7 +378,7 @@ impl Cursor {
         }
         if matches!(self.phase, Phase::Copying) {
             let mut report = lock(&self.task.report);
-            report.fetched_ms = Some(asked.0);
+            (report.fetched_ms, report.is_watched) = (Some(asked.0), true);
             if !self.is_just_placed {
                 report.identity_check = IdentityCheck::Unasked;
             }

@@ -25,7 +25,7 @@ use corelog_client::metadata::TopicPartition;
 
 use crate::state::PartitionReport;
 use crate::wire::Leader;
-pub(crate) use comparison::{Comparison, compare, is_same_batch};
+pub(crate) use comparison::{Comparison, compare, is_filler, is_same_batch};
 pub(crate) use pace::Pace;
 pub(crate) use worker::{Setup, UNWATCHED_TIME_MAX, WorkerHandle};
 

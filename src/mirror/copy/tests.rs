@@ -13,10 +13,10 @@ use corelog_client::metadata::TopicPartition;
 use super::cursor::Cursor;
 use super::stitch::{Run, StitchError};
 use super::worker::timely_bytes;
-use super::{Comparison, Task, TopicTask, compare};
+use super::{Comparison, Task, TopicTask, compare, is_same_batch};
 use crate::lock;
-use crate::state::{IdentityCheck, ProblemKind};
-use crate::wire::Leader;
+use crate::state::{IdentityCheck, Problem, ProblemKind};
+use crate::wire::{Failure, Leader};
 
 const RETENTION_MS: i64 = 3_600_000;
 const START: TimestampMs = TimestampMs(0);
@@ -203,6 +203,19 @@ fn compaction_explains_missing_records_but_not_other_records() {
 }
 
 #[test]
+fn a_compacted_batch_without_a_producer_needs_an_equal_timestamp_to_prove_the_topic() {
+    let copy = header(&batch(0, 2, "a"));
+    let compacted = |max_timestamp| RecordBatchHeader {
+        record_count: 1,
+        crc: 1,
+        max_timestamp,
+        ..copy
+    };
+    assert!(is_same_batch(&copy, &compacted(START)));
+    assert!(!is_same_batch(&copy, &compacted(TimestampMs(5))));
+}
+
+#[test]
 fn a_truncation_holds_until_the_source_has_the_same_batch_again() {
     let mut cursor = caught_up();
     place(&mut cursor);
@@ -346,6 +359,26 @@ fn without_a_topic_id_a_range_is_skipped_only_after_the_planners_check() {
     place(&mut cursor);
     cursor.resolve_range(Offset(50)..Offset(60), Vec::new());
     assert_eq!(cursor.pending_loss(), Some((10, 50)));
+}
+
+#[test]
+fn a_source_stays_watched_when_it_overtakes_the_copy_but_not_after_a_gap_or_an_error() {
+    let endings: [fn(&mut Cursor); 3] = [
+        Cursor::compare_again,
+        |cursor| cursor.fail(Problem::at_source(&Failure::retriable("timed out"))),
+        |cursor| *cursor = caught_up(),
+    ];
+    for end in endings {
+        let mut cursor = caught_up_with(false);
+        let report = cursor.task().report.clone();
+        cursor.resolve_range(Offset(50)..Offset(60), Vec::new());
+        place(&mut cursor);
+        cursor.resolve_range(Offset(50)..Offset(60), Vec::new());
+        assert_eq!(lock(&report).identity_check, IdentityCheck::Asked);
+        assert!(lock(&report).is_watched);
+        end(&mut cursor);
+        assert!(!lock(&report).is_watched);
+    }
 }
 
 #[test]

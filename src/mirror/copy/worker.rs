@@ -110,7 +110,8 @@ struct Worker {
     cursors: Vec<Cursor>,
     session: Session,
     outbox: Outbox,
-    /// The time of the last fetch, plus the waits for a quota or the rate limit since.
+    /// The time of the last fetch, plus the waits for a quota since. Comparisons would use up a
+    /// quota, so the planner watches the source's ends during those waits.
     fetch_due: Instant,
     timely_bytes: usize,
 }
@@ -154,7 +155,7 @@ impl Worker {
         upkeep::resolve_ranges(&mut self.source, &mut self.target, &mut self.cursors);
         upkeep::place(&mut self.target, &mut self.cursors);
         let size_bytes = runs.iter().map(|(_, run)| run.size_bytes()).sum();
-        self.fetch_due += self.pace.admit(size_bytes);
+        self.pace.admit(size_bytes);
         self.outbox.send(&mut self.target, &self.cursors, runs);
         if size_bytes < LINGER_BELOW_BYTES {
             sleep(LINGER);
@@ -193,9 +194,13 @@ impl Worker {
             .count(self.outbox.collect(&mut self.target, &mut self.cursors));
     }
 
+    fn has_gap(&self) -> bool {
+        self.session.is_by_name() && self.fetch_due.elapsed() > UNWATCHED_TIME_MAX
+    }
+
     /// Fetches once, and meanwhile collects the acknowledgements of the previous runs.
     fn fetch(&mut self) -> Result<Vec<CursorRun>, Failure> {
-        if self.session.is_by_name() && self.fetch_due.elapsed() > UNWATCHED_TIME_MAX {
+        if self.has_gap() {
             self.collect();
             self.cursors.iter_mut().for_each(Cursor::compare_again);
         }
@@ -234,6 +239,14 @@ impl Worker {
         } else {
             usize::MAX
         };
+        if self.has_gap() {
+            // The request may have reached the source late.
+            let fetched = self
+                .cursors
+                .iter_mut()
+                .filter(|cursor| cursor.position().is_some());
+            fetched.for_each(Cursor::compare_again);
+        }
         let runs = parts
             .iter()
             .filter_map(|(index, part)| Some((*index, self.cursors[*index].receive(part, time)?)))

@@ -240,6 +240,7 @@ impl Promoter<'_> {
                 topic: topic.clone(),
                 history: report.history,
                 has_diverged: false,
+                is_watched: false,
                 needs_check: false,
                 replication_factor: None,
             };
@@ -252,8 +253,13 @@ impl Promoter<'_> {
             return Err(Failure::lasting(problem.message).about(name));
         }
         topics::none_refused(synced.unchecked)?;
-        survey.finish_logs(source, &mut self.target)?;
+        let kept = survey.finish_logs(source, &mut self.target)?;
         self.result.warnings = [survey.inventory.warnings(), synced.warnings].concat();
+        self.warn(
+            "these partitions keep records that the source has deleted, because it has no topic \
+             ids and may be recreated",
+            &kept,
+        );
         self.warn(
             "the source's configs of these topics could not be read",
             &Vec::from_iter(synced.unread.into_keys()),

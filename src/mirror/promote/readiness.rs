@@ -9,7 +9,7 @@ use corelog_client::metadata::TopicPartition;
 use corelog_client::time::now;
 
 use super::steps;
-use crate::copy::{Comparison, compare};
+use crate::copy::{Comparison, compare, is_same_batch};
 use crate::inventory::{Inventory, MirrorTopics, selected};
 use crate::pattern::Pattern;
 use crate::state::{Key, Problem, Store, TopicReport};
@@ -166,9 +166,22 @@ impl Survey {
             .collect()
     }
 
+    fn identified_topics(&self) -> BTreeSet<String> {
+        let identified = self.copying.iter().filter(|(name, topic)| {
+            let original = self.source.topics.get(*name);
+            original.is_some_and(|original| topic.has_id_of(original))
+        });
+        identified.map(|(name, _)| name.clone()).collect()
+    }
+
     /// Compares the last batches, and follows the log starts. No mirror may be running to do so,
-    /// and a source that was truncated can have grown to the same end.
-    pub(super) fn finish_logs(&self, source: &mut Link, target: &mut Link) -> Result<(), Failure> {
+    /// and a source that was truncated can have grown to the same end. Returns the partitions
+    /// that keep their log start, because nothing shows that their source is the same.
+    pub(super) fn finish_logs(
+        &self,
+        source: &mut Link,
+        target: &mut Link,
+    ) -> Result<Vec<String>, Failure> {
         let mut starts = partitions::all(partitions::offsets(
             source,
             &self.source.routes(self.copying.keys()),
@@ -186,11 +199,14 @@ impl Survey {
             partitions::all(partitions::batches_at(link, &routes, &lasts))
         };
         let originals = last_batches(source, &self.source)?;
+        let mut confirmed = self.identified_topics();
         for (name, copy) in last_batches(target, &self.inventory.layout)? {
-            if copy
-                .zip(originals[&name])
-                .is_some_and(|(copy, original)| compare(&copy, &original) == Comparison::Different)
-            {
+            let Some((copy, original)) = copy.zip(originals[&name]) else {
+                continue;
+            };
+            if is_same_batch(&copy, &original) {
+                confirmed.insert(name.topic);
+            } else if compare(&copy, &original) == Comparison::Different {
                 let problem = Problem::truncated(format!(
                     "it has diverged, and has another batch at offset {}",
                     lasts[&name]
@@ -201,12 +217,18 @@ impl Survey {
         starts.retain(|name, start| {
             self.copies[name].start < *start && *start <= self.copies[name].end
         });
+        // A running mirror follows the log start of a watched partition itself.
+        let kept = starts
+            .extract_if(.., |name, _| !confirmed.contains(&name.topic))
+            .filter(|(name, _)| !self.watched.contains(name))
+            .map(|(name, _)| name.to_string())
+            .collect();
         let routes: Vec<_> = starts
             .keys()
             .map(|name| self.inventory.layout.route(name))
             .collect();
         // Records that stay for too long are no reason to refuse a promotion.
         partitions::delete_records(target, &routes, &starts);
-        Ok(())
+        Ok(kept)
     }
 }

@@ -46,6 +46,12 @@ impl TopicEntry {
             .any(|partition| lock(partition).has_diverged())
     }
 
+    pub(super) fn is_watched(&self) -> bool {
+        self.partitions
+            .iter()
+            .any(|partition| lock(partition).is_watched)
+    }
+
     pub(super) fn is_truncated(&self) -> bool {
         let mut kinds = self
             .partitions

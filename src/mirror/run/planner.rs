@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use corelog_base::model::Offset;
 use corelog_base::model::mirror::MirrorState;
 use corelog_client::metadata::TopicPartition;
+use corelog_client::time::now;
 
 use super::board::{Board, TopicEntry};
 use super::{Shared, creation};
@@ -16,7 +18,7 @@ use crate::error::{MirrorError, listing};
 use crate::inventory::{Inventory, MirrorTopic, selected};
 use crate::lock;
 use crate::state::{IdentityCheck, Key, Problem, ProblemKind, Store, TopicHistory, TopicReport};
-use crate::wire::partitions::{self, Mark};
+use crate::wire::partitions::{self, Mark, Offsets};
 use crate::wire::{Address, Failure, Layout, Link};
 
 /// The pause between two passes. A worker that needs new leaders can shorten it to the minimum.
@@ -121,6 +123,7 @@ impl Planner {
             let unread = inventory.unread.get(name).map(Problem::at_target);
             entry.problem = original.err().or(unread);
         }
+        self.watch_unfetched_sources(&source);
         let mut warnings = Vec::new();
         let confirmed = self.sync_configs(&source).unwrap_or_else(|failure| {
             warnings.push(format!("cannot compare the configs: {failure}"));
@@ -253,6 +256,7 @@ impl Planner {
                     ..entry.history
                 },
                 has_diverged: entry.has_diverged(),
+                is_watched: entry.is_watched(),
                 needs_check: waiting.len() > count_before
                     || new_count(name, entry, source).is_some(),
                 replication_factor: self.shared.options.replication_factor,
@@ -366,6 +370,32 @@ impl Planner {
             self.workers.insert(broker, worker);
         }
         Ok(())
+    }
+
+    /// A topic without an id becomes suspect if a partition is shorter than its copy while the
+    /// worker sends no fetch, as during a wait for a quota.
+    fn watch_unfetched_sources(&mut self, source: &Layout) {
+        let fetched_ms = now().0 - PAUSE.as_millis() as i64;
+        let mut copied_ends = Offsets::new();
+        let topics = self.board.topics.iter();
+        for (name, entry) in topics.filter(|(_, entry)| entry.is_copying() && !entry.has_id) {
+            for (index, report) in (0..).zip(&entry.partitions) {
+                let report = lock(report);
+                if let Some(end) = report.copied_end
+                    && report.is_watched
+                    && report.fetched_ms < Some(fetched_ms)
+                {
+                    copied_ends.insert(TopicPartition::new(name, index), Offset(end));
+                }
+            }
+        }
+        let routes = Vec::from_iter(copied_ends.keys().map(|name| source.route(name)));
+        let ends = partitions::offsets(&mut self.source, &routes, Mark::HighWatermark);
+        for (name, end) in partitions::known(ends) {
+            let is_shorter = end < copied_ends[&name];
+            let entry = self.board.topics.entry(name.topic);
+            entry.and_modify(|entry| entry.history.is_suspect |= is_shorter);
+        }
     }
 
     /// Reads the source's ends that no fetch reveals: for the lag of stopped partitions, and for

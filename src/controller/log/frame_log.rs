@@ -443,7 +443,9 @@ fn check_unfinished(
 }
 
 fn is_zero(bytes: &[u8]) -> bool {
-    bytes.iter().all(|byte| *byte == 0)
+    const ZEROS: [u8; 1024] = [0; 1024];
+    let mut parts = bytes.chunks(ZEROS.len());
+    parts.all(|part| *part == ZEROS[..part.len()])
 }
 
 fn open_end(directory: &Path) -> Result<(EndCheckpoint, u64), MetadataLogError> {

@@ -248,7 +248,13 @@ impl Summary {
     /// Finds the intact block summaries anywhere in `bytes`. Each starts with the journal file's random id, inverted, which records cannot imitate.
     pub fn find_all(bytes: &[u8], ring: RingId) -> impl Iterator<Item = Self> {
         let mark = (!ring.0).to_le_bytes();
-        (0..bytes.len())
+        // Most of a journal file can be zeros, and `contains` passes them a word at a time.
+        let pages = bytes.chunks(PAGE_BYTES);
+        (0..)
+            .step_by(PAGE_BYTES)
+            .zip(pages)
+            .filter(move |(_, page)| page.contains(&mark[0]))
+            .flat_map(|(start, page)| start..start + page.len())
             .filter(move |at| bytes[*at] == mark[0] && bytes[*at..].starts_with(&mark))
             .filter_map(|at| Self::decode(&bytes[at..]))
     }

@@ -16,6 +16,8 @@ from .ports import reserve
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[2] / "scripts/cluster"
 WAIT_S = 60
+# Building an opener loads all CA certificates, which costs more CPU than a request.
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def run(*command, code=0):
@@ -90,7 +92,7 @@ class LocalCluster:
         return json.loads(run(self.binary, "cluster", "describe", "--json", "-b", self.bootstrap))
 
     def page(self, node, path):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{self.admins[node]}{path}", timeout=10) as page:
+        with OPENER.open(f"http://{self.admins[node]}{path}", timeout=10) as page:
             return page.read().decode()
 
     def metric(self, node, name):

@@ -9,11 +9,10 @@ import signal
 import struct
 import subprocess
 import time
-import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 
 from .broker import Corelog
-from .local_cluster import run, until
+from .local_cluster import OPENER, run, until
 
 SINGLE_RECORDS = "1-topic-16-partitions-1kb --rate 200msg/s --linger-ms 0 --batch-bytes 2KiB"
 # The load ends when it is no longer needed, and at the latest after this time.
@@ -25,8 +24,7 @@ Counts = dict[str, float]
 
 
 def metric_sum(broker: Corelog, pattern: str) -> float:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{broker.admin_port}/metrics", timeout=60) as page:
+    with OPENER.open(f"http://127.0.0.1:{broker.admin_port}/metrics", timeout=60) as page:
         return sum(map(float, re.findall(rf"^corelog_{pattern}\S* (\S+)$", page.read().decode(), re.M)))
 
 

@@ -6,7 +6,6 @@ import shutil
 import struct
 import subprocess
 import time
-import urllib.request
 import zlib
 
 import pytest
@@ -14,7 +13,7 @@ from confluent_kafka import TopicPartition
 from harness import registry
 from harness.apache_kafka import ApacheKafka
 from harness.broker import Corelog
-from harness.local_cluster import WAIT_S, until
+from harness.local_cluster import OPENER, WAIT_S, until
 from harness.ports import reserve
 from harness.suite import CACHE
 from mirror_sides import COMPACTED, CORELOG, SMALL, Pair, Side, compact, send, transact
@@ -84,9 +83,8 @@ class Rules:
         (port,) = reserve(1)
         with pair.mirroring("same", f"--metrics 127.0.0.1:{port}"):
             pair.await_copy("same")
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
             line = b'corelog_mirror_lag_offsets{topic="same"} 0\n'
-            until("the metrics show no lag", lambda: line in opener.open(f"http://127.0.0.1:{port}/metrics", timeout=WAIT_S).read())
+            until("the metrics show no lag", lambda: line in OPENER.open(f"http://127.0.0.1:{port}/metrics", timeout=WAIT_S).read())
             assert "open transaction" in target.refusal("mirror promote --topics same --timeout 2s")
         assert target.batches("same") == source.batches("same")
         assert target.values("same") == source.values("same")

@@ -7,10 +7,10 @@ import hmac
 import pathlib
 import re
 import secrets
-import urllib.request
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from harness.local_cluster import OPENER
 from harness.broker import Corelog, free_ports
 from harness.group_wire import METADATA, Wire, blob, int32, string
 
@@ -114,8 +114,7 @@ class SaslBroker(Corelog):
             return answer.error == 0
 
     def count(self, name: str) -> float:
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://127.0.0.1:{self.admin_port}/metrics", timeout=10) as page:
+        with OPENER.open(f"http://127.0.0.1:{self.admin_port}/metrics", timeout=10) as page:
             return sum(map(float, re.findall(rf"^corelog_{name}_total{{shard=\S+ (\S+)$", page.read().decode(), re.M)))
 
 

@@ -2,9 +2,8 @@
 
 import json
 import re
-import urllib.request
 
-from harness.local_cluster import run, until
+from harness.local_cluster import OPENER, run, until
 from harness.schema_wire import SchemaWire, error_codes, values_of
 from testkit.acl_requests import AUTHORIZER, CLIENT_HOST, FIRST_VERSIONS, SETTINGS, TOPIC_DENIED, Admin, Target, acl, api_of, requests
 
@@ -15,8 +14,7 @@ INVALID_REQUEST, UNKNOWN_TOPIC_ID = 42, 100
 
 
 def metric(broker, name):
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"http://127.0.0.1:{broker.admin_port}/metrics", timeout=10) as page:
+    with OPENER.open(f"http://127.0.0.1:{broker.admin_port}/metrics", timeout=10) as page:
         return sum(map(float, re.findall(rf"^corelog_{name}{{\S+ (\S+)$", page.read().decode(), re.M)))
 
 

@@ -5,11 +5,10 @@ import os
 import re
 import ssl
 import subprocess
-import urllib.request
 
 from harness.broker import Corelog, free_ports
 from harness.group_wire import Mismatch, Wire, served
-from harness.local_cluster import run, until
+from harness.local_cluster import OPENER, run, until
 
 PASSWORD = "not-in-any-output"
 SMALL = [f"cores={min(os.sched_getaffinity(0))}", "cores.pinned=false", "log.journal.bytes=4194304", "broker.session.timeout.ms=8000"]
@@ -44,7 +43,7 @@ class Node(Corelog):
         until(f"the broker logs {text!r}", lambda: text in self.log())
 
     def metric(self, name, **labels):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{self.admin_port}/metrics") as page:
+        with OPENER.open(f"http://127.0.0.1:{self.admin_port}/metrics") as page:
             series = ",".join(f'{label}="{value}"' for label, value in labels.items())
             return float(re.search(rf"^corelog_tls_{name}{{{series}}} (\S+)$", page.read().decode(), re.M)[1])
 

@@ -47,6 +47,8 @@ def marks_of(name, scenario):
     # The storm compares two request rates.
     if scenario is of_scale.storm:
         return [pytest.mark.alone]
+    if name == "1000 members in one group":
+        return [pytest.mark.long]
     # The default tier runs every scenario with librdkafka, and one with each other client.
     is_other_client = name.startswith(("java:", "franz-go:", "kafkajs:", "kafka-python:", "kafka-python-2.0.2:"))
     return [pytest.mark.long] if is_other_client and "members come and go" not in name else []

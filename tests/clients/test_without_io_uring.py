@@ -66,6 +66,7 @@ def test_a_broker_that_is_set_to_io_uring_does_not_fall_back(denied_binary, fold
     assert done.returncode != 0 and "seccomp" in done.stderr and "io.backend=auto" in done.stderr
 
 
+@pytest.mark.long
 def test_a_benchmark_measures_the_disk_and_names_the_backend(binary, folder):
     load = ["1-topic-16-partitions-1kb", "--rate=1MB/s", "--duration=1s", "--warmup=0s", f"--dir={folder}", f"--out={folder / 'out'}"]
     summary = subprocess.run([CHECKOUT / DENY, f"{binary}-perf", "local", *load], stdout=subprocess.PIPE, text=True, check=True).stdout

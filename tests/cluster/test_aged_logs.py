@@ -96,7 +96,7 @@ def test_a_generated_log_verifies_until_a_bit_is_flipped(start_cluster, binary):
     assert segment_file(MIDDLE) in run(binary, "log", "verify", topic.directories[1], code=3)
 
 
-@pytest.mark.parametrize("after", ["stop", "kill", "damaged-checkpoint"])
+@pytest.mark.parametrize("after", [pytest.param("stop", marks=pytest.mark.long), "kill", "damaged-checkpoint"])
 def test_a_start_opens_no_old_segment(start_cluster, after):
     topic = start_aged(start_cluster, brokers=1)
     topic.partition.confirm(1, ["newest"])
@@ -112,6 +112,7 @@ def test_a_start_opens_no_old_segment(start_cluster, after):
     assert len(old_segments(watch)) == 0
 
 
+@pytest.mark.long
 def test_a_truncation_opens_no_old_segment_and_does_not_list_the_directory(start_cluster):
     topic = start_aged(start_cluster)
     truncations = topic.total("log_truncations_total", 3)
@@ -123,6 +124,7 @@ def test_a_truncation_opens_no_old_segment_and_does_not_list_the_directory(start
     assert (len(old_segments(watch)), watch.was_listed) == (0, False)
 
 
+@pytest.mark.long
 def test_a_removed_middle_segment_is_noticed_without_a_read_and_repaired(start_cluster):
     topic = start_aged(start_cluster)
     topic.cluster.script("stop", 3)
@@ -136,7 +138,9 @@ def test_a_removed_middle_segment_is_noticed_without_a_read_and_repaired(start_c
     assert topic.total("repair_fetched_bytes_total", 3) <= 2 * SEGMENT_BYTES
 
 
-@pytest.mark.parametrize("distance", [10 * RECORDS_PER_SEGMENT + 1, 1], ids=["three-segments", "one-segment"])
+@pytest.mark.parametrize(
+    "distance", [10 * RECORDS_PER_SEGMENT + 1, pytest.param(1, marks=pytest.mark.long)], ids=["three-segments", "one-segment"]
+)
 def test_a_bad_bit_on_each_replica_is_repaired_in_place_while_no_produce_fails(start_cluster, distance):
     topic = start_aged(start_cluster)
     offsets = {node: MIDDLE + node * distance for node in topic.nodes}
@@ -157,6 +161,7 @@ def test_a_bad_bit_on_each_replica_is_repaired_in_place_while_no_produce_fails(s
         expect_whole_replica(topic, node)
 
 
+@pytest.mark.long
 def test_a_later_scrubbing_pass_finds_a_bit_that_flips_in_a_running_broker(start_cluster):
     topic = start_aged(start_cluster, scrub_rate=1 << 30)
     topic.wait("the history is scrubbed", lambda: topic.total("scrubbed_bytes_total", 3) >= SEGMENTS * SEGMENT_BYTES)
@@ -166,6 +171,7 @@ def test_a_later_scrubbing_pass_finds_a_bit_that_flips_in_a_running_broker(start
     topic.wait("the bit is found and repaired", lambda: topic.total("damaged_copies_total", 3) and bit.is_repaired())
 
 
+@pytest.mark.long
 def test_scrubbing_resumes_after_a_restart(start_cluster):
     def stored_position():
         return [path.read_bytes() for path in topic.cluster.path(3, "data").rglob("scrub-position")]
@@ -206,7 +212,7 @@ def test_a_record_that_all_replicas_lost_is_named_and_not_skipped_until_unclean_
     assert consumed_history(topic) == {offset: value for offset, value in HISTORY.items() if offset != LOST}
 
 
-@pytest.mark.parametrize("brokers", [1, 3])
+@pytest.mark.parametrize("brokers", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_a_log_that_needs_a_full_scan_opens_in_the_background_and_is_whole(start_cluster, brokers):
     topic = start_aged(start_cluster, brokers)
     node = topic.nodes[-1]

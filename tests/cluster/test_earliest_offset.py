@@ -18,7 +18,7 @@ CONFIGS = [*SETTINGS, *RING_CONFIGS["0.ring"]]
 EARLIEST, EARLIEST_LOCAL = -2, -4
 POLL_S = 0.1
 # Below level 9, the election lowers the log start offset to the logs' end.
-BY_LEVEL = pytest.mark.parametrize(("level", "start"), [(8, 2), (9, 5)])
+BY_LEVEL = pytest.mark.parametrize(("level", "start"), [pytest.param(8, 2, marks=pytest.mark.long), (9, 5)])
 
 
 def list_offset(topic: Replicated, node: int, timestamp: int) -> tuple[int, int]:

@@ -79,7 +79,7 @@ def log_dirs(folder, count):
     return "log.dirs=" + ",".join(f"{folder}/disk{index}" for index in range(count))
 
 
-@pytest.mark.parametrize("count", [24, pytest.param(128, marks=pytest.mark.early)])
+@pytest.mark.parametrize("count", [24, pytest.param(128, marks=pytest.mark.long)])
 def test_each_of_many_log_directories_keeps_its_records(start_cluster, binary, folder, count):
     run(binary, "preflight", "--set", log_dirs(folder, count))
     cluster = start_cluster(1, [log_dirs(folder, count), *SMALL_FILES])

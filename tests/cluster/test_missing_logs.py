@@ -74,7 +74,8 @@ class Brokers:
             assert self.records(topic) == [f"record-{partition}" for partition in range(PARTITIONS)]
 
 
-@pytest.mark.parametrize("how", ["stop", pytest.param("kill", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("how", ["stop", "kill"])
 def test_a_directory_that_all_brokers_omit_keeps_its_partitions_offline_until_it_returns(start_cluster, folder, how):
     brokers = Brokers(start_cluster, folder, 3)
     brokers.create("three", 3)

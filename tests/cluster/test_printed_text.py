@@ -5,6 +5,7 @@ import os
 import re
 import subprocess
 
+import pytest
 from harness.command_line import CHECK_FAILED, REFUSED, CommandLine
 from harness.local_cluster import WAIT_S, until
 from harness.ports import reserve
@@ -34,6 +35,7 @@ def commands(report, subcommand):
     return [remedy["command"] for problem in report["problems"] for remedy in problem["remedies"] if subcommand in remedy["command"]]
 
 
+@pytest.mark.long
 def test_pasted_remedies_reach_their_cluster_with_its_login(start_cluster, folder):
     cluster = start(start_cluster, 3, "sasl.enabled.mechanisms=SCRAM-SHA-512", sasl=True)
     cli = CommandLine(cluster)

@@ -54,7 +54,11 @@ def test_an_unclean_leader_whose_log_ends_below_the_log_start_continues_there(st
     assert not set_aside(topic, 1)
 
 
-@pytest.mark.parametrize(("new_count", "keeps_table"), [(0, False), (70, False), (0, True)], ids=["shorter", "different", "with table"])
+@pytest.mark.parametrize(
+    ("new_count", "keeps_table"),
+    [(0, False), pytest.param(70, False, marks=pytest.mark.long), pytest.param(0, True, marks=pytest.mark.long)],
+    ids=["shorter", "different", "with table"],
+)
 def test_a_replica_without_its_first_segment_sets_aside_what_the_unclean_leader_lacks(start_cluster, new_count, keeps_table):
     topic = leave_broker_1_behind(start_cluster, UNCLEAN, "segment.ms=1")
     topic.cluster.script("stop", 2)

@@ -58,6 +58,7 @@ def test_a_short_replica_delays_an_unclean_election_for_the_eligible_replica(sta
     expect_intact_replica_takes_over(topic)
 
 
+@pytest.mark.long
 def test_a_short_leader_that_was_killed_waits_for_the_eligible_replica_too(start_cluster):
     topic = Replicated(start_cluster(2, controllers=1), "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
     start_with_restored_log(topic, is_killed=True)
@@ -69,6 +70,7 @@ def has_led_or_waited(topic: Replicated, node: int = 1) -> bool:
     return "leading after an unclean election" in log or "partition has no leader" in log
 
 
+@pytest.mark.long
 def test_the_delay_of_the_unclean_election_ends_and_the_lost_records_are_set_aside(start_cluster):
     cluster = start_cluster(2, ["unclean.recovery.timeout.ms=3000"], controllers=1)
     topic = Replicated(cluster, "t", BROKERS, ["min.insync.replicas=2", UNCLEAN])
@@ -155,6 +157,7 @@ def test_a_log_above_the_lowered_start_can_win_the_next_unclean_election(start_c
     assert "replica is damaged" not in topic.cluster.path(2, "broker.log").read_text()
 
 
+@pytest.mark.long
 def test_a_log_above_the_lowered_start_that_counts_as_damaged_wins_a_manual_election_with_its_records(start_cluster):
     topic = lower_the_log_start(start_cluster, has_new_epoch=True)
     topic.cluster.script("stop", 1)
@@ -182,6 +185,7 @@ def test_a_follower_sets_its_diverged_records_aside_before_it_adopts_the_unclean
     assert [value for value in values if value.encode() not in set_aside(topic, 1)] == []
 
 
+@pytest.mark.long
 def test_a_replica_that_has_lost_records_at_reused_offsets_asks_for_no_unclean_election(start_cluster):
     topic = lower_the_log_start(start_cluster, "segment.ms=1")
     cluster = topic.cluster

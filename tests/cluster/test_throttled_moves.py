@@ -5,6 +5,7 @@ import json
 import threading
 import time
 
+import pytest
 from confluent_kafka import Producer
 from harness.command_line import CommandLine
 from harness.local_cluster import until
@@ -44,6 +45,7 @@ def producing(cluster):
         thread.join()
 
 
+@pytest.mark.long
 def test_moves_end_under_a_throttle_below_the_sum_of_their_ingest(start_cluster, folder):
     # Retention keeps the logs small, however slow the machine is.
     cluster = start_cluster(3, ["log.retention.check.interval.ms=1000"])

@@ -9,6 +9,7 @@ import sys
 import time
 import types
 
+import pytest
 import psutil
 from fault_lab import consumer_group, rounds
 from fault_lab.checker import Checker
@@ -65,6 +66,7 @@ def stop_a_main_thread_until_the_exit(process):
             os.waitpid(thread, WAIT_FOR_THREADS)
 
 
+@pytest.mark.long
 def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_cluster, binary, folder):
     cluster = start_cluster(3, CONFIGS)
     for topic in rounds.Topics.named("round1"):
@@ -89,6 +91,7 @@ def test_deadlocked_consumers_are_replaced_and_the_group_misses_no_record(start_
     assert not [*checker.commits(), *checker.owners(), *current.history.all(ClientFailure)]
 
 
+@pytest.mark.long
 def test_consumers_that_no_broker_answers_are_not_replaced(folder, monkeypatch):
     monkeypatch.setattr(rounds, "PROGRESS_BOUND_S", consumer_group.DEADLOCK_S + 5)
     monkeypatch.setattr(Clients, "read_stacks", lambda _: "")

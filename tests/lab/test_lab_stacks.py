@@ -69,6 +69,7 @@ def test_without_gdb_the_python_stacks_are_still_read(frozen, folder, monkeypatc
     assert "in holds_the_lock" in text and "gdb is not installed" in text
 
 
+@pytest.mark.long
 def test_a_round_without_progress_stores_its_clients_stacks_and_names_the_file(folder, monkeypatch):
     # The real clients, with a port on which no broker listens.
     rig = types.SimpleNamespace(bootstrap=f"127.0.0.1:{reserve(1)[0]}", clients_log=folder / "clients.log")

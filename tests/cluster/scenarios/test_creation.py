@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 
+import pytest
 from harness.group_wire import Wire, array, int16, int32, string
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import CREATE_TOPICS, Replicated, states
@@ -27,6 +28,7 @@ def await_fenced(cluster, node, serving_count):
     until("the broker is fenced", lambda: cluster.metric(node, "brokers") == serving_count)
 
 
+@pytest.mark.long
 def test_an_interrupted_creation_needs_no_replica_that_was_never_in_sync(binary, folder):
     with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
         cluster.await_whole()

@@ -1,10 +1,12 @@
 """Both followers are full, so the high watermark cannot advance. Deleting records must still free their disks, without a restart."""
 
 
+import pytest
 from .disks import on_small_disks
 from .full_followers import block, delete_records, expect_recovery, lower_retention_ms
 
 
+@pytest.mark.long
 def test_a_lower_retention_frees_two_full_followers(binary, folder):
     with on_small_disks(binary, folder) as (cluster, disks):
         partition = block(cluster, disks, 0.995)

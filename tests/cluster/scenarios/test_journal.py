@@ -5,6 +5,7 @@ import pathlib
 import shutil
 from collections.abc import Callable
 
+import pytest
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import Replicated
 from harness.suite import CACHE
@@ -114,6 +115,7 @@ def damage_a_single_broker(binary: str, folder: pathlib.Path, name: str) -> None
         expect_served(topics[1], 1, "z")
 
 
+@pytest.mark.long
 def test_replicas_of_a_damaged_ring_are_not_eligible_and_are_repaired(binary: str, folder: pathlib.Path) -> None:
     for name in RING_CONFIGS:
         damage_a_replica(binary, folder / name, name)

@@ -5,6 +5,7 @@ import shutil
 import struct
 import time
 
+import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from harness.group_wire import blob, int64
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
@@ -67,6 +68,7 @@ def test_gaps_of_an_interrupted_first_cleaning_are_not_damage(binary: str, folde
         run(binary, "log", "verify", p0.directory(3))
 
 
+@pytest.mark.long
 def test_a_rebuilt_replica_does_not_revive_an_expired_producer(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, [*SETTINGS, "producer.id.expiration.ms=6000", "log.retention.check.interval.ms=200"]) as cluster:
         p0 = Replicated(cluster, "t", settings=["cleanup.policy=compact", "segment.ms=200", "min.cleanable.dirty.ratio=0.01"])

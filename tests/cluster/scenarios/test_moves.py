@@ -7,11 +7,11 @@ import re
 import signal
 import subprocess
 import time
-import urllib.request
 
+import pytest
 from harness.broker import Corelog
 from harness.load import Load
-from harness.local_cluster import WAIT_S, LocalCluster, run
+from harness.local_cluster import OPENER, WAIT_S, LocalCluster, run
 from harness.ports import reserve
 from harness.replicated import states
 from harness.schema_wire import SchemaWire
@@ -96,8 +96,7 @@ class Cluster:
         until("the brokers agree", lambda: all(self.metric(node, "image_version") >= newest for node in self.brokers))
 
     def metric(self, node, name):
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(f"http://127.0.0.1:{self.brokers[node].admin_port}/metrics", timeout=WAIT_S) as page:
+        with OPENER.open(f"http://127.0.0.1:{self.brokers[node].admin_port}/metrics", timeout=WAIT_S) as page:
             return float(re.search(rf"^corelog_{re.escape(name)} (\S+)$", page.read().decode(), re.M)[1])
 
     def all_report(self, name, value):
@@ -201,6 +200,7 @@ def lose_one_and_heal(cluster):
     cluster.await_replicas({3: 9, 4: 9, 5: 9, 6: 9})
 
 
+@pytest.mark.long
 def test_a_cluster_grows_shrinks_and_heals_without_losing_a_record(binary, folder):
     with Cluster(binary, folder) as cluster:
         cluster.start(1, voters=[1])

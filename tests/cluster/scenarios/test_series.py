@@ -6,6 +6,7 @@ import pathlib
 import re
 import signal
 
+import pytest
 from harness import group_wire
 from harness.group_wire import NONE, Wire, array, int16, int32, string
 from harness.local_cluster import LocalCluster, until
@@ -88,6 +89,7 @@ def limit_series(cluster: LocalCluster, limit: int) -> None:
     assert response.take(">iih")[2] == NONE
 
 
+@pytest.mark.long
 def test_series_match_the_traffic_through_failures_a_deletion_and_the_limit(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
         with Wire(cluster.clients[1]) as wire:

@@ -33,6 +33,7 @@ def await_log(cluster, node, words):
     until(f"the log says '{words}'", lambda: words in cluster.path(node, "broker.log").read_text())
 
 
+@pytest.mark.long
 def test_a_damaged_marker_is_reported_and_changes_no_outcome(binary, folder):
     commit_marker, abort_marker = 1, 3
     flips = [NEGATIVE_DELTA, NEGATIVE_BASE_OFFSET, HUGE_BASE_OFFSET, RECORD]
@@ -107,6 +108,7 @@ def test_a_transaction_is_aborted_after_the_largest_timeout_was_lowered(binary, 
         assert corelog.json("transaction list --state ongoing") == []
 
 
+@pytest.mark.long
 def test_a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging(binary, folder):
     settings = [
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",

@@ -58,8 +58,8 @@ impl Evidence {
                  of the copied batches; the copy is kept: {remedy}"
             ),
             Self::Deleted if trust == Trust::Unwatched => format!(
-                "the source topic may be recreated: it has no topic id, and after a pause of the \
-                 mirror it has none of the copied batches; the copy is kept: {remedy}"
+                "the source topic may be recreated: it has no topic id, and after a pause or a slow \
+                 fetch it has none of the copied batches; the copy is kept: {remedy}"
             ),
             // After a pause of the whole process, a worker may not have noticed its gap yet.
             Self::Deleted if !retention_changes.is_empty() => format!(

@@ -123,6 +123,14 @@ class TestOneBroker:
         pair.source.write(topic, range(count), "-p 0")
         pair.source.run(f"topic delete-records {topic} --all --yes")
 
+    def replace_slowly(self, pair, gate, topic):
+        """The mirror cannot see the topic missing, but can see it shorter than the copy."""
+        with gate.closed():
+            self.recreate(pair, topic)
+        time.sleep(4)
+        pair.source.write(topic, range(10), "-p 0")
+        pair.source.run(f"topic delete-records {topic} --all --yes")
+
     def test_a_recreated_topic_that_starts_after_the_copy_deletes_nothing(self, pair):
         for topic in ("beyond", "level"):
             self.fill(pair, topic)
@@ -148,7 +156,8 @@ class TestOneBroker:
             finally:
                 mirror.kill()
         self.replace_and_empty(pair, "last-killed", 10)
-        assert "last-stopped-0" in str(pair.promote("last-.*")["warnings"])
+        warnings = str(pair.promote("last-.*")["warnings"])
+        assert "last-killed-0" in warnings and "last-stopped-0" in warnings
         assert [pair.target.values(f"last-{name}") for name in ("killed", "stopped", "trimmed")] == [OLD_VALUES, OLD_VALUES, ["old-9"]]
 
     def test_a_topic_that_is_recreated_while_a_fetch_is_delayed_changes_nothing_of_the_copy(self, pair, gate):
@@ -166,14 +175,14 @@ class TestOneBroker:
             for topic in ("delayed-empty", "delayed-longer"):
                 self.expect_kept(pair, topic)
 
-    def test_a_topic_that_is_recreated_during_a_wait_for_the_rate_limit_deletes_nothing(self, pair):
+    def test_a_topic_that_is_recreated_during_a_wait_for_the_rate_limit_deletes_nothing(self, pair, gate):
         for topic in ("limited", "limited-large"):
             self.fill(pair, topic)
-        with pair.mirroring("limited.*", "--rate 100kB/s"):
+        with pair.mirroring("limited.*", "--rate 50kB/s"):
             pair.await_copy("limited.*", 4)
             send(pair.source.producer(), "limited-large", ["x" * 900_000], partition=0)
             until("the record is fetched", lambda: any(row["lag"] for row in pair.status("limited-large")["partitions"]))
-            self.replace_and_empty(pair, "limited", 10)
+            self.replace_slowly(pair, gate, "limited")
             until("the wait ends", lambda: pair.target.bounds("limited-large") == (0, 11))
             self.expect_kept(pair, "limited")
 
@@ -211,10 +220,12 @@ class TestOneBroker:
         self.fill(pair, "overtaken")
         with pair.mirroring("overtaken", "--rate 100kB/s"):
             pair.await_copy("overtaken", 2)
-            send(source.producer(batch_size=20_000), "overtaken", ["x" * 10_000] * 2_000, partition=0)
-            source.run("topic delete-records overtaken:0 --before-offset 2009 --yes")
+            # Each batch makes the mirror wait for 3 s.
+            send(source.producer(batch_size=400_000), "overtaken", ["x" * 300_000] * 20, partition=0)
+            until("a batch is copied", lambda: pair.target.bounds("overtaken")[1] > 10)
+            source.run("topic delete-records overtaken:0 --before-offset 29 --yes")
             pair.await_rows("overtaken", "the loss is reported", lambda row: row["partition"] == 1 or row["lost_range"], 2)
-            until("the start follows", lambda: pair.target.bounds("overtaken") == (2009, 2010))
+            until("the start follows", lambda: pair.target.bounds("overtaken") == (29, 30))
 
     def test_a_copy_whose_records_have_expired_continues_after_a_lost_range(self, pair, binary, folder, start_cluster):
         # With the default interval, the target does not delete the expired records during the test.
@@ -272,7 +283,7 @@ class TestOneBroker:
             until("the start follows", lambda: target.values("same") == ["c"])
             assert target.configs("same")["retention.ms"] == "8888888"
 
-    def test_a_topic_that_is_recreated_during_a_wait_for_a_quota_deletes_nothing(self, pair, kafka):
+    def test_a_topic_that_is_recreated_during_a_wait_for_a_quota_deletes_nothing(self, pair, kafka, gate):
         for topic in ("throttled", "throttled-large"):
             self.fill(pair, topic)
         with pair.mirroring("throttled.*"):
@@ -280,11 +291,7 @@ class TestOneBroker:
             kafka.set_quota("consumer_byte_rate=30000", "clients", "corelog-mirror")
             send(pair.source.producer(), "throttled-large", ["x" * 900_000], partition=0)
             pair.await_rows("throttled-large", "it waits", lambda row: "consumer_byte_rate" in str(row["problem"]), 2)
-            self.recreate(pair, "throttled")
-            # The new topic is shorter than the copy for longer than the mirror's limit, but not until the wait ends.
-            time.sleep(3)
-            pair.source.write("throttled", range(10), "-p 0")
-            pair.source.run("topic delete-records throttled --all --yes")
+            self.replace_slowly(pair, gate, "throttled")
             kafka.set_quota("consumer_byte_rate=100000000", "clients", "corelog-mirror")
             pair.await_copy("throttled-large", 2)
             self.expect_kept(pair, "throttled")

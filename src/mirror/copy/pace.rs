@@ -45,10 +45,10 @@ impl Pace {
             .clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX)
     }
 
-    /// Sleeps until the rate limit allows `size_bytes` more.
-    pub(super) fn admit(&self, size_bytes: usize) {
+    /// Sleeps until the rate limit allows `size_bytes` more, and returns the intended time.
+    pub(super) fn admit(&self, size_bytes: usize) -> Duration {
         let Some(rate) = self.bytes_per_s.filter(|_| size_bytes > 0) else {
-            return;
+            return Duration::ZERO;
         };
         let now = Instant::now();
         let mut paid_until = lock(&self.paid_until);
@@ -56,7 +56,9 @@ impl Pace {
             + Duration::from_secs_f64(size_bytes as f64 / rate as f64);
         *paid_until = due;
         drop(paid_until);
-        sleep(due.saturating_duration_since(now));
+        let wait = due.saturating_duration_since(now);
+        sleep(wait);
+        wait
     }
 
     pub(super) fn count(&self, size_bytes: usize) {

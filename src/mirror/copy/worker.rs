@@ -110,8 +110,8 @@ struct Worker {
     cursors: Vec<Cursor>,
     session: Session,
     outbox: Outbox,
-    /// The time of the last fetch, plus the waits for a quota since. Comparisons would use up a
-    /// quota, so the planner watches the source's ends during those waits.
+    /// The time of the last fetch, plus the waits for a quota or the rate limit since. Comparisons
+    /// would exceed those limits, so the planner watches the source's ends during the waits.
     fetch_due: Instant,
     timely_bytes: usize,
 }
@@ -155,7 +155,7 @@ impl Worker {
         upkeep::resolve_ranges(&mut self.source, &mut self.target, &mut self.cursors);
         upkeep::place(&mut self.target, &mut self.cursors);
         let size_bytes = runs.iter().map(|(_, run)| run.size_bytes()).sum();
-        self.pace.admit(size_bytes);
+        self.fetch_due += self.pace.admit(size_bytes);
         self.outbox.send(&mut self.target, &self.cursors, runs);
         if size_bytes < LINGER_BELOW_BYTES {
             sleep(LINGER);

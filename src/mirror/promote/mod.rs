@@ -256,8 +256,8 @@ impl Promoter<'_> {
         let kept = survey.finish_logs(source, &mut self.target)?;
         self.result.warnings = [survey.inventory.warnings(), synced.warnings].concat();
         self.warn(
-            "these partitions keep records that the source has deleted, because it has no topic \
-             ids and may be recreated",
+            "these partitions may keep records that the source has deleted, because a topic \
+             without an id may be recreated",
             &kept,
         );
         self.warn(

@@ -187,9 +187,11 @@ impl Survey {
             &self.source.routes(self.copying.keys()),
             Mark::LogStart,
         ))?;
+        let mut confirmed = self.identified_topics();
         let shared = starts.iter().filter(|(name, start)| {
-            !self.watched.contains(*name)
-                && self.copies[*name].start.max(**start) < self.copies[*name].end
+            let copy = &self.copies[*name];
+            let needs_proof = copy.start < **start && !confirmed.contains(&name.topic);
+            (needs_proof || !self.watched.contains(*name)) && copy.start.max(**start) < copy.end
         });
         let lasts: Offsets = shared
             .map(|(name, _)| (name.clone(), self.copies[name].end.plus(-1)))
@@ -199,7 +201,6 @@ impl Survey {
             partitions::all(partitions::batches_at(link, &routes, &lasts))
         };
         let originals = last_batches(source, &self.source)?;
-        let mut confirmed = self.identified_topics();
         for (name, copy) in last_batches(target, &self.inventory.layout)? {
             let Some((copy, original)) = copy.zip(originals[&name]) else {
                 continue;
@@ -217,10 +218,8 @@ impl Survey {
         starts.retain(|name, start| {
             self.copies[name].start < *start && *start <= self.copies[name].end
         });
-        // A running mirror follows the log start of a watched partition itself.
         let kept = starts
             .extract_if(.., |name, _| !confirmed.contains(&name.topic))
-            .filter(|(name, _)| !self.watched.contains(name))
             .map(|(name, _)| name.to_string())
             .collect();
         let routes: Vec<_> = starts

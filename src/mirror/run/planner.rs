@@ -373,7 +373,7 @@ impl Planner {
     }
 
     /// A topic without an id becomes suspect if a partition is shorter than its copy while the
-    /// worker sends no fetch, as during a wait for a quota.
+    /// worker sends no fetch, as during a wait for a quota or the rate limit.
     fn watch_unfetched_sources(&mut self, source: &Layout) {
         let fetched_ms = now().0 - PAUSE.as_millis() as i64;
         let mut copied_ends = Offsets::new();

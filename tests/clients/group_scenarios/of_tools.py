@@ -172,7 +172,7 @@ def other_admin(scene, client, command):
         subprocess.Popen(command, cwd=HERE, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, text=True) as process,
     ):
         try:
-            # It looks at the group while it has its member, says so, and goes on once the member has left.
+            # The program prints a line after it has described the group, and continues after the member leaves.
             said = process.stdout.readline()
             member.leave()
             rest, _ = process.communicate("\n", timeout=TIMEOUT_S)

@@ -9,7 +9,6 @@ TESTS_OF_TOOLS = {
     "fault_lab": "tests/lab/*.py",
     "kafka_suite": "tests/clients/test_kafka_suite_rules.py",
     "portable_toolchain": "tests/platforms/*.py",
-    "rust_api": "tests/test_rust_api.py",
 }
 
 

@@ -9,7 +9,7 @@ use super::contacts::{Contact, Contacts, PRESENCE};
 use super::healing::Healer;
 use super::levels::{Announcements, refusal_of};
 use super::log::{BadChange, Change};
-use super::plan::{Basis, add_internal_topic_replicas, plan_reassignments};
+use super::plan::{Basis, GrowthSearch, add_internal_topic_replicas, plan_reassignments};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use super::witnesses::Witnesses;
@@ -41,6 +41,7 @@ pub(super) struct Leadership {
     proposals: Proposals,
     faults: BrokerFaults,
     healer: Healer,
+    growth: GrowthSearch,
     /// The voters' reports of when they last heard from each broker. `None` after a pause of this process, because all voters may have been
     /// paused too.
     witnesses: Option<Witnesses>,
@@ -59,6 +60,7 @@ impl Leadership {
             proposals: Proposals::default(),
             faults: BrokerFaults::default(),
             healer: Healer::default(),
+            growth: GrowthSearch::default(),
             witnesses: Some(Witnesses::default()),
             level_held_by: String::new(),
         }
@@ -114,6 +116,9 @@ impl Leadership {
         let mut records: Vec<_> = duties.into_iter().map(Into::into).collect();
         if records.is_empty() && basis.image.version() == quorum.image().version() {
             records = add_internal_topic_replicas(basis);
+            if records.is_empty() {
+                records = self.growth.advance(basis, now);
+            }
             if records.is_empty() {
                 let moves = self
                     .healer

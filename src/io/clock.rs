@@ -121,6 +121,15 @@ impl Clock {
         }
     }
 
+    /// The time since the machine booted. Unlike `monotonic`, it compares between the processes of one boot.
+    pub fn uptime(&self) -> Duration {
+        let reading = match &self.0 {
+            Source::System { .. } => since_boot(),
+            Source::Manual(_) => self.monotonic(),
+        };
+        reading.since(Monotonic::ZERO)
+    }
+
     /// Advances the wall time and the monotonic time of a manual clock. Panics on a system clock.
     pub fn advance(&self, duration: Duration) {
         self.manual_time()

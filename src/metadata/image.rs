@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::acls::Acls;
 use super::client_quotas::ClientQuotas;
 use super::cluster_id::ClusterId;
+use super::deleted_topics::DeletedTopics;
 use super::delta::MetadataDelta;
 use super::group_configs::GroupConfigs;
 use super::level::ClusterLevel;
@@ -21,9 +22,7 @@ use super::store_identity::StoreIdentity;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
 use corelog_base::config::{BrokerConfig, ConfigError, Overrides};
-use corelog_base::model::{
-    LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
-};
+use corelog_base::model::{NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition};
 use corelog_io::planted::Planted;
 
 /// Debug builds check the invariants of images with at most this many partitions.
@@ -44,6 +43,7 @@ pub struct MetadataImage {
     version: ImageVersion,
     nodes: Arc<Nodes>,
     topics: TopicTable,
+    deleted_topics: Arc<DeletedTopics>,
     replica_counts: Arc<ReplicaCounts>,
     shard_tables: ShardTables,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
@@ -89,6 +89,7 @@ impl MetadataImage {
             version: ImageVersion::default(),
             nodes: Arc::default(),
             topics: TopicTable::default(),
+            deleted_topics: Arc::default(),
             replica_counts: Arc::default(),
             shard_tables: ShardTables::default(),
             broker_settings: Arc::default(),
@@ -165,6 +166,11 @@ impl MetadataImage {
     /// All topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.topics.sorted_from("")
+    }
+
+    /// The ids of the topics that were deleted last.
+    pub fn deleted_topics(&self) -> impl Iterator<Item = TopicId> {
+        self.deleted_topics.iter()
     }
 
     /// The number of partitions without a leader, which Kafka calls offline partitions.
@@ -308,6 +314,10 @@ impl MetadataImage {
         }));
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
         records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
+        let growth_of = |topic: &Arc<Topic>| topic.growth.as_deref().cloned();
+        let topics = self.topics();
+        records.extend(topics.filter_map(|topic| Some(growth_of(topic)?.into_record(topic.id))));
+        records.extend(self.deleted_topics.to_record());
         records.extend(self.shard_tables.to_records());
         records.extend(self.group_configs.to_records());
         records.extend(self.remote.to_records().into_iter().map(Into::into));
@@ -332,13 +342,24 @@ impl MetadataImage {
                 settings,
             } => {
                 let id = topic_id_from(*topic_id);
-                self.create_topic(id, name, partitions, settings)?;
-                Ok(())
+                self.create_topic(id, name, partitions, settings)
             }
             MetadataRecord::TopicDeleted { topic_id } => {
                 let id = topic_id_from(*topic_id);
                 let topic = self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
                 self.remote.remove_topic(&topic);
+                if self.level() >= ClusterLevel::SafeDefaults {
+                    Arc::make_mut(&mut self.deleted_topics).add(id);
+                }
+                Ok(())
+            }
+            MetadataRecord::DeletedTopicsSet(ids) => {
+                let deleted = Arc::make_mut(&mut self.deleted_topics);
+                ids.iter().for_each(|id| deleted.add(topic_id_from(*id)));
+                Ok(())
+            }
+            MetadataRecord::GrowthSet { topic_id, growth } => {
+                self.topic_mut(topic_id_from(*topic_id))?.growth = Some(growth.clone().into());
                 Ok(())
             }
             MetadataRecord::PartitionsAdded {
@@ -494,7 +515,12 @@ impl MetadataImage {
             name,
             partitions: partitions.iter().map(Partition::from).collect(),
             overrides: settings.iter().cloned().collect(),
+            growth: None,
         };
+        // A restored topic keeps its id.
+        if self.deleted_topics.contains(id) {
+            Arc::make_mut(&mut self.deleted_topics).remove(id);
+        }
         self.topics.insert(topic);
         Ok(())
     }
@@ -553,32 +579,6 @@ pub(super) fn pairs(settings: &Overrides) -> Vec<(String, String)> {
         .iter()
         .map(|(name, value)| (name.into(), value.into()))
         .collect()
-}
-
-impl From<&Partition> for PartitionRecord {
-    fn from(partition: &Partition) -> Self {
-        Self {
-            replicas: partition.replicas.iter().map(|node| node.0).collect(),
-            isr: partition.isr.iter().map(|node| node.0).collect(),
-            leader: partition.leader.map(|node| node.0),
-            leader_epoch: partition.leader_epoch.0,
-            partition_epoch: partition.partition_epoch,
-        }
-    }
-}
-
-impl From<&PartitionRecord> for Partition {
-    fn from(record: &PartitionRecord) -> Self {
-        Self {
-            replicas: record.replicas.iter().copied().map(NodeId).collect(),
-            isr: record.isr.iter().copied().map(NodeId).collect(),
-
-            leader: record.leader.map(NodeId),
-            leader_epoch: LeaderEpoch(record.leader_epoch),
-            partition_epoch: record.partition_epoch,
-            ..Self::new(Vec::new())
-        }
-    }
 }
 
 #[cfg(test)]

@@ -28,6 +28,9 @@ pub enum ClusterLevel {
     /// No election lowers the log start offset or the compacted end. A leader whose log ends below them continues there.
     /// The image says which shard owns each replica.
     RisingBounds = 9,
+    /// Adds the ids of deleted topics, topics that grow to the default replication factor, and the
+    /// comparison of the nodes' clocks.
+    SafeDefaults = 10,
 }
 
 /// The cluster level that the dead-letter topics of share groups need. Nodes below it know neither
@@ -47,7 +50,7 @@ impl ClusterLevel {
         Self::Tiering,
     ];
     pub const OLDEST: Self = Self::ALL[0];
-    pub const NEWEST: Self = Self::RisingBounds;
+    pub const NEWEST: Self = Self::SafeDefaults;
 
     /// The cluster level that share groups need. Nodes below it know neither their metadata records nor their peer messages.
     #[doc(hidden)]
@@ -60,6 +63,7 @@ impl ClusterLevel {
             Self::LossReports,
             Self::Mirroring,
             Self::RisingBounds,
+            Self::SafeDefaults,
         ])
     }
 
@@ -87,6 +91,7 @@ impl ClusterLevel {
             Self::Tiering => 7,
             Self::StoreIdentity | Self::LossReports | Self::Mirroring => 8,
             Self::RisingBounds => 9,
+            Self::SafeDefaults => 10,
         }
     }
 }

@@ -4,6 +4,7 @@ use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
 use super::group_configs::GroupSettingsRecord;
+use super::growth::Growth;
 use super::level::ClusterLevel;
 use super::log_bounds::LogBounds;
 use super::nodes::NodeRecord;
@@ -14,7 +15,7 @@ use super::security::SecurityRecord;
 use super::shards::ShardsRecord;
 use super::store_identity::StoreIdentity;
 use super::verification::Verification;
-use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_base::model::{LeaderEpoch, NodeId, Offset, TopicPartition};
 use corelog_io::archive;
 
 /// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
@@ -103,6 +104,14 @@ pub enum MetadataRecord {
     /// The shards of one broker's replicas. Only a snapshot has this record. Since layout version 9.
     #[doc(hidden)]
     ShardsSet(Box<ShardsRecord>),
+    /// The ids of the topics that were deleted last, oldest first. Only a snapshot has this record.
+    /// Since layout version 10.
+    DeletedTopicsSet(Vec<u128>),
+    /// Sets [`crate::Topic::growth`]. Since layout version 10.
+    GrowthSet {
+        topic_id: u128,
+        growth: Box<Growth>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -112,6 +121,31 @@ pub struct PartitionRecord {
     pub leader: Option<i32>,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
+}
+
+impl From<&Partition> for PartitionRecord {
+    fn from(partition: &Partition) -> Self {
+        Self {
+            replicas: partition.replicas.iter().map(|node| node.0).collect(),
+            isr: partition.isr.iter().map(|node| node.0).collect(),
+            leader: partition.leader.map(|node| node.0),
+            leader_epoch: partition.leader_epoch.0,
+            partition_epoch: partition.partition_epoch,
+        }
+    }
+}
+
+impl From<&PartitionRecord> for Partition {
+    fn from(record: &PartitionRecord) -> Self {
+        Self {
+            replicas: record.replicas.iter().copied().map(NodeId).collect(),
+            isr: record.isr.iter().copied().map(NodeId).collect(),
+            leader: record.leader.map(NodeId),
+            leader_epoch: LeaderEpoch(record.leader_epoch),
+            partition_epoch: record.partition_epoch,
+            ..Self::new(Vec::new())
+        }
+    }
 }
 
 /// The fields of a [`Partition`] that only a partition with several replicas uses.
@@ -160,6 +194,7 @@ impl MetadataRecord {
             Self::GroupSettingsReplaced(_) => 7,
             Self::StoreIdentitySet(_) => 8,
             Self::ShardsSet(_) => 9,
+            Self::DeletedTopicsSet(_) | Self::GrowthSet { .. } => 10,
         }
     }
 
@@ -368,8 +403,8 @@ mod tests {
     fn a_layout_of_another_version_is_refused() {
         let bytes = encode_records(&one_of_each());
         assert!(matches!(
-            decode_records(10, &bytes),
-            Err(RecordError::Version(10))
+            decode_records(11, &bytes),
+            Err(RecordError::Version(11))
         ));
     }
 

@@ -1,5 +1,8 @@
 //! The metadata of one topic.
 
+use std::sync::Arc;
+
+use super::growth::Growth;
 use super::partition::Partition;
 use super::partitions::Partitions;
 use corelog_base::config::Overrides;
@@ -15,6 +18,8 @@ pub struct Topic {
     pub partitions: Partitions,
     /// The topic's config overrides.
     pub overrides: Overrides,
+    /// Set if the topic took the default replication factor while too few brokers were available.
+    pub growth: Option<Arc<Growth>>,
 }
 
 impl Topic {

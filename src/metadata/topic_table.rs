@@ -167,6 +167,7 @@ mod tests {
             name: TopicName::new(&format!("t{number}")).unwrap(),
             partitions: Default::default(),
             overrides: Default::default(),
+            growth: None,
         }
     }
 

@@ -14,6 +14,7 @@ mod create_topics;
 mod delete_topics;
 mod elect_leaders;
 mod group_configs;
+mod growth;
 mod internal_topic_replicas;
 #[cfg(any(test, feature = "testing"))]
 mod lone_planner;
@@ -27,6 +28,7 @@ mod shard_spread;
 mod upgrade_gate;
 
 pub use alter_configs::overrides_after;
+pub(super) use growth::GrowthSearch;
 pub use internal_topic_replicas::add_internal_topic_replicas;
 #[cfg(any(test, feature = "testing"))]
 pub use lone_planner::LonePlanner;

@@ -9,7 +9,7 @@ use super::reassign::plan_reassignments;
 use super::security::SecurityPlan;
 use super::{
     alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
-    mirror_topics, restore_topic, security,
+    growth, mirror_topics, restore_topic, security,
 };
 use crate::command::{ControllerCommand, Execution, Reply};
 use crate::error::{NotStored, ProducerIdError, SecurityChangeError};
@@ -65,8 +65,17 @@ impl Planner {
         let Basis { image, config, .. } = basis;
         match command {
             ControllerCommand::CreateTopics { topics, .. } => {
-                let mut records: Vec<_> =
-                    feasible(create_topics::plan(image, config, topics)).collect();
+                let mut records = Vec::new();
+                for (plan, topic) in create_topics::plan(image, config, topics)
+                    .into_iter()
+                    .zip(topics)
+                {
+                    if let Ok(created) = plan {
+                        let growth = growth::of_new_topic(image, config, topic, &created);
+                        records.push(created);
+                        records.extend(growth);
+                    }
+                }
                 records.extend(mirror_topics::producer_id_jump(image, &records));
                 records
             }
@@ -84,7 +93,12 @@ impl Planner {
                     .collect()
             }
             ControllerCommand::CreatePartitions { topics, .. } => {
-                feasible(create_partitions::plan(image, topics)).collect()
+                feasible(create_partitions::plan(image, topics))
+                    .flat_map(|added| {
+                        let growth = growth::of_added_partitions(image, &added);
+                        std::iter::once(added).chain(growth)
+                    })
+                    .collect()
             }
             ControllerCommand::AlterConfigs { changes, .. } => {
                 feasible(alter_configs::plan(image, config, changes))

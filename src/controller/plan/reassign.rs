@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::growth;
 use super::placement::is_draining;
 use super::planner::Basis;
 use crate::command::Reassignment;
@@ -46,9 +47,10 @@ pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> Plan
     let records = changed
         .iter()
         .flat_map(|(id, state)| MetadataRecord::setting(*id, state));
+    let growths = growth::after_reassignments(&basis.image, &changed);
     PlannedReassignments {
         results,
-        records: records.collect(),
+        records: records.chain(growths).collect(),
     }
 }
 

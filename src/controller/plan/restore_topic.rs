@@ -51,6 +51,8 @@ pub(super) fn plan(
             settings,
         },
     );
+    let growth = super::growth::of_new_topic(image, config, &restored.topic, &records[0]);
+    records.extend(growth);
     Ok(records)
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::TopicChange;
-use corelog_base::model::PartitionIndex;
+use corelog_base::model::{LeaderEpoch, PartitionIndex};
 
 fn partitions(count: usize) -> Vec<PartitionRecord> {
     vec![PartitionRecord::from(&Partition::new(vec![NodeId(1)])); count]

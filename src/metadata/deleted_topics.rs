@@ -1,0 +1,89 @@
+//! The ids of the topics that were deleted last. They are the evidence on which a broker deletes a
+//! directory that it finds later: a topic can also be unknown because the metadata is an older copy.
+
+use std::collections::VecDeque;
+
+use super::record::MetadataRecord;
+use corelog_base::model::TopicId;
+
+/// Beyond this many ids, the oldest is forgotten. A directory of that topic is then kept and reported.
+const DELETED_TOPICS_MAX: usize = 10_000;
+
+/// Oldest first. Empty below cluster level 10, whose snapshots cannot hold the ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct DeletedTopics(VecDeque<TopicId>);
+
+impl DeletedTopics {
+    pub fn add(&mut self, topic: TopicId) {
+        if self.0.len() == DELETED_TOPICS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(topic);
+    }
+
+    pub fn contains(&self, topic: TopicId) -> bool {
+        self.0.contains(&topic)
+    }
+
+    pub fn remove(&mut self, topic: TopicId) {
+        self.0.retain(|deleted| *deleted != topic);
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = TopicId> {
+        self.0.iter().copied()
+    }
+
+    pub fn to_record(&self) -> Option<MetadataRecord> {
+        let ids = self.iter().map(|topic| topic.0.as_u128());
+        (!self.0.is_empty()).then(|| MetadataRecord::DeletedTopicsSet(ids.collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ClusterId, ClusterLevel, MetadataImage, NodeRecord, Partition};
+    use corelog_base::model::NodeId;
+
+    fn created(topic_id: u128) -> MetadataRecord {
+        MetadataRecord::TopicCreated {
+            topic_id,
+            name: "t".into(),
+            partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
+            settings: Vec::new(),
+        }
+    }
+
+    fn after_deletions(level: ClusterLevel, count: u128) -> MetadataImage {
+        let level = NodeRecord::FeatureLevelFinalized(level.number()).into();
+        let changes = (1..=count)
+            .flat_map(|topic_id| [created(topic_id), MetadataRecord::TopicDeleted { topic_id }]);
+        let records: Vec<_> = std::iter::once(level).chain(changes).collect();
+        let empty = MetadataImage::new(ClusterId::from_bits(1));
+        empty.apply(&records).unwrap()
+    }
+
+    fn ids(image: &MetadataImage) -> Vec<u128> {
+        let deleted = image.deleted_topics();
+        deleted.map(|topic| topic.0.as_u128()).collect()
+    }
+
+    #[test]
+    fn the_newest_deletions_outlast_a_snapshot() {
+        let count = DELETED_TOPICS_MAX as u128 + 2;
+        let image = after_deletions(ClusterLevel::SafeDefaults, count);
+        let restored = MetadataImage::from_records(&image.to_records()).unwrap();
+        assert_eq!(ids(&restored), Vec::from_iter(3..=count));
+    }
+
+    #[test]
+    fn a_topic_that_is_restored_with_its_id_no_longer_counts_as_deleted() {
+        let image = after_deletions(ClusterLevel::SafeDefaults, 2);
+        assert_eq!(ids(&image.apply(&[created(1)]).unwrap()), [2]);
+    }
+
+    #[test]
+    fn an_older_level_keeps_no_ids() {
+        assert!(ids(&after_deletions(ClusterLevel::RisingBounds, 2)).is_empty());
+    }
+}
